@@ -7,7 +7,7 @@ cmake_minimum_required(VERSION 3.25)
 # The clang of Debian 12, or of 13.
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
-project(skep VERSION 0.2.0 LANGUAGES C CXX)
+project(skep VERSION 0.3.0 LANGUAGES C CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -18,6 +18,12 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 # Line tables are enough for a backtrace and halve the objects. No NDEBUG: assertions stay on.
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
+# The optimiser takes most of a build's time. Builds that only check the code do without it, whatever a
+# target asks for.
+option(SKEP_OPTIMIZE "optimise C++" ON)
+if(NOT SKEP_OPTIMIZE)
+  string(APPEND CMAKE_CXX_COMPILE_OBJECT " -O0")
+endif()
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/bin CACHE PATH "programs")
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/lib/skep/plugins CACHE PATH "plugins")
 
@@ -36,7 +42,7 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
 foreach(room sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
-    plugins/volume-local tests)
+    plugins/net-vxlan plugins/lb-ebpf plugins/volume-local tests)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${room}/CMakeLists.txt)
     add_subdirectory(${room})
   endif()
