@@ -81,6 +81,7 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   std::unique_ptr<RuntimeDriver> runtime;
   std::unique_ptr<NetworkDriver> network;
   std::unique_ptr<VolumeDriver> volume;
+  std::unique_ptr<BalancerDriver> balancer;
   std::optional<uint64_t> probed_life;  // the plugin's restarts when it was last probed
   milliseconds probe_pause = probe_pause_min;
 
@@ -131,6 +132,7 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginPlace 
   if (plugin->has(std::string_view(SKEP_VOLUME_1))) {
     volume = std::make_unique<VolumeDriver>(*plugin);
   }
+  if (is_lb()) balancer = std::make_unique<BalancerDriver>(*plugin);
 }
 
 asio::awaitable<void> DriverSet::Member::come_up(std::optional<Together::Moment> until,
@@ -153,6 +155,7 @@ void DriverSet::Member::end() {
   runtime.reset();
   network.reset();
   volume.reset();
+  balancer.reset();
   plugin.reset();
 }
 
@@ -325,8 +328,8 @@ Result<Plugin*> DriverSet::plugin(std::string_view id) {
   return member->plugin.get();
 }
 
-Result<Plugin*> DriverSet::lb() {
-  if (!lb_choice_.name.empty()) return plugin(lb_choice_.name);
+Result<BalancerDriver*> DriverSet::lb() {
+  if (!lb_choice_.name.empty()) return find(lb_choice_.name)->balancer.get();
   if (lb_choice_.passed_over.empty()) {
     return fail(ErrorKind::unavailable, "no balancer (skep.lb/1) is configured on this node");
   }

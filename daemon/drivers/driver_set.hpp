@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/body.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/plugin_config.hpp"
@@ -101,7 +102,7 @@ class DriverSet {
   // The loaded plugin with this id or configured name, for skep.base/1 calls; a name comes first.
   Result<Plugin*> plugin(std::string_view id);
   // The balancer in use. Errors: none is configured, or none is ready and why.
-  Result<Plugin*> lb();
+  Result<BalancerDriver*> lb();
   const LbChoice& lb_choice() const { return lb_choice_; }
 
   // Asks every driver how it is, all at the same time. Never fails: what went wrong is in

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "daemon/drivers/numbered_call.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/typed_call.hpp"
 #include "skep/network.h"
@@ -78,6 +79,22 @@ std::string read_interface(const json& document) {
 std::vector<std::string> read_drift(const json& document) {
   return document.at("drift").get<std::vector<std::string>>();
 }
+bool read_is_global(const json& document) {
+  return document.value("scope", "local") == "global";
+}
+
+json peer_document(const Peer& peer) {
+  return {{"endpoint", peer.endpoint},
+          {"address", peer.address},
+          {"mac", peer.mac},
+          {"node_address", peer.node_address}};
+}
+json node_document(const NamedAddress& node) {
+  return {{"node", node.id}, {"address", node.address}};
+}
+json vip_document(const NamedAddress& vip) {
+  return {{"service", vip.id}, {"address", vip.address}};
+}
 
 }  // namespace
 
@@ -85,8 +102,9 @@ std::vector<std::string> read_drift(const json& document) {
 
 NetworkDriver::NetworkDriver(Plugin& plugin) : plugin_(&plugin) {}
 
-asio::awaitable<Result<std::string>> NetworkDriver::capabilities() {
-  return plugin_->call(SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}", usual());
+asio::awaitable<Result<bool>> NetworkDriver::is_global() {
+  return ask(*plugin_, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}", usual(),
+             &read_is_global);
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest request) {
@@ -97,6 +115,10 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
   put_text(document, "gateway", request.gateway);
   if (request.mtu != 0) document["mtu"] = request.mtu;
   if (!request.options.empty()) document["options"] = request.options;
+  if (request.ingress) document["ingress"] = true;
+  if (const std::optional<Tunnel>& tunnel = request.tunnel) {
+    document["tunnel"] = {{"id", tunnel->id}, {"port", tunnel->port}, {"local", tunnel->local}};
+  }
   return ask(*plugin_, NETWORK_CALL(create), request.network, to_text(document), usual(),
              &created_network);
 }
@@ -124,6 +146,8 @@ asio::awaitable<Result<std::string>> NetworkDriver::join(JoinRequest request) {
   json document = endpoint_document(request.network, request.endpoint);
   document["netns"] = request.netns;
   document["interface"] = request.interface;
+  if (!request.default_route) document["default_route"] = false;
+  if (request.isolated) document["isolated"] = true;
   return ask(*plugin_, NETWORK_CALL(join), request.endpoint, to_text(document), usual(),
              &read_interface);
 }
@@ -143,6 +167,28 @@ asio::awaitable<Result<std::vector<std::string>>> NetworkDriver::check(std::stri
 
 asio::awaitable<Result<NetworkListing>> NetworkDriver::list() {
   return ask(*plugin_, NETWORK_CALL(list), {}, "{}", usual(), &listing);
+}
+
+asio::awaitable<Result<int64_t>> NetworkDriver::peers_apply(std::string network,
+                                                            NumberedChange<Peer> change) {
+  return apply_documents(*plugin_, NETWORK_CALL(peers_apply), {"network", std::move(network)},
+                         as_documents(std::move(change), &peer_document));
+}
+
+asio::awaitable<Result<int64_t>> NetworkDriver::nodes_apply(NumberedChange<NamedAddress> change) {
+  return apply_documents(*plugin_, NETWORK_CALL(nodes_apply), {"", "nodes"},
+                         as_documents(std::move(change), &node_document));
+}
+
+asio::awaitable<Result<int64_t>> NetworkDriver::vips_apply(std::string network,
+                                                           NumberedChange<NamedAddress> change) {
+  return apply_documents(*plugin_, NETWORK_CALL(vips_apply), {"network", std::move(network)},
+                         as_documents(std::move(change), &vip_document));
+}
+
+asio::awaitable<Result<std::string>> NetworkDriver::fabric(std::string network) {
+  const json document = {{"network", network}};
+  return ask(*plugin_, NETWORK_CALL(fabric), network, to_text(document), usual(), &to_text);
 }
 
 asio::awaitable<Status> NetworkDriver::restore_from(RestoreSource source) {

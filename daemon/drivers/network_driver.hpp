@@ -10,15 +10,24 @@
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "daemon/drivers/numbered_change.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 
 namespace skep::drivers {
 
 class Plugin;
+
+// How a global network travels between nodes.
+struct Tunnel {
+  int64_t id = 0;
+  int64_t port = 0;   // UDP
+  std::string local;  // this node's IP
+};
 
 struct NetworkRequest {
   std::string network;  // id
@@ -27,6 +36,8 @@ struct NetworkRequest {
   std::string gateway;                         // IP
   int64_t mtu = 0;                             // bytes
   std::map<std::string, std::string> options;  // driver options of the user
+  bool ingress = false;
+  std::optional<Tunnel> tunnel;
 };
 
 struct CreatedNetwork {
@@ -56,6 +67,22 @@ struct JoinRequest {
   std::string endpoint;
   std::string netns;               // path, made by the caller
   std::string interface = "eth0";  // wanted name
+  bool default_route = true;
+  bool isolated = false;
+};
+
+// An endpoint on another node.
+struct Peer {
+  std::string endpoint;
+  std::string address;  // IP
+  std::string mac;
+  std::string node_address;
+};
+
+// A node with its IP, or a service with its virtual IP.
+struct NamedAddress {
+  std::string id;
+  std::string address;
 };
 
 struct NetworkListing {
@@ -86,8 +113,8 @@ class NetworkDriver {
   NetworkDriver(const NetworkDriver&) = delete;
   NetworkDriver& operator=(const NetworkDriver&) = delete;
 
-  // The driver's capabilities as JSON text, e.g. {"scope":"local"}.
-  virtual Reply<std::string> capabilities();
+  // Whether its networks span the cluster (capability "scope").
+  virtual Reply<bool> is_global();
 
   virtual Reply<CreatedNetwork> create(NetworkRequest request);
   virtual Reply<void> remove(std::string network);
@@ -98,6 +125,12 @@ class NetworkDriver {
   virtual Reply<std::vector<std::string>> check(std::string network,
                                                 std::string endpoint);  // -> drift
   virtual Reply<NetworkListing> list();
+
+  // Of global drivers. Each apply gives the generation that is in force.
+  virtual Reply<int64_t> peers_apply(std::string network, NumberedChange<Peer> change);
+  virtual Reply<int64_t> nodes_apply(NumberedChange<NamedAddress> change);
+  virtual Reply<int64_t> vips_apply(std::string network, NumberedChange<NamedAddress> change);
+  virtual Reply<std::string> fabric(std::string network);  // -> JSON text, for the balancer
 
   // skep.base/1: adopts what existed before a restart (id and handle of a network, then of its
   // endpoints), and ends that phase.

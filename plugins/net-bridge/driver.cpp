@@ -13,8 +13,7 @@
 //
 // Order: `shape_` serialises what makes and ends networks; endpoints need only the book's lock.
 // SPDX-License-Identifier: Apache-2.0
-#include <fcntl.h>
-#include <unistd.h>
+#include <linux/if_link.h>
 
 #include <array>
 #include <atomic>
@@ -28,9 +27,10 @@
 
 #include "address_pool.hpp"
 #include "firewall.hpp"
-#include "netlink.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
+#include "sdk/net/namespace_file.hpp"
+#include "sdk/net/netlink.hpp"
 #include "skep/abi.h"
 #include "skep/cpp/driver.hpp"
 #include "skep/network.h"
@@ -38,6 +38,10 @@
 namespace skep::net_bridge {
 namespace {
 
+using net::link_group;
+using net::LinkInfo;
+using net::NamespaceFile;
+using net::Netlink;
 using sdk::Failure;
 using sdk::json;
 
@@ -108,6 +112,13 @@ std::string text_of(const json& object, const char* member) {
   return found->get<std::string>();
 }
 
+bool flag_of(const json& object, const char* member, bool fallback) {
+  const auto found = object.find(member);
+  if (found == object.end()) return fallback;
+  if (!found->is_boolean()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a boolean");
+  return found->get<bool>();
+}
+
 void check_interface_name(const std::string& name, const char* member) {
   if (name.empty() || name.size() > interface_name_max ||
       name.find_first_of("/ \t\n\"") != std::string::npos) {
@@ -154,26 +165,6 @@ void switch_forwarding_on() {
     throw Failure(SKEP_E_DENIED, std::string(forward_switch) + " can't be set to 1");
   }
 }
-
-// An open network namespace; NOTFOUND when its path is gone.
-class NamespaceFile {
- public:
-  explicit NamespaceFile(const std::string& path)
-      : descriptor_(open(path.c_str(), O_RDONLY | O_CLOEXEC)) {
-    if (descriptor_ < 0) {
-      throw Failure(errno == ENOENT ? SKEP_E_NOTFOUND : SKEP_E_INVALID,
-                    "network namespace " + path + ": " + std::strerror(errno));
-    }
-  }
-  ~NamespaceFile() { close(descriptor_); }
-  NamespaceFile(const NamespaceFile&) = delete;
-  NamespaceFile& operator=(const NamespaceFile&) = delete;
-
-  int descriptor() const { return descriptor_; }
-
- private:
-  int descriptor_;
-};
 
 }  // namespace
 
@@ -443,6 +434,8 @@ json BridgeDriver::join(const json& request) {
   const std::string network_id = id_of(request, "network");
   const std::string interface = request.value("interface", "eth0");
   check_interface_name(interface, "interface");
+  const bool default_route = flag_of(request, "default_route", /*fallback=*/true);
+  const bool isolated = flag_of(request, "isolated", /*fallback=*/false);
   const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
   const NetworkEntry network = networks_.require_network(network_id);
   const std::string path = text_of(request, "netns");
@@ -456,7 +449,7 @@ json BridgeDriver::join(const json& request) {
     const std::optional<LinkInfo> bridge = outside.link(network.device);
     if (!bridge) throw Failure(SKEP_E_UNAVAILABLE, "bridge " + network.device + " is gone");
     outside.remove_link(port);  // left over from another namespace
-    VethRequest pair;
+    net::VethRequest pair;
     pair.name = port;
     pair.bridge = bridge->index;
     pair.peer_name = interface;
@@ -467,6 +460,8 @@ json BridgeDriver::join(const json& request) {
   }
   Rollback rollback([&] { outside.remove_link(port); },
                     [this](std::string_view worse) { log(SKEP_LOG_WARNING, worse); });
+  if (isolated)
+    outside.set_port_switch(outside.link(port).value().index, IFLA_BRPORT_ISOLATED, /*on=*/true);
   const std::optional<LinkInfo> loopback = inside.link("lo");
   if (loopback && !loopback->up) inside.set_up(loopback->index);
   const std::optional<LinkInfo> there = inside.link(interface);
@@ -474,7 +469,7 @@ json BridgeDriver::join(const json& request) {
   if (!there->up) inside.set_up(there->index);
   inside.add_address(there->index,
                      to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix));
-  inside.add_default_route(there->index, to_text(network.gateway));
+  if (default_route) inside.add_default_route(there->index, to_text(network.gateway));
   json reply = json::object();
   reply["interface"] = interface;
   rollback.keep();

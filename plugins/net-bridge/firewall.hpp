@@ -8,12 +8,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <memory>
-#include <mutex>
 #include <string>
 #include <vector>
 
-struct nft_ctx;
+#include "sdk/net/nftables.hpp"
 
 namespace skep::net_bridge {
 
@@ -26,9 +24,6 @@ class Firewall {
 
   // In the namespace of the calling thread. `table` is the table's name, a word for nftables.
   explicit Firewall(std::string table);
-  ~Firewall();
-  Firewall(const Firewall&) = delete;
-  Firewall& operator=(const Firewall&) = delete;
 
   // Makes the table hold exactly these; without any, the table goes.
   void apply(const std::vector<Rule>& rules);
@@ -38,14 +33,8 @@ class Firewall {
   const std::string& table() const { return table_; }
 
  private:
-  struct Free {
-    void operator()(nft_ctx* context) const;
-  };
-  void run(const std::string& commands);
-
   const std::string table_;
-  std::mutex mutex_;
-  std::unique_ptr<nft_ctx, Free> context_;
+  net::Nftables nftables_;
 };
 
 }  // namespace skep::net_bridge

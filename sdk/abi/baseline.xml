@@ -266,7 +266,7 @@
         <var-decl name='cancel' type-id='type-id-54' visibility='default'/>
       </data-member>
     </class-decl>
-    <class-decl name='skep_lb_1' size-in-bits='640' is-struct='yes' visibility='default' id='type-id-55'>
+    <class-decl name='skep_lb_1' size-in-bits='704' is-struct='yes' visibility='default' id='type-id-55'>
       <data-member access='public' layout-offset-in-bits='0'>
         <var-decl name='struct_size' type-id='type-id-38' visibility='default'/>
       </data-member>
@@ -300,8 +300,11 @@
       <data-member access='public' layout-offset-in-bits='576'>
         <var-decl name='release' type-id='type-id-39' visibility='default'/>
       </data-member>
+      <data-member access='public' layout-offset-in-bits='640'>
+        <var-decl name='fabric_set' type-id='type-id-39' visibility='default'/>
+      </data-member>
     </class-decl>
-    <class-decl name='skep_network_1' size-in-bits='576' is-struct='yes' visibility='default' id='type-id-56'>
+    <class-decl name='skep_network_1' size-in-bits='832' is-struct='yes' visibility='default' id='type-id-56'>
       <data-member access='public' layout-offset-in-bits='0'>
         <var-decl name='struct_size' type-id='type-id-38' visibility='default'/>
       </data-member>
@@ -331,6 +334,18 @@
       </data-member>
       <data-member access='public' layout-offset-in-bits='512'>
         <var-decl name='list' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='576'>
+        <var-decl name='peers_apply' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='640'>
+        <var-decl name='nodes_apply' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='704'>
+        <var-decl name='vips_apply' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='768'>
+        <var-decl name='fabric' type-id='type-id-39' visibility='default'/>
       </data-member>
     </class-decl>
     <class-decl name='skep_note' size-in-bits='2208' is-struct='yes' visibility='default' id='type-id-57'>

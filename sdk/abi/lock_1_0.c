@@ -167,7 +167,7 @@ LOCK_SLOT(skep_runtime_images_1, remove, 32);
 
 LOCK_TEXT(SKEP_NETWORK_1, "skep.network/1");
 
-LOCK_SIZE(skep_network_1, 72);
+LOCK_SIZE(skep_network_1, 104);
 LOCK_FIELD(skep_network_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_network_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_network_1, create, 8);
@@ -178,12 +178,16 @@ LOCK_SLOT(skep_network_1, join, 40);
 LOCK_SLOT(skep_network_1, leave, 48);
 LOCK_SLOT(skep_network_1, check, 56);
 LOCK_SLOT(skep_network_1, list, 64);
+LOCK_SLOT(skep_network_1, peers_apply, 72);
+LOCK_SLOT(skep_network_1, nodes_apply, 80);
+LOCK_SLOT(skep_network_1, vips_apply, 88);
+LOCK_SLOT(skep_network_1, fabric, 96);
 
 /* ---- skep/lb.h */
 
 LOCK_TEXT(SKEP_LB_1, "skep.lb/1");
 
-LOCK_SIZE(skep_lb_1, 80);
+LOCK_SIZE(skep_lb_1, 88);
 LOCK_FIELD(skep_lb_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_lb_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_lb_1, endpoint_attach, 8);
@@ -195,6 +199,7 @@ LOCK_SLOT(skep_lb_1, dump, 48);
 LOCK_SLOT(skep_lb_1, check, 56);
 LOCK_SLOT(skep_lb_1, stats, 64);
 LOCK_SLOT(skep_lb_1, release, 72);
+LOCK_SLOT(skep_lb_1, fabric_set, 80);
 
 /* ---- skep/volume.h */
 

@@ -93,6 +93,10 @@ constexpr std::array network_operations{
     NETWORK(leave, "endpoint", changes, required, network_ms),
     NETWORK(check, "endpoint", reads, required, network_ms),
     NETWORK(list, "", reads, required, network_ms),
+    NETWORK(peers_apply, "network", changes, optional, network_ms),
+    NETWORK(nodes_apply, "", changes, optional, network_ms),
+    NETWORK(vips_apply, "network", changes, optional, network_ms),
+    NETWORK(fabric, "network", reads, optional, network_ms),
 };
 
 #define LB(field, ...) SLOT(SKEP_LB_1, skep_lb_1, field, __VA_ARGS__)
@@ -106,6 +110,7 @@ constexpr std::array lb_operations{
     LB(check, "scope", reads, required, usual_ms),
     LB(stats, "scope", reads, required, usual_ms),
     LB(release, "scope", changes, required, usual_ms),
+    LB(fabric_set, "scope", changes, optional, attach_ms),
 };
 
 #define VOLUME(field, ...) SLOT(SKEP_VOLUME_1, skep_volume_1, field, __VA_ARGS__)

@@ -21,6 +21,9 @@ constexpr Rule partial_rule{
     "generation is not"};
 constexpr Rule order_rule{"lb.h apply, order",
                           "add comes before remove, so that readers never see a hole"};
+constexpr Rule pages_rule{"lb.h apply, pages",
+                          "nothing is removed, and the generation is not in force, before the last "
+                          "page of a full state; another generation drops the pages"};
 constexpr Rule time_rule{"lb.h apply, time", "2 s for 1 000 services"};
 
 constexpr int many = 1'000;
@@ -59,6 +62,31 @@ Status full_replaces(Run& run) {
   SKEP_TRY(balancer.check_in_force(4, services(4, 6)));
   SKEP_TRY(told(run, balancer.apply(0, 5, json::array()), 5));
   return balancer.check_in_force(5, json::array());
+}
+
+// The early pages repeat what is in force, as a driver may apply their entries at once.
+Status full_in_pages(Run& run) {
+  SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
+  const auto page = [&](int64_t generation, const json& upsert) {
+    const json request{{"scope", balancer.scope()},
+                       {"base_generation", 0},
+                       {"generation", generation},
+                       {"more", true},
+                       {"upsert", upsert}};
+    return told(run, balancer.driver().call(lb("apply"), request), 0);
+  };
+  SKEP_TRY(run.ok(balancer.apply(0, 1, services(0, 3))));
+  run.when("the last page has not come");
+  SKEP_TRY(page(2, services(1, 2)));
+  SKEP_TRY(page(2, services(2, 3)));
+  SKEP_TRY(balancer.check_in_force(1, services(0, 3)));
+  run.when("the last page has come");
+  SKEP_TRY(told(run, balancer.apply(0, 2, services(3, 5)), 2));
+  SKEP_TRY(balancer.check_in_force(2, services(1, 5)));
+  run.when("another generation came after a page");
+  SKEP_TRY(page(3, services(1, 2)));
+  SKEP_TRY(told(run, balancer.apply(0, 4, services(4, 6)), 4));
+  return balancer.check_in_force(4, services(4, 6));
 }
 
 Status not_newer_is_ignored(Run& run) {
@@ -198,6 +226,7 @@ std::vector<Case> lb_apply_cases() {
        {apply_rule},
        full_then_changes},
       {"lb.apply.full", "a full state replaces what was there", {apply_rule}, full_replaces},
+      {"lb.apply.pages", "a full state may come in pages", {pages_rule}, full_in_pages},
       {"lb.apply.not-newer",
        "a generation that is not newer changes nothing",
        {apply_rule, rule(34)},

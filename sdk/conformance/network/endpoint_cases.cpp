@@ -48,6 +48,22 @@ Status joins(Run& run) {
   return take_away(run, *driver, net, {one});
 }
 
+Status joins_without_route(Run& run) {
+  SKEP_TRY(network_possible(run));
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  SKEP_TRY_ASSIGN(const Net net, make_network(run, *driver, 0));
+  SKEP_TRY_ASSIGN(Endpoint one, make_endpoint(run, *driver, net, "one"));
+  SKEP_TRY(make_netns(one.netns));
+  json request = join_request(net, one);
+  request["default_route"] = false;
+  SKEP_TRY(run.ok(driver->call(network("join"), request)));
+  one.gateway.clear();
+  const std::vector<std::string> faults = interface_faults(one);
+  SKEP_TRY(run.that(faults.empty(), "eth0 is up with its address and MAC, and no default route",
+                    fmt::format("{}", fmt::join(faults, "; "))));
+  return take_away(run, *driver, net, {one});
+}
+
 Status leaves_a_gone_namespace(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -76,6 +92,7 @@ Status removes_with_endpoints(Run& run) {
 Status exhausts(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (is_global(*driver)) return run.skip("a global driver is handed its addresses");
   SKEP_TRY_ASSIGN(const Net net, make_network(run, *driver, 0, small_prefix));
   std::vector<Endpoint> all;
   std::set<std::string> addresses;
@@ -107,9 +124,9 @@ Status nulls(Run& run) {
   SKEP_TRY(run.ok(again));
   SKEP_TRY(run.that(again.member("handle") == net.handle, "the network as it was made",
                     described(again), again));
-  json wanted{{"network", net.id}, {"endpoint", net.id + "-one"}};
+  json wanted = endpoint_request(*driver, net, "one", 2);
   const json plain = wanted;
-  wanted["address"] = nullptr;
+  wanted.emplace("address", nullptr);
   wanted["mac"] = nullptr;
   SKEP_TRY(run.ok(driver->call(network("endpoint_create"), wanted)));
   json left = plain;
@@ -153,6 +170,10 @@ std::vector<Case> network_endpoint_cases() {
        "a fresh namespace gets its interface, and again after leave",
        {join},
        joins},
+      {"network.join.no-default-route",
+       "a join that declines the default route gets none",
+       {{"network.h join", "the default route is set only with default_route"}},
+       joins_without_route},
       {"network.leave.gone",
        "leaving works when the namespace is gone",
        {leave},

@@ -33,6 +33,44 @@ json handle_of(const Object& object, const std::string& operation) {
   return found == object.replies.end() ? json() : found->second.value("handle", json());
 }
 
+// Address number `host` in the subnet of a create request.
+std::string host_address(const json& create, size_t host) {
+  const std::string subnet = create.at("subnet");
+  return fmt::format("{}.{}", subnet.substr(0, subnet.rfind('.')), host);
+}
+
+std::string host_cidr(const json& create, size_t host) {
+  const std::string subnet = create.at("subnet");
+  return host_address(create, host) + subnet.substr(subnet.find('/'));
+}
+
+json with_tunnel(json create, int number) {
+  create.emplace("gateway", host_address(create, 1));
+  create["tunnel"] = {{"id", 4096 + number}, {"port", 4789}, {"local", "127.0.0.1"}};
+  return create;
+}
+
+// A full set of one entry for each of a global network's sets.
+std::vector<Step> global_steps() {
+  const auto full_set = [](const Object& object, json entry, size_t host) {
+    entry["address"] = host_address(object.memory.at("create"), host);
+    return json{{"network", object.id},
+                {"base_generation", 0},
+                {"generation", 1},
+                {"upsert", json::array({entry})}};
+  };
+  const auto peers = [full_set](const Object& object) {
+    return full_set(
+        object, {{"endpoint", "far"}, {"mac", "02:00:00:00:00:03"}, {"node_address", "127.0.0.2"}},
+        3);
+  };
+  const auto vips = [full_set](const Object& object) {
+    return full_set(object, {{"service", "web"}}, 4);
+  };
+  return {{Step::Place::up, &network("peers_apply"), peers, {}},
+          {Step::Place::up, &network("vips_apply"), vips, {}}};
+}
+
 class NetworkKind : public Kind {
  public:
   std::string_view name() const override { return "network"; }
@@ -43,6 +81,7 @@ class NetworkKind : public Kind {
     Object made;
     made.id = network_id(run, number);
     made.memory["create"] = network_request(run, number);
+    made.memory["create_global"] = with_tunnel(made.memory.at("create"), number);
     made.memory["endpoint"] = made.id + "-endpoint";
     made.memory["netns"] = fmt::format("{}/netns-{}", run.scratch(), number);
     SKEP_TRY(make_netns(made.memory.at("netns")));
@@ -53,10 +92,19 @@ class NetworkKind : public Kind {
     remove_netns(object.memory.at("netns"));
   }
 
-  std::vector<Step> life(const Driver&) const override {
+  std::vector<Step> life(const Driver& driver) const override {
+    const bool global = is_global(driver);
+    const auto create = [global](const Object& object) {
+      return object.memory.at(global ? "create_global" : "create");
+    };
     const auto of_network = [](const Object& object) { return json{{"network", object.id}}; };
     const auto of_endpoint = [](const Object& object) {
       return json{{"network", object.id}, {"endpoint", object.memory.at("endpoint")}};
+    };
+    const auto new_endpoint = [of_endpoint, global](const Object& object) {
+      json request = of_endpoint(object);
+      if (global) request["address"] = host_cidr(object.memory.at("create"), 2);
+      return request;
     };
     const auto of_interface = [of_endpoint](const Object& object) {
       json request = of_endpoint(object);
@@ -65,9 +113,9 @@ class NetworkKind : public Kind {
       return request;
     };
     using Place = Step::Place;
-    return {
-        {Place::up, &network("create"), [](const Object& o) { return o.memory.at("create"); }, {}},
-        {Place::up, &network("endpoint_create"), of_endpoint, {}},
+    std::vector<Step> steps{
+        {Place::up, &network("create"), create, {}},
+        {Place::up, &network("endpoint_create"), new_endpoint, {}},
         {Place::up, &network("join"), of_interface, {}},
         {Place::read, &network("check"), of_endpoint, {}},
         {Place::read, &network("list"), [](const Object&) { return json::object(); }, {}},
@@ -75,6 +123,8 @@ class NetworkKind : public Kind {
         {Place::down, &network("endpoint_remove"), of_endpoint, {}},
         {Place::down, &network("remove"), of_network, {}},
     };
+    if (global) std::ranges::move(global_steps(), std::inserter(steps, steps.begin() + 1));
+    return steps;
   }
 
   // First the network, then its endpoint, as far as the host has asked for them.
@@ -89,7 +139,7 @@ class NetworkKind : public Kind {
   }
 
   json altered(const Object& object) const override {
-    json other = object.memory.at("create");
+    json other = object.memory.at("create_global");  // a local driver ignores the tunnel
     other["mtu"] = 1300;
     return other;
   }
@@ -166,6 +216,10 @@ Status network_possible(Run& run) {
   return run.skip("network namespaces need root (CAP_SYS_ADMIN)");
 }
 
+bool is_global(const Driver& driver) {
+  return driver.has(network("peers_apply"));
+}
+
 json network_request(const Run& run, int number, int prefix) {
   json request = profile(run).value("create", json::object());
   request["network"] = network_id(run, number);
@@ -177,16 +231,24 @@ json network_request(const Run& run, int number, int prefix) {
 
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix) {
   Net net{network_id(run, number), network_request(run, number, prefix), {}};
+  if (is_global(driver)) net.create = with_tunnel(net.create, number);
   const Outcome made = driver.call(network("create"), net.create);
   SKEP_TRY(run.ok(made));
   net.handle = made.member("handle");
   return net;
 }
 
+json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host) {
+  json request{{"network", net.id}, {"endpoint", net.id + "-" + name}};
+  if (is_global(driver)) request["address"] = host_cidr(net.create, host);
+  return request;
+}
+
 Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name) {
   Endpoint endpoint;
-  endpoint.id = net.id + "-" + name;
-  endpoint.create = {{"network", net.id}, {"endpoint", endpoint.id}};
+  const size_t others = driver.call(network("list"), json::object()).member("endpoints").size();
+  endpoint.create = endpoint_request(driver, net, name, 2 + others);
+  endpoint.id = endpoint.create.at("endpoint");
   const Outcome made = driver.call(network("endpoint_create"), endpoint.create);
   SKEP_TRY(run.ok(made));
   endpoint.handle = made.member("handle");
@@ -262,8 +324,8 @@ std::vector<std::string> interface_faults(const Endpoint& endpoint) {
     }
     const std::string gateway = default_gateway(interface);
     if (gateway != endpoint.gateway) {
-      faults.push_back(
-          fmt::format("the default route leads to \"{}\", not to {}", gateway, endpoint.gateway));
+      faults.push_back(fmt::format("the default route leads to \"{}\", not to \"{}\"", gateway,
+                                   endpoint.gateway));
     }
     return {};
   });

@@ -5,6 +5,9 @@
 // case (sdk/conformance/namespaces.hpp). The profile's "network" member may have
 // {"subnets": "10.213", "create": {..}}: the first two bytes of the subnets that the cases ask for,
 // and further members of create.
+//
+// A global driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its endpoints'
+// addresses. All cases run on one node: traffic between nodes is not tested.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,6 +32,9 @@ const host::Operation& network(std::string_view name);
 // Skips the case unless it has a network of its own.
 Status network_possible(Run& run);
 
+// Whether it has the operations that only global drivers have.
+bool is_global(const Driver& driver);
+
 // A network of a case, with what its host would remember.
 struct Net {
   std::string id;
@@ -50,6 +56,8 @@ struct Endpoint {
 // The request for network number `number`, on a subnet of its own: 10.213.NUMBER.0/PREFIX.
 json network_request(const Run& run, int number, int prefix = 24);
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix = 24);
+// The request for an endpoint; for a global driver, with the subnet's address number `host`.
+json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host);
 // endpoint_create; `name` is unique within the case.
 Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name);
 // The same, a namespace, and join.

@@ -77,7 +77,13 @@ Status forgotten_network(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const Net kept, make_network(run, *driver, 0));
+  const size_t with_one = interfaces_here().size();
   SKEP_TRY_ASSIGN(const Net gone, make_network(run, *driver, 1));
+  if (interfaces_here().size() == with_one) {
+    SKEP_TRY(run.ok(driver->call(network("remove"), {{"network", gone.id}})));
+    SKEP_TRY(take_away(run, *driver, kept, {}));
+    return run.skip("the driver's networks have no links in the node's namespace to look for");
+  }
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, *driver, kept, "one"));
   const size_t before = interfaces_here().size();
   SKEP_TRY(restart(run, *driver, {kept}, {one}));

@@ -51,6 +51,10 @@ Status drift(Run& run) {
   SKEP_TRY(run.ok(before));
   SKEP_TRY(run.that(before.member("drift").empty(), "no drift of what was just made",
                     described(before), before));
+  if (interfaces_here() == not_the_drivers) {
+    SKEP_TRY(take_away(run, *driver, net, {one}));
+    return run.skip("the driver has no links in the node's namespace that could be set down");
+  }
   set_new_ones_down(not_the_drivers);
   const Outcome after = driver->call(network("check"), named(net, one));
   SKEP_TRY(run.ok(after));

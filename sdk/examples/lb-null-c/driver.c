@@ -7,7 +7,8 @@
  * read them back there in dump, check and stats.
  *
  * The state is one JSON document, SCOPE -> {"generation", "services": {ID: SERVICE}, "endpoints":
- * {ID: ..}}. Calls for one scope never overlap, but those for two do, and reads come at any moment:
+ * {ID: ..}, "pages"?: {"generation", "upsert"}}.
+ * Calls for one scope never overlap, but those for two do, and reads come at any moment:
  * hence the lock.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <arpa/inet.h>
@@ -176,8 +177,8 @@ static skep_status endpoint_attach(struct driver* self, const cJSON* request, cJ
   if (status == SKEP_OK) status = skep_id(request, "endpoint", &id, why);
   if (status == SKEP_OK) status = skep_texts(request, "addresses", &addresses, why);
   if (status == SKEP_OK) status = skep_integer(request, "ifindex", 1, INT32_MAX, &index, why);
-  static const char* const texts[] = {"netns", "cgroup", "mac"};
-  for (int i = 0; i < 3 && status == SKEP_OK; ++i) {
+  static const char* const texts[] = {"netns", "cgroup", "mac", "interface"};
+  for (int i = 0; i < 4 && status == SKEP_OK; ++i) {
     if (skep_member(request, texts[i])) status = skep_text(request, texts[i], &ignored, why);
   }
   if (status != SKEP_OK) return status;
@@ -187,9 +188,10 @@ static skep_status endpoint_attach(struct driver* self, const cJSON* request, cJ
     }
   }
   /* What makes it this endpoint; members of a later contract are not. */
-  static const char* const known[] = {"netns", "cgroup", "mac", "addresses", "ifindex"};
+  static const char* const known[] = {"netns",     "cgroup",    "mac",
+                                      "interface", "addresses", "ifindex"};
   cJSON* asked = cJSON_CreateObject();
-  for (int i = 0; i < 5; ++i) {
+  for (int i = 0; i < 6; ++i) {
     if (skep_member(request, known[i])) put(asked, known[i], skep_member(request, known[i]));
   }
   pthread_mutex_lock(&self->lock);
@@ -254,10 +256,11 @@ struct change {
   const char* scope;
   int64_t base, generation;
   const cJSON *upsert, *remove;
+  int more; /* another page of this full state follows */
 };
 
 static skep_status read_change(const cJSON* request, struct change* change, skep_failure* why) {
-  *change = (struct change){NULL, -1, -1, NULL, NULL};
+  *change = (struct change){NULL, -1, -1, NULL, NULL, 0};
   skep_status status = skep_id(request, "scope", &change->scope, why);
   if (status == SKEP_OK) {
     status = skep_integer(request, "base_generation", 0, generation_max, &change->base, why);
@@ -268,6 +271,14 @@ static skep_status read_change(const cJSON* request, struct change* change, skep
   if (status == SKEP_OK) status = list_of(request, "upsert", &change->upsert, why);
   if (status == SKEP_OK && skep_member(request, "remove")) {
     status = skep_texts(request, "remove", &change->remove, why);
+  }
+  const cJSON* more = skep_member(request, "more");
+  change->more = cJSON_IsTrue(more);
+  if (status == SKEP_OK && more != NULL && !cJSON_IsBool(more)) {
+    return skep_fail(why, SKEP_E_INVALID, "\"more\" must be true or false");
+  }
+  if (status == SKEP_OK && change->more && change->base != 0) {
+    return skep_fail(why, SKEP_E_INVALID, "\"more\" needs \"base_generation\" 0");
   }
   const cJSON* service;
   cJSON_ArrayForEach(service, change->upsert) {
@@ -309,13 +320,38 @@ static skep_status apply_locked(struct driver* self, const struct change* change
   return SKEP_OK;
 }
 
+/* Takes the scope's earlier pages, if they belong to this change, and adds its services. The caller
+ * owns the result. */
+static cJSON* gather_pages(struct driver* self, const struct change* change) {
+  cJSON* pages = cJSON_DetachItemFromObjectCaseSensitive(scope_of(self, change->scope), "pages");
+  if (change->base != 0 || generation_of(pages) != change->generation) {
+    cJSON_Delete(pages);
+    pages = cJSON_CreateObject();
+    cJSON_AddNumberToObject(pages, "generation", (double)change->generation);
+    cJSON_AddArrayToObject(pages, "upsert");
+  }
+  const cJSON* service;
+  cJSON_ArrayForEach(service, change->upsert) {
+    cJSON_AddItemToArray(part(pages, "upsert"), cJSON_Duplicate(service, 1));
+  }
+  return pages;
+}
+
 static skep_status apply(struct driver* self, const cJSON* request, cJSON* reply,
                          skep_failure* why) {
   struct change change;
   skep_status status = read_change(request, &change, why);
   if (status != SKEP_OK) return status;
   pthread_mutex_lock(&self->lock);
-  status = apply_locked(self, &change, reply, why);
+  cJSON* pages = gather_pages(self, &change);
+  if (change.more) {
+    cJSON_AddItemToObject(scope_made(self, change.scope), "pages", pages);
+    cJSON_AddNumberToObject(reply, "generation", 0);
+  } else {
+    change.upsert = part(pages, "upsert");
+    status = apply_locked(self, &change, reply, why);
+    cJSON_Delete(pages);
+  }
   pthread_mutex_unlock(&self->lock);
   return status;
 }

@@ -295,12 +295,15 @@ class Bridges : public NetworkDriver {
     }
     // Each of these may be repeated, so a join that was cut off is completed by the next one.
     ip_({"link", "set", port, "master", network.device(), "up"});
+    if (request.isolated) ip_({"link", "set", port, "type", "bridge_slave", "isolated", "on"});
     const Inside inside(request.netns);
     ip_({"link", "set", "lo", "up"});
     ip_({"address", "replace", network.subnet.text_of_host(endpoint.address), "dev",
          request.interface});
     ip_({"link", "set", request.interface, "up"});
-    ip_({"route", "replace", "default", "via", Ipv4Subnet::text_of(network.gateway)});
+    if (request.default_route) {
+      ip_({"route", "replace", "default", "via", Ipv4Subnet::text_of(network.gateway)});
+    }
     return request.interface;
   }
 

@@ -6,6 +6,9 @@
  * SKEP_E_PRECONDITION, and the host sends the full state; a generation that is not newer than the present
  * one changes nothing and succeeds. Within an apply, add comes before remove, unchanged entries are not
  * touched (their flows survive), and no new flow goes to a backend that is gone or draining.
+ * A full state may come in pages: each has base 0 and the same generation, and all but the last say "more".
+ * Nothing is removed, and the generation is not in force, before the last; another generation drops the pages.
+ * The reply to a page with "more" is {"generation": 0}.
  *
  * Kernel state outlives driver and host. After a restart the host sends the full state and the driver
  * adopts what stands; only release takes it away. probe tries the kernel's feature for real and answers
@@ -29,17 +32,20 @@ typedef struct skep_lb_1 {
   uint32_t struct_size;
   uint32_t reserved;
   /* {"scope", "endpoint": ID, "netns"?: PATH, "cgroup"?: PATH, "ifindex"?: N (host side), "addresses": [CIDR..],
-   * "mac"?: MAC} -> {}. From now on this endpoint's connections to the scope's virtual IPs are balanced. The
-   * node itself is an endpoint of "ingress". Idempotent; other arguments: SKEP_E_EXISTS. 10 s. */
+   * "mac"?: MAC, "interface"?: NAME (in netns)} -> {}. From now on this endpoint's connections to the scope's
+   * virtual IPs are balanced. The node itself is an endpoint of "ingress": without netns, with the interface and
+   * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s. */
   skep_call endpoint_attach;
   /* {"scope", "endpoint"} -> {}. Unknown endpoint, or a namespace that is gone, is success. 10 s. */
   skep_call endpoint_detach;
-  /* {"scope", "base_generation": N, "generation": N, "upsert"?: [SERVICE..], "remove"?: [SERVICE-ID..]}
+  /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..], "remove"?: [SERVICE-ID..]}
    * -> {"generation": N (the one in force now)}.
    * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp", "published": N,
    *  "target": N, "mode"?: "ingress"|"host"}], "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
    *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID, "weight"?: N (1),
-   *  "state"?: "active" (default) | "draining"}]}.
+   *  "state"?: "active" (default) | "draining", "node_address"?: IP, "mac"?: MAC}]}.
+   * No ports beside vips means every port. In "ingress" a backend's address is on the bridge of the node at
+   * node_address, and means something on that node only.
    * Some entries failed: SKEP_E_INTERNAL, detail {"failed": [{"service", "reason"}]}; the others are in force,
    * the generation is not. 2 s for 1 000 services. */
   skep_call apply;
@@ -56,6 +62,10 @@ typedef struct skep_lb_1 {
   skep_call stats;
   /* {"scope"} -> {}. Takes all state of the scope out of the kernel. Unknown is success. */
   skep_call release;
+  /* Capability needs_fabric. {"scope", "fabric": the reply of skep.network/1 fabric} -> {}. Comes
+   * before the scope's first apply, and again when the fabric has changed. A kind that the driver can't work
+   * with: SKEP_E_PRECONDITION. */
+  skep_call fabric_set;
 } skep_lb_1;
 
 #ifdef __cplusplus

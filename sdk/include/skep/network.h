@@ -5,8 +5,13 @@
  * state outlives host and driver; restore() adopts it.
  *
  * A driver whose capabilities say {"scope": "local"} serves networks that live on one node alone and
- * gives out addresses itself; one with "global" is handed addresses. The calls for global networks
- * (allocate, peers_apply, vips_apply, fabric, ...) are appended to this table with the overlay.
+ * gives out addresses itself; one with "global" is handed addresses. Only a global driver has the calls
+ * from peers_apply on.
+ *
+ * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
+ * skep/lb.h: base 0 is the full set and may come in pages. All have the form
+ * {"base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [ENTRY..], "remove"?: [KEY..]}
+ * -> {"generation": N (the one in force now)}. After a restart the kernel's entries stay until a full set comes.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_NETWORK_H
 #define SKEP_NETWORK_H
@@ -21,8 +26,11 @@ extern "C" {
 typedef struct skep_network_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {}}
-   * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}. Same again: same answer. */
+  /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {},
+   *  "ingress"?: BOOL, "tunnel"?: {"id": N, "port": N (UDP), "local": IP (this node's)}}
+   * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}. Same again: same answer.
+   * A global driver gets subnet, gateway and tunnel; a repetition with another "local" moves the tunnel there.
+   * The ingress network has no endpoints and the tunnel id 0: creating it creates the fabric. */
   skep_call create;
   /* {"network"} -> {}. With endpoints left: SKEP_E_PRECONDITION. Unknown is success. Nothing remains. */
   skep_call remove;
@@ -32,8 +40,9 @@ typedef struct skep_network_1 {
   skep_call endpoint_create;
   /* {"network", "endpoint"} -> {}. Frees the address. Unknown is success. */
   skep_call endpoint_remove;
-  /* {"network", "endpoint", "netns": PATH, "interface": "eth0"} -> {"interface": NAME}. The interface is
-   * up, has its address, and the default route leads to the gateway. Idempotent by (endpoint, netns). */
+  /* {"network", "endpoint", "netns": PATH, "interface": "eth0", "default_route"?: BOOL (true), "isolated"?: BOOL}
+   * -> {"interface": NAME}. The interface is up and has its address; with default_route, that route leads to the
+   * gateway. Isolated endpoints of a local network don't reach each other. Idempotent by (endpoint, netns). */
   skep_call join;
   /* {"network", "endpoint", "netns"?: PATH} -> {}. The namespace being gone already is success. */
   skep_call leave;
@@ -42,6 +51,21 @@ typedef struct skep_network_1 {
   /* {} -> {"networks": [{"network", "subnet", "gateway", "device"}], "endpoints": [{"network", "endpoint",
    * "address", "mac"}]}. */
   skep_call list;
+  /* With "network". The endpoints on other nodes. ENTRY = {"endpoint": ID (the key), "address": IP, "mac": MAC,
+   * "node_address": IP}. An address may pass from a removed entry to an upserted one. 5 s for 1 000 entries. */
+  skep_call peers_apply;
+  /* The nodes of the cluster, this one too: only they may send into the tunnels. One set for the whole driver.
+   * ENTRY = {"node": ID (the key), "address": IP}. */
+  skep_call nodes_apply;
+  /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses the connections that
+   * no balancer took. ENTRY = {"service": ID (the key), "address": IP}. */
+  skep_call vips_apply;
+  /* {"network"} -> {"kind", "device": NAME, "address": IP, "mtu": N, "netns"?: PATH (default: the node's)}.
+   * The device that carries the network between nodes, for a balancer. Kind "vxlan-external", of the ingress
+   * network: it sends any packet of up to mtu bytes from this address, and the sender chooses node and tunnel id.
+   * Kind "vxlan-bridged", of an overlay: each endpoint is a veth whose other end is in netns, and a frame that
+   * arrives for an endpoint's MAC may be handed to it directly. */
+  skep_call fabric;
 } skep_network_1;
 
 #ifdef __cplusplus

@@ -84,7 +84,7 @@ foreach(mistake
     nothing attaches-otherwise detach-of-unknown-fails always-drifts release-keeps one-scope-for-all
     applies-older takes-any-base full-state-adds removes-first one-bad-entry-stops-all
     partial-takes-the-generation ignores-weights ignores-draining slow-with-many
-    removal-of-unknown-fails remembers-the-generation-alone)
+    removal-of-unknown-fails remembers-the-generation-alone every-page-is-the-last)
   wrong_driver(balancer ${mistake})
 endforeach()
 foreach(mistake
@@ -93,7 +93,8 @@ foreach(mistake
     remove-keeps-the-bridge remove-keeps-its-rules join-is-not-idempotent joins-the-wrong-namespace
     join-leaves-it-down join-without-a-route join-without-the-address leave-wants-the-namespace check-knows-everybody
     check-sees-nothing check-always-drifts restored-addresses-are-free sweeps-before-restore-done
-    sweeps-what-was-named never-sweeps null-is-a-value ports-are-isolated removes-only-what-it-remembers)
+    sweeps-what-was-named never-sweeps null-is-a-value ports-are-isolated removes-only-what-it-remembers
+    join-always-routes)
   wrong_driver(networks ${mistake})
 endforeach()
 foreach(mistake

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "skep/cpp/lb.hpp"
+#include "tests/fakes/wrong/rewritten.hpp"
 #include "tests/fakes/wrong/wrong.hpp"
 
 namespace wrong_driver {
@@ -177,7 +178,10 @@ int64_t Balancer::apply(const LbApply& request) {
 }  // namespace
 
 const skep_instance* make(const skep_host* host) {
-  return skep::sdk::make_instance<Balancer>(host);
+  const skep_instance* const instance = skep::sdk::make_instance<Balancer>(host);
+  if (instance == nullptr || !wrong("every-page-is-the-last")) return instance;
+  return rewritten<skep_lb_1, &skep_lb_1::apply>(instance, SKEP_LB_1, R"("more":true)",
+                                                 R"("more":false)");
 }
 
 }  // namespace wrong_driver

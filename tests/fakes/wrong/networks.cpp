@@ -13,6 +13,7 @@
 #undef SKEP_PLUGIN
 #define SKEP_PLUGIN(...) static_assert(true)
 #include "sdk/examples/net-ip/driver.cpp"
+#include "tests/fakes/wrong/rewritten.hpp"
 #include "tests/fakes/wrong/wrong.hpp"
 
 namespace wrong_driver {
@@ -152,6 +153,7 @@ std::string Networks::join(const JoinEndpoint& request) {
     throw Failure(SKEP_E_EXISTS, "endpoint " + request.endpoint + " has joined");
   }
   JoinEndpoint where = request;
+  if (wrong("join-always-routes")) where.default_route = true;
   if (wrong("joins-the-wrong-namespace")) where.netns = "/proc/thread-self/ns/net";
   const std::string interface = Bridges::join(where);
   if (wrong("ports-are-isolated")) {
@@ -165,37 +167,13 @@ std::string Networks::join(const JoinEndpoint& request) {
   return interface;
 }
 
-// The contract's null is taken away by the wrapper, so this mistake is made before it.
-skep_call right_endpoint_create = nullptr;
-
-skep_status null_is_a_value(void* self, skep_op* op, skep_str request) {
-  std::string text(request.ptr == nullptr ? "" : request.ptr, request.len);
-  for (size_t at = 0; (at = text.find(":null", at)) != std::string::npos;)
-    text.replace(at, 5, ":0");
-  return right_endpoint_create(self, op, {text.data(), text.size()});
-}
-
-const void* (*right_interface)(void*, const char*) = nullptr;
-
-const void* wrong_interface(void* self, const char* id) {
-  const void* const right = right_interface(self, id);
-  if (right == nullptr || std::string_view(id) != SKEP_NETWORK_1) return right;
-  static skep_network_1 table = *static_cast<const skep_network_1*>(right);
-  right_endpoint_create = static_cast<const skep_network_1*>(right)->endpoint_create;
-  table.endpoint_create = null_is_a_value;
-  return &table;
-}
-
 }  // namespace
 
 const skep_instance* make(const skep_host* host) {
   const skep_instance* const instance = skep::sdk::make_instance<Networks>(host);
   if (instance == nullptr || !wrong("null-is-a-value")) return instance;
-  static skep_instance changed;
-  changed = *instance;
-  right_interface = instance->get_interface;
-  changed.get_interface = wrong_interface;
-  return &changed;
+  return rewritten<skep_network_1, &skep_network_1::endpoint_create>(instance, SKEP_NETWORK_1,
+                                                                     ":null", ":0");
 }
 
 }  // namespace wrong_driver

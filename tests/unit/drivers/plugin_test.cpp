@@ -51,7 +51,7 @@ const Operation until_cancelled{
     SKEP_TEST_BEHAVIOUR, "until_cancelled", offsetof(skep_test_behaviour, until_cancelled), {}};
 
 // The fake in C on a loop of its own; each test runs once for each mode.
-struct Fixture {
+struct OnePlugin {
   const Isolation isolation = GENERATE(Isolation::in_process, Isolation::process);
   Place place;
   asio::io_context loop;
@@ -89,12 +89,12 @@ CallOptions within_ms(int64_t milliseconds) {
 
 }  // namespace
 
-TEST_CASE_METHOD(Fixture, "a reply comes from inside the call or from a later thread") {
+TEST_CASE_METHOD(OnePlugin, "a reply comes from inside the call or from a later thread") {
   CHECK(call(echo) == Reply("{\"a\":1}"));
   CHECK(call(echo_later) == Reply("{\"a\":1}"));
 }
 
-TEST_CASE_METHOD(Fixture, "a driver's error keeps its kind, and a broken promise is internal") {
+TEST_CASE_METHOD(OnePlugin, "a driver's error keeps its kind, and a broken promise is internal") {
   CHECK(call(fails).error().kind == ErrorKind::busy);
   CHECK(call(lies).error().kind == ErrorKind::internal);
   CHECK(call(SKEP_OPERATION(SKEP_BASE_1, skep_base_1, dump)).error().kind ==
@@ -105,12 +105,12 @@ TEST_CASE_METHOD(Fixture, "a driver's error keeps its kind, and a broken promise
   CHECK(run(loop, plugin->call(echo, key, "{}", {})).error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE_METHOD(Fixture, "a second completion changes nothing") {
+TEST_CASE_METHOD(OnePlugin, "a second completion changes nothing") {
   CHECK(call(twice) == Reply("\"first\""));
   CHECK(call(echo) == Reply("{\"a\":1}"));
 }
 
-TEST_CASE_METHOD(Fixture, "an exception that crosses is the call's error") {
+TEST_CASE_METHOD(OnePlugin, "an exception that crosses is the call's error") {
   const Operation misbehave{
       SKEP_TEST_CRASHES, "misbehave", offsetof(skep_test_crashes, misbehave), {}};
   plugin = open("fake-crashes");
@@ -122,14 +122,14 @@ TEST_CASE_METHOD(Fixture, "an exception that crosses is the call's error") {
   CHECK(number.error().kind == ErrorKind::internal);
 }
 
-TEST_CASE_METHOD(Fixture, "a driver without skep.base/1 is refused") {
+TEST_CASE_METHOD(OnePlugin, "a driver without skep.base/1 is refused") {
   const auto opened =
       run(loop, Plugin::open(plugin_config("throws", "fake-throws", isolation), place.place()));
   REQUIRE_FALSE(opened.has_value());
   CHECK(opened.error().message.find("has no skep.base/1") != std::string::npos);
 }
 
-TEST_CASE_METHOD(Fixture, "a passed deadline ends the wait and cancels the operation") {
+TEST_CASE_METHOD(OnePlugin, "a passed deadline ends the wait and cancels the operation") {
   const Reply reply = call(until_cancelled, within_ms(30));
   REQUIRE_FALSE(reply.has_value());
   CHECK(reply.error().kind == ErrorKind::deadline);
@@ -139,7 +139,7 @@ TEST_CASE_METHOD(Fixture, "a passed deadline ends the wait and cancels the opera
   CHECK(std::chrono::steady_clock::now() - start < std::chrono::seconds(4));
 }
 
-TEST_CASE_METHOD(Fixture, "cancelling the coroutine gives cancelled and tells the driver") {
+TEST_CASE_METHOD(OnePlugin, "cancelling the coroutine gives cancelled and tells the driver") {
   asio::cancellation_signal signal;
   std::optional<Reply> reply;
   asio::co_spawn(loop, plugin->call(until_cancelled, "", "{}", within_ms(-1)),
@@ -155,7 +155,7 @@ TEST_CASE_METHOD(Fixture, "cancelling the coroutine gives cancelled and tells th
   plugin.reset();  // ends, because the operation saw that it was cancelled
 }
 
-TEST_CASE_METHOD(Fixture, "ending a plugin wakes who waits for it") {
+TEST_CASE_METHOD(OnePlugin, "ending a plugin wakes who waits for it") {
   std::vector<Reply> replies;
   start(until_cancelled, "", "{}", replies, within_ms(-1));
   asio::steady_timer later(loop, std::chrono::milliseconds(20));
@@ -179,7 +179,7 @@ TEST_CASE("a loop that goes before its plugin takes its waiting coroutines along
   plugin.reset();
 }
 
-TEST_CASE_METHOD(Fixture, "calls with one key never overlap, others do") {
+TEST_CASE_METHOD(OnePlugin, "calls with one key never overlap, others do") {
   std::vector<Reply> replies;
   for (int i = 0; i < 4; ++i) start(sleeps, "same", "{}", replies);
   until_count(replies, 4);
@@ -190,7 +190,7 @@ TEST_CASE_METHOD(Fixture, "calls with one key never overlap, others do") {
   CHECK(std::stoi(*replies.back()) > 1);
 }
 
-TEST_CASE_METHOD(Fixture, "calls with one key keep their order") {
+TEST_CASE_METHOD(OnePlugin, "calls with one key keep their order") {
   std::vector<Reply> replies;
   std::string expected;
   for (int i = 0; i < 200; ++i) {
@@ -202,14 +202,14 @@ TEST_CASE_METHOD(Fixture, "calls with one key keep their order") {
   CHECK(replies.back() == Reply(expected));
 }
 
-TEST_CASE_METHOD(Fixture, "a hundred calls at once use no more than the bounded threads") {
+TEST_CASE_METHOD(OnePlugin, "a hundred calls at once use no more than the bounded threads") {
   std::vector<Reply> replies;
   for (int i = 0; i < 100; ++i) start(sleeps, "", "{}", replies);
   until_count(replies, 100);
   CHECK(std::stoi(*replies.back()) <= 32);
 }
 
-TEST_CASE_METHOD(Fixture, "items of a stream come in order and before its end") {
+TEST_CASE_METHOD(OnePlugin, "items of a stream come in order and before its end") {
   std::vector<std::string> seen;
   CallOptions options;
   options.on_item = [&](std::string_view item) { seen.emplace_back(item); };
@@ -218,7 +218,7 @@ TEST_CASE_METHOD(Fixture, "items of a stream come in order and before its end") 
   for (size_t i = 0; i < seen.size(); ++i) CHECK(seen[i] == "{\"n\":" + std::to_string(i) + "}");
 }
 
-TEST_CASE_METHOD(Fixture, "a call that waits for its key until its deadline costs no life") {
+TEST_CASE_METHOD(OnePlugin, "a call that waits for its key until its deadline costs no life") {
   std::vector<Reply> replies;
   for (int i = 0; i < 20; ++i) start(sleeps, "k", "{}", replies);  // one second in all
   Reply late = skep::fail(ErrorKind::internal, "");

@@ -42,7 +42,7 @@ using Reply = Result<std::string>;
 using std::chrono::steady_clock;
 using namespace std::chrono_literals;
 
-const Operation echo{SKEP_TEST_CRASHES, "echo", offsetof(skep_test_crashes, echo), {}};
+const Operation echo_call{SKEP_TEST_CRASHES, "echo", offsetof(skep_test_crashes, echo), {}};
 const Operation misbehave{
     SKEP_TEST_CRASHES, "misbehave", offsetof(skep_test_crashes, misbehave), {}};
 const Operation history{SKEP_TEST_KEEPER, "history", offsetof(skep_test_keeper, history), {}};
@@ -57,7 +57,7 @@ CallOptions within(std::chrono::milliseconds limit) {
   return options;
 }
 
-struct Fixture {
+struct Supervised {
   Place place;
   asio::io_context loop;
   int changes = 0;
@@ -150,7 +150,7 @@ const std::string restored = "\"configure; restore a; restore gone; restore b; d
 
 }  // namespace
 
-TEST_CASE_METHOD(Fixture, "however a driver dies, its call says so and the next one is served") {
+TEST_CASE_METHOD(Supervised, "however a driver dies, its call says so and the next one is served") {
   struct Row {
     const char* way;
     ErrorKind kind;
@@ -193,24 +193,24 @@ TEST_CASE_METHOD(Fixture, "however a driver dies, its call says so and the next 
     REQUIRE(until(
         loop, [&] { return plugin->report().restarts == 1; }, 3s));
   }
-  CHECK(call(echo, "\"alive\"") == Reply("\"alive\""));
+  CHECK(call(echo_call, "\"alive\"") == Reply("\"alive\""));
   CHECK((plugin->report().pid != first) == row.dies);
   CHECK(plugin->report().state == RunState::serving);
 }
 
-TEST_CASE_METHOD(Fixture, "a driver that is killed serves again within 50 ms") {
+TEST_CASE_METHOD(Supervised, "a driver that is killed serves again within 50 ms") {
   open("fake-crashes");
   const auto killed = steady_clock::now();
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
   REQUIRE(until(loop, [&] { return plugin->report().restarts == 1; }));
-  CHECK(call(echo, "1") == Reply("1"));
+  CHECK(call(echo_call, "1") == Reply("1"));
   const auto took =
       std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - killed);
   WARN("a killed driver served again after " << took.count() << " ms");
   CHECK(took < 500ms);  // 50 on a machine that does nothing else
 }
 
-TEST_CASE_METHOD(Fixture, "objects are restored in order before any other call, at each start") {
+TEST_CASE_METHOD(Supervised, "objects are restored in order before any other call, at each start") {
   open("fake-keeper");
   std::vector<std::string> gone;
   const RestoreSource source = [&] {
@@ -229,7 +229,8 @@ TEST_CASE_METHOD(Fixture, "objects are restored in order before any other call, 
   CHECK(gone.size() == 2);
 }
 
-TEST_CASE_METHOD(Fixture, "a driver whose objects aren't all known hears no end of its restores") {
+TEST_CASE_METHOD(Supervised,
+                 "a driver whose objects aren't all known hears no end of its restores") {
   open("fake-keeper");
   const RestoreSource source = [] {
     RestorePlan made = plan();
@@ -240,7 +241,7 @@ TEST_CASE_METHOD(Fixture, "a driver whose objects aren't all known hears no end 
   CHECK(told() == "\"configure; restore a; restore gone; restore b\"");
 }
 
-TEST_CASE_METHOD(Fixture, "nothing is restored once the owner of the objects has gone") {
+TEST_CASE_METHOD(Supervised, "nothing is restored once the owner of the objects has gone") {
   open("fake-keeper");
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   plugin->forget_source();
@@ -248,7 +249,8 @@ TEST_CASE_METHOD(Fixture, "nothing is restored once the owner of the objects has
   CHECK(told() == "\"configure\"");
 }
 
-TEST_CASE_METHOD(Fixture, "every call in flight ends when the driver dies, also one that waits") {
+TEST_CASE_METHOD(Supervised,
+                 "every call in flight ends when the driver dies, also one that waits") {
   open("fake-keeper");
   std::vector<Reply> replies;
   for (int i = 0; i < 3; ++i) {
@@ -265,7 +267,7 @@ TEST_CASE_METHOD(Fixture, "every call in flight ends when the driver dies, also 
   }
 }
 
-TEST_CASE_METHOD(Fixture, "a wait beyond its deadline is cancelled, and costs no life") {
+TEST_CASE_METHOD(Supervised, "a wait beyond its deadline is cancelled, and costs no life") {
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
   CHECK(call(wait, "{}", within(30ms)).error().kind == ErrorKind::deadline);
@@ -274,7 +276,7 @@ TEST_CASE_METHOD(Fixture, "a wait beyond its deadline is cancelled, and costs no
   CHECK(plugin->report().pid == first);
 }
 
-TEST_CASE_METHOD(Fixture, "a caller that goes early leaves the driver the time it was given") {
+TEST_CASE_METHOD(Supervised, "a caller that goes early leaves the driver the time it was given") {
   open("fake-keeper");
   asio::cancellation_signal signal;
   bool ended = false;
@@ -291,7 +293,8 @@ TEST_CASE_METHOD(Fixture, "a caller that goes early leaves the driver the time i
   CHECK(steady_clock::now() - gone > 1300ms);  // the deadline, and half a second
 }
 
-TEST_CASE_METHOD(Fixture, "a call that comes while the driver is away waits within its deadline") {
+TEST_CASE_METHOD(Supervised,
+                 "a call that comes while the driver is away waits within its deadline") {
   const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
@@ -305,7 +308,7 @@ TEST_CASE_METHOD(Fixture, "a call that comes while the driver is away waits with
   CHECK(call(history) == Reply("\"configure\""));
 }
 
-TEST_CASE_METHOD(Fixture, "five losses make a driver unhealthy; a reload heals it") {
+TEST_CASE_METHOD(Supervised, "five losses make a driver unhealthy; a reload heals it") {
   open("fake-keeper");
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   for (int i = 0; i < 5; ++i) {
@@ -332,7 +335,7 @@ TEST_CASE_METHOD(Fixture, "five losses make a driver unhealthy; a reload heals i
   CHECK(told() == restored);
 }
 
-TEST_CASE_METHOD(Fixture, "calls that wait for a driver are refused when the breaker opens") {
+TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the breaker opens") {
   const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
@@ -343,7 +346,7 @@ TEST_CASE_METHOD(Fixture, "calls that wait for a driver are refused when the bre
   CHECK(refused.error().message.find("exited with code 3") != std::string::npos);
 }
 
-TEST_CASE_METHOD(Fixture, "a driver that dies at its start is unhealthy, not refused") {
+TEST_CASE_METHOD(Supervised, "a driver that dies at its start is unhealthy, not refused") {
   const std::string where = GENERATE("configure", "restore", "done");
   const std::string marker = place.folder + "/marker";
   std::ofstream(marker) << "x";
@@ -358,7 +361,7 @@ TEST_CASE_METHOD(Fixture, "a driver that dies at its start is unhealthy, not ref
   CHECK(told() == restored);
 }
 
-TEST_CASE_METHOD(Fixture, "a reload moves the objects to a new process and ends the old one") {
+TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and ends the old one") {
   open("fake-keeper", R"({"size": 1})");
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   const pid_t old = plugin->report().pid;
@@ -378,7 +381,7 @@ TEST_CASE_METHOD(Fixture, "a reload moves the objects to a new process and ends 
   CHECK(plugin->report().recent_losses == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "a reload that fails leaves the old process serving") {
+TEST_CASE_METHOD(Supervised, "a reload that fails leaves the old process serving") {
   open("fake-keeper", R"({"size": 1})");
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   const pid_t old = plugin->report().pid;
@@ -401,7 +404,8 @@ TEST_CASE_METHOD(Fixture, "a reload that fails leaves the old process serving") 
   CHECK(told() == restored);
 }
 
-TEST_CASE_METHOD(Fixture, "a configuration is checked against the driver's schema, in both modes") {
+TEST_CASE_METHOD(Supervised,
+                 "a configuration is checked against the driver's schema, in both modes") {
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   const auto refusal = [&](const std::string& fake, const std::string& config) {
     const auto opened = try_open(plugin_config("fake", fake, isolation, config));
@@ -418,7 +422,7 @@ TEST_CASE_METHOD(Fixture, "a configuration is checked against the driver's schem
         std::string::npos);
 }
 
-TEST_CASE_METHOD(Fixture,
+TEST_CASE_METHOD(Supervised,
                  "a driver with a run time of its own is refused in the daemon's process") {
   const auto inside = try_open(plugin_config("fake", "fake-own-run-time", Isolation::in_process));
   REQUIRE_FALSE(inside.has_value());
@@ -427,7 +431,7 @@ TEST_CASE_METHOD(Fixture,
   CHECK(told() == "\"configure\"");
 }
 
-TEST_CASE_METHOD(Fixture, "only shipped drivers of the trusted kinds run inside by themselves") {
+TEST_CASE_METHOD(Supervised, "only shipped drivers of the trusted kinds run inside by themselves") {
   PluginConfig config = plugin_config("fake", "fake-lb", Isolation::process);
   config.isolation.reset();
   open(config);
@@ -442,7 +446,8 @@ TEST_CASE_METHOD(Fixture, "only shipped drivers of the trusted kinds run inside 
   CHECK(plugin->isolation() == Isolation::process);
 }
 
-TEST_CASE_METHOD(Fixture, "the log level of a driver can be changed while it runs, in both modes") {
+TEST_CASE_METHOD(Supervised,
+                 "the log level of a driver can be changed while it runs, in both modes") {
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   const auto turns = [&](int64_t value) {
@@ -464,7 +469,7 @@ TEST_CASE_METHOD(Fixture, "the log level of a driver can be changed while it run
   CHECK(turns(9));
 }
 
-TEST_CASE_METHOD(Fixture, "calls are counted with their errors, in both modes") {
+TEST_CASE_METHOD(Supervised, "calls are counted with their errors, in both modes") {
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   CHECK(call(history).has_value());
@@ -476,7 +481,8 @@ TEST_CASE_METHOD(Fixture, "calls are counted with their errors, in both modes") 
   CHECK(all.at("skep.x-keep/1 wait").in_flight == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "in the daemon's process a reload is a reconfiguration, or a conflict") {
+TEST_CASE_METHOD(Supervised,
+                 "in the daemon's process a reload is a reconfiguration, or a conflict") {
   open(plugin_config("fake", "fake-keeper", Isolation::in_process, R"({"size": 1})"));
   PluginConfig fresh = plugin->config();
   fresh.config = R"({"size": 2})";
@@ -490,7 +496,7 @@ TEST_CASE_METHOD(Fixture, "in the daemon's process a reload is a reconfiguration
   CHECK(plugin->config().config == R"({"size": 2})");
 }
 
-TEST_CASE_METHOD(Fixture, "an ended plugin leaves no process behind") {
+TEST_CASE_METHOD(Supervised, "an ended plugin leaves no process behind") {
   open("fake-keeper");
   const pid_t pid = plugin->report().pid;
   SECTION("in good order") {
@@ -505,7 +511,7 @@ TEST_CASE_METHOD(Fixture, "an ended plugin leaves no process behind") {
   }
 }
 
-TEST_CASE_METHOD(Fixture, "a helper program that is missing is told") {
+TEST_CASE_METHOD(Supervised, "a helper program that is missing is told") {
   skep::drivers::PluginPlace nowhere = place.place();
   nowhere.helper = "/does/not/exist";
   const auto opened =
@@ -515,7 +521,7 @@ TEST_CASE_METHOD(Fixture, "a helper program that is missing is told") {
 }
 
 // The answer and the end of the process come in one turn of the loop: it is kept busy meanwhile.
-TEST_CASE_METHOD(Fixture, "a driver that dies right after its first answer is started again") {
+TEST_CASE_METHOD(Supervised, "a driver that dies right after its first answer is started again") {
   const std::string marker = place.folder + "/marker";
   const std::string config =
       R"({"die": "configure", "how": "afterwards", "while": ")" + marker + "\"}";
@@ -558,7 +564,7 @@ TEST_CASE_METHOD(Fixture, "a driver that dies right after its first answer is st
   watching = false;
 }
 
-TEST_CASE_METHOD(Fixture,
+TEST_CASE_METHOD(Supervised,
                  "an attempt that fails after a reload has healed the driver says nothing") {
   const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "how": "hang", "while": ")" + marker + "\"}");
@@ -579,7 +585,7 @@ TEST_CASE_METHOD(Fixture,
   CHECK(plugin->report().recent_losses == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "an object whose restore takes a driver too long costs it no life") {
+TEST_CASE_METHOD(Supervised, "an object whose restore takes a driver too long costs it no life") {
   const std::string marker = place.folder + "/marker";
   std::ofstream(marker) << "x";
   open("fake-keeper", R"({"die": "restore", "how": "deadline", "while": ")" + marker + "\"}");
@@ -599,7 +605,7 @@ TEST_CASE_METHOD(Fixture, "an object whose restore takes a driver too long costs
   CHECK(plugin->report().restarts == 1);
 }
 
-TEST_CASE_METHOD(Fixture, "a call that comes between a driver's death and its notice waits") {
+TEST_CASE_METHOD(Supervised, "a call that comes between a driver's death and its notice waits") {
   open("fake-keeper");
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
   // Until the end has been seen, but nobody was told of it.
@@ -619,7 +625,8 @@ TEST_CASE_METHOD(Fixture, "a call that comes between a driver's death and its no
   CHECK(*reply == Reply("\"configure\""));
 }
 
-TEST_CASE_METHOD(Fixture, "pending calls of a driver that is ended are cancelled, in both modes") {
+TEST_CASE_METHOD(Supervised,
+                 "pending calls of a driver that is ended are cancelled, in both modes") {
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   std::optional<Reply> waited;
@@ -633,7 +640,7 @@ TEST_CASE_METHOD(Fixture, "pending calls of a driver that is ended are cancelled
   CHECK(waited->error().kind == ErrorKind::cancelled);
 }
 
-TEST_CASE_METHOD(Fixture, "in the daemon's process a changed file is not said to be taken up") {
+TEST_CASE_METHOD(Supervised, "in the daemon's process a changed file is not said to be taken up") {
   PluginConfig config = plugin_config("fake", "fake-keeper", Isolation::in_process);
   const std::string copy = place.folder + "/copy.so";
   std::filesystem::copy_file(config.path, copy);
@@ -655,7 +662,7 @@ TEST_CASE_METHOD(Fixture, "in the daemon's process a changed file is not said to
   CHECK(run(loop, plugin->reload(config)).error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE_METHOD(Fixture,
+TEST_CASE_METHOD(Supervised,
                  "a driver that does not even die is left behind, and another is started") {
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
@@ -676,7 +683,7 @@ TEST_CASE_METHOD(Fixture,
       loop, [&] { return kill(first, 0) != 0; }, 5s));  // reaped beside us
 }
 
-TEST_CASE_METHOD(Fixture,
+TEST_CASE_METHOD(Supervised,
                  "a call that comes while objects are restored waits for the last of them") {
   open("fake-keeper");
   std::optional<Status> back;
@@ -687,7 +694,8 @@ TEST_CASE_METHOD(Fixture,
   CHECK(back->has_value());
 }
 
-TEST_CASE_METHOD(Fixture, "calls wait until neither a restore nor a reload works on the objects") {
+TEST_CASE_METHOD(Supervised,
+                 "calls wait until neither a restore nor a reload works on the objects") {
   const std::string slow = place.folder + "/slow";
   const std::string slower = place.folder + "/slower";
   open("fake-keeper", lingers("restore", slow));
@@ -734,7 +742,8 @@ TEST_CASE_METHOD(Fixture, "calls wait until neither a restore nor a reload works
   }
 }
 
-TEST_CASE_METHOD(Fixture, "a reload that fails while the attempt it replaced is ended leaves one") {
+TEST_CASE_METHOD(Supervised,
+                 "a reload that fails while the attempt it replaced is ended leaves one") {
   const std::string slow = place.folder + "/slow";
   const std::string slower = place.folder + "/slower";
   const std::string config = lingers("configure", slow);

@@ -12,13 +12,13 @@
 
 namespace {
 
-using json = nlohmann::ordered_json;
+using nlohmann::ordered_json;
 using skep::host::Effect;
 using skep::host::Interface;
 using skep::host::Operation;
 
 // The members that a request must have, references followed.
-std::vector<std::string> required_members(const json& file, json request) {
+std::vector<std::string> required_members(const ordered_json& file, ordered_json request) {
   if (request.contains("$ref")) {
     const std::string target = request.at("$ref");
     request = file.at("definitions").at(target.substr(target.rfind('/') + 1));
@@ -39,7 +39,7 @@ TEST_CASE("there is a schema for each interface of the catalog and for no other,
 TEST_CASE("a schema has the operations of its table, in the table's order") {
   for (const Interface& interface : skep::host::interfaces()) {
     INFO(interface.id);
-    const json file = json::parse(skep::schema::schema_of(interface.id));
+    const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
     std::vector<std::string> published;
     for (const auto& [name, operation] : file.at("operations").items()) published.push_back(name);
     std::vector<std::string> wanted;
@@ -50,7 +50,7 @@ TEST_CASE("a schema has the operations of its table, in the table's order") {
 
 TEST_CASE("the member that names an operation's object is one that its request must have") {
   for (const Interface& interface : skep::host::interfaces()) {
-    const json file = json::parse(skep::schema::schema_of(interface.id));
+    const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
     for (const Operation& operation : interface.operations) {
       if (operation.key.empty()) continue;
       INFO(interface.id << " " << operation.name);
@@ -63,7 +63,7 @@ TEST_CASE("the member that names an operation's object is one that its request m
 
 TEST_CASE("streams and nothing else have items") {
   for (const Interface& interface : skep::host::interfaces()) {
-    const json file = json::parse(skep::schema::schema_of(interface.id));
+    const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
     for (const Operation& operation : interface.operations) {
       INFO(interface.id << " " << operation.name);
       CHECK(file.at("operations").at(std::string(operation.name)).contains("item") ==

@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 
+#include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -170,7 +171,7 @@ TEST_CASE("what the daemon asks a runtime driver is what the schemas say") {
 TEST_CASE("what the daemon asks a network driver is what the schemas say") {
   Recording driver;
   NetworkDriver network(driver.plugin());
-  driver.ok(network.capabilities());
+  driver.ok(network.is_global());
   skep::drivers::NetworkRequest small;
   small.network = "n1";
   small.name = "bridge";
@@ -180,6 +181,8 @@ TEST_CASE("what the daemon asks a network driver is what the schemas say") {
   full.gateway = "10.1.0.1";
   full.mtu = 1450;
   full.options = {{"color", "blue"}};
+  full.ingress = true;
+  full.tunnel = {0, 4790, "192.0.2.1"};
   driver.ok(network.create(full));
   skep::drivers::EndpointRequest endpoint;
   endpoint.network = "n1";
@@ -193,6 +196,14 @@ TEST_CASE("what the daemon asks a network driver is what the schemas say") {
   join.endpoint = "e1";
   join.netns = "/run/skep/netns/t";
   driver.ok(network.join(join));
+  join.default_route = false;
+  join.isolated = true;
+  driver.ok(network.join(join));
+  driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1"}}}));
+  driver.ok(
+      network.peers_apply("n1", {1, 2, {{"e2", "10.1.0.3", endpoint.mac, "192.0.2.2"}}, {"e3"}}));
+  driver.ok(network.vips_apply("n1", {0, 1, {{"s1", "10.1.0.4"}}}));
+  driver.ok(network.fabric("n1"));
   driver.ok(network.leave("n1", "e1", "/run/skep/netns/t"));
   driver.ok(network.leave("n1", "e1", ""));
   driver.ok(network.check("n1", "e1"));
@@ -203,4 +214,38 @@ TEST_CASE("what the daemon asks a network driver is what the schemas say") {
   const std::set<std::string> seen = driver.check();
   expect_all_of(SKEP_NETWORK_1, seen);
   CHECK(seen.contains("skep.base/1 capabilities"));
+}
+
+TEST_CASE("what the daemon asks a balancer is what the schemas say") {
+  Recording driver;
+  skep::drivers::BalancerDriver balancer(driver.plugin());
+  const std::string mac = "02:42:0a:01:00:02";
+  driver.ok(
+      balancer.fabric_set("ingress", std::string(find_canned(SKEP_NETWORK_1, "fabric")->reply)));
+  driver.ok(balancer.endpoint_attach({"ingress", "node", "", "skep0", "172.30.0.1/16"}));
+  driver.ok(
+      balancer.endpoint_attach({"n1", "e1", "/run/skep/netns/t", "eth1", "10.1.0.2/24", mac}));
+  const skep::drivers::BalancedService::Backend backend{"t1", "10.1.0.2", mac, "192.0.2.1", true};
+  driver.ok(balancer.apply("ingress", {0, 1, {{"s1", {}, {{"tcp", 8080, 80}}, {backend}}}}));
+  driver.ok(balancer.apply("n1", {1, 2, {{"s1", {"10.1.0.4"}, {}, {backend}}}, {"s2"}}));
+  driver.ok(balancer.cut("n1", "t1"));
+  driver.ok(balancer.endpoint_detach("n1", "e1"));
+  driver.ok(balancer.release("n1"));
+  CHECK(driver.check().contains("skep.lb/1 fabric_set"));
+}
+
+TEST_CASE(
+    "a full set that is too large for one message goes in pages, and a difference is refused") {
+  Recording driver;
+  NetworkDriver network(driver.plugin());
+  skep::drivers::NumberedChange<skep::drivers::NamedAddress> change{0, 2};
+  change.upsert.assign(8'000, {id + id, "192.0.2.1"});
+  driver.ok(network.nodes_apply(change));
+  change.base_generation = 1;
+  CHECK(driver.outcome(network.nodes_apply(change)).error().kind == skep::ErrorKind::precondition);
+  const std::vector<nlohmann::json> pages = driver.requests(SKEP_NETWORK_1);
+  REQUIRE(pages.size() == 2);
+  CHECK(pages[0].value("more", false));
+  CHECK_FALSE(pages[1].value("more", false));
+  CHECK(pages[0]["upsert"].size() + pages[1]["upsert"].size() == change.upsert.size());
 }

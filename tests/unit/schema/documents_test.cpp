@@ -7,6 +7,8 @@
 
 #include "sdk/schema/json_schema.hpp"
 
+#include "tests/unit/schema/recording.hpp"
+
 using Catch::Contains;
 using skep::ErrorKind;
 using skep::Status;
@@ -16,18 +18,8 @@ using skep::schema::Part;
 
 namespace {
 
-const Documents& documents() {
-  static const Documents all = [] {
-    auto loaded = Documents::load();
-    if (!loaded) throw std::runtime_error(loaded.error().message);
-    return std::move(*loaded);
-  }();
-  return all;
-}
-
-std::string told(const Status& status) {
-  return status ? "fits" : status.error().message;
-}
+using skep::test::documents;
+using skep::test::told;
 
 std::string volume(std::string_view operation, Part part, std::string_view text) {
   return told(documents().check("skep.volume/1", operation, part, text));

@@ -15,7 +15,8 @@ import sys
 SDK = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))), "sdk")
 
 # What stands on one side alone: {interface: {word: why}}.
-IN_SCHEMA_ALONE = {"skep.base/1": {"holders": "volume.h tells of its restore"}}
+IN_SCHEMA_ALONE = {"skep.base/1": {"holders": "volume.h tells of its restore"},
+                   "skep.lb/1": dict.fromkeys(["kind", "device", "mtu"], "network.h tells of the fabric")}
 IN_HEADER_ALONE = {
     "skep.lb/1": {"broken": "a state of skep.base/1 probe"},
     "skep.network/1": {"eth0": "an example"},

@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "daemon/drivers/plugin.hpp"
 #include "sdk/host/catalog.hpp"
@@ -78,6 +79,21 @@ class Recording {
   void ok(boost::asio::awaitable<T> work) {
     const T result = run(loop_, std::move(work));
     if (!result) FAIL_CHECK(result.error().message);
+  }
+
+  template <class T>
+  T outcome(boost::asio::awaitable<T> work) {
+    return run(loop_, std::move(work));
+  }
+
+  // The requests to one interface, in order.
+  std::vector<json> requests(std::string_view interface) const {
+    std::vector<json> all;
+    std::ifstream file(place_.folder + "/requests");
+    for (std::string line; std::getline(file, line);) {
+      if (line.starts_with(interface)) all.push_back(json::parse(line.substr(line.rfind('\t'))));
+    }
+    return all;
   }
 
   drivers::Plugin& plugin() { return *plugin_; }

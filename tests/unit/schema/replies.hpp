@@ -58,6 +58,11 @@ inline constexpr Canned canned[] = {
      R"({"networks":[{"network":"n","subnet":"10.0.0.0/24","gateway":"10.0.0.1","device":"b0"}],)"
      R"("endpoints":[{"network":"n","endpoint":"e","address":"10.0.0.2/24",)"
      R"("mac":"02:42:0a:00:00:02"}]})"},
+    {"skep.network/1", "peers_apply", R"({"generation":1})"},
+    {"skep.network/1", "nodes_apply", R"({"generation":1})"},
+    {"skep.network/1", "vips_apply", R"({"generation":1})"},
+    {"skep.network/1", "fabric",
+     R"({"kind":"vxlan-external","device":"f0","address":"192.0.2.1","mtu":1450})"},
     {"skep.lb/1", "apply", R"({"generation":1})"},
     {"skep.lb/1", "cut", R"({"cut":0})"},
     {"skep.lb/1", "connections", R"({"connections":0})"},

@@ -83,6 +83,44 @@ TEST_CASE("an apply moves a scope from its generation to the next, and only from
   }
 }
 
+TEST_CASE("the pages of a full state reach the driver as one change") {
+  Balancer host;
+  REQUIRE(host.apply(0, 1, json::array({Balancer::service("a")})).status == SKEP_OK);
+  json page = {{"scope", "ingress"}, {"base_generation", 0}, {"generation", 2}, {"more", true}};
+  page["upsert"] = json::array({Balancer::service("b")});
+  CHECK(host.lb(&skep_lb_1::apply, page).reply.at("generation") == 0);
+  CHECK(host.in_force() == Names{"a"});
+  const json last = json::array({Balancer::service("c")});
+
+  SECTION("the last page puts all in force") {
+    CHECK(host.apply(0, 2, last).reply.at("generation") == 2);
+    CHECK(host.in_force() == Names{"b", "c"});
+  }
+  SECTION("another generation drops the pages") {
+    host.apply(0, 3, last);
+    CHECK(host.in_force() == Names{"c"});
+  }
+  SECTION("release drops the pages") {
+    host.lb(&skep_lb_1::release, {{"scope", "ingress"}});
+    host.apply(0, 2, last);
+    CHECK(host.in_force() == Names{"c"});
+  }
+  SECTION("a difference has no pages") {
+    page["base_generation"] = 1;
+    CHECK(host.lb(&skep_lb_1::apply, page).status == SKEP_E_INVALID);
+  }
+}
+
+TEST_CASE("a backend's node address and MAC come back in a dump") {
+  Balancer host;
+  json service = Balancer::service("a");
+  service["backends"][0].update({{"node_address", "192.0.2.1"}, {"mac", "02:42:0a:00:00:02"}});
+  REQUIRE(host.apply(0, 1, json::array({service})).status == SKEP_OK);
+  json dumped = host.lb(&skep_lb_1::dump, {{"scope", "ingress"}}).reply["services"][0];
+  CHECK(dumped["backends"][0]["node_address"] == "192.0.2.1");
+  CHECK(dumped["backends"][0]["mac"] == "02:42:0a:00:00:02");
+}
+
 TEST_CASE("an endpoint is attached once, and otherwise is refused") {
   Balancer host;
   json request = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/24"}}};

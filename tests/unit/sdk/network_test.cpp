@@ -13,6 +13,7 @@ namespace {
 class Nowhere final : public NetworkDriver {
  public:
   CreatedNetwork create(const CreateNetwork& request) override {
+    last_create = request;
     CreatedNetwork created;
     created.mtu = request.mtu.value_or(1500);
     return created;
@@ -20,11 +21,22 @@ class Nowhere final : public NetworkDriver {
   void remove(const std::string& id) override { gone(id); }
   CreatedEndpoint endpoint_create(const CreateEndpoint& request) override { gone(request.network); }
   void endpoint_remove(const std::string&, const std::string& id) override { gone(id); }
-  std::string join(const JoinEndpoint& request) override { return request.interface; }
+  std::string join(const JoinEndpoint& request) override {
+    last_join = request;
+    return request.interface;
+  }
   void leave(const LeaveEndpoint& request) override { gone(request.endpoint); }
   std::vector<std::string> check(const std::string&, const std::string& id) override { gone(id); }
   NetworkList list() override { return {}; }
   void restore(const RestoreNetworkObject& request) override { gone(request.id); }
+  int64_t peers_apply(const Apply<Peer>& change) override {
+    peers = change.upsert;
+    return change.generation;
+  }
+
+  CreateNetwork last_create;
+  JoinEndpoint last_join;
+  std::vector<Peer> peers;
 
  private:
   [[noreturn]] static void gone(const std::string& id) {
@@ -90,6 +102,42 @@ TEST_CASE("a network's requests are checked before the driver, and absence is do
   CHECK(host.network(&skep_network_1::endpoint_create, endpoint).status == SKEP_E_NOTFOUND);
   CHECK(host.base(&skep_base_1::restore, {{"id", "n"}, {"handle", nullptr}}).status ==
         SKEP_E_NOTFOUND);
+}
+
+TEST_CASE("a tunnel and the options of a join reach the driver") {
+  Networks host;
+  json request = {{"network", "n"}, {"name", "mine"}, {"ingress", true}};
+  request["tunnel"] = {{"id", 0}, {"port", 4790}, {"local", "192.0.2.1"}};
+  host.network(&skep_network_1::create, request);
+  CHECK(host.driver().last_create.ingress);
+  CHECK(host.driver().last_create.tunnel == Tunnel{0, 4790, "192.0.2.1"});
+  request["tunnel"]["local"] = "here";
+  CHECK(host.network(&skep_network_1::create, request).error ==
+        "\"tunnel.local\" must be an IPv4 address");
+  request = {{"network", "n"}, {"endpoint", "e"}, {"netns", "/n"}, {"interface", "eth1"}};
+  request.update({{"default_route", false}, {"isolated", true}});
+  host.network(&skep_network_1::join, request);
+  CHECK_FALSE(host.driver().last_join.default_route);
+  CHECK(host.driver().last_join.isolated);
+}
+
+TEST_CASE(
+    "a network driver has only the global operations that it overrides, and gets whole sets") {
+  Networks host;
+  CHECK(host.table<skep_network_1>(SKEP_NETWORK_1).fabric == nullptr);
+  json page = {{"network", "n"}, {"base_generation", 0}, {"generation", 3}, {"more", true}};
+  page["upsert"][0] = {{"endpoint", "a"},
+                       {"address", "10.0.0.2"},
+                       {"mac", "02:42:0a:00:00:02"},
+                       {"node_address", "192.0.2.2"}};
+  CHECK(host.network(&skep_network_1::peers_apply, page).reply.at("generation") == 0);
+  CHECK(host.driver().peers.empty());
+  page["more"] = false;
+  page["upsert"][0]["endpoint"] = "b";
+  CHECK(host.network(&skep_network_1::peers_apply, page).reply.at("generation") == 3);
+  REQUIRE(host.driver().peers.size() == 2);
+  CHECK(host.driver().peers[0].node_address == "192.0.2.2");
+  CHECK(host.driver().peers[1].endpoint == "b");
 }
 
 }  // namespace skep::sdk::test

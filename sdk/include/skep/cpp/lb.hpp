@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "skep/cpp/base.hpp"
+#include "skep/cpp/numbered.hpp"
 #include "skep/lb.h"
 
 namespace skep::sdk {
@@ -47,6 +48,7 @@ struct LbEndpoint {
   std::optional<int64_t> ifindex = std::nullopt;
   std::vector<std::string> addresses = {};
   std::string mac = {};
+  std::string interface = {};
 
   bool operator==(const LbEndpoint&) const = default;
 };
@@ -67,6 +69,8 @@ struct LbBackend {
   std::string node = {};
   int64_t weight = 1;
   bool draining = false;
+  std::string node_address = {};  // empty when not told, as mac
+  std::string mac = {};
 
   bool operator==(const LbBackend&) const = default;
 };
@@ -82,29 +86,17 @@ struct LbService {
   bool operator==(const LbService&) const = default;
 };
 
-struct LbApply {
-  std::string scope = {};
-  int64_t base_generation = 0;
-  int64_t generation = 0;
-  std::vector<LbService> upsert = {};
-  std::vector<std::string> remove = {};
+using LbApply = Apply<LbService>;
 
-  enum class Step {
-    nothing,  // it is old, or there already
-    replace,  // what is in force and not in upsert goes
-    change,   // upsert and remove, the rest stays
-  };
-  // What this apply means where `present` is in force (0: nothing ever was). Throws
-  // SKEP_E_PRECONDITION when it builds on a state that is not there; the host then sends the full
-  // one.
-  Step step(int64_t present) const {
-    if (generation <= present) return Step::nothing;
-    if (base_generation == 0) return Step::replace;
-    if (base_generation == present) return Step::change;
-    throw Failure(SKEP_E_PRECONDITION, "scope " + scope + " is at generation " +
-                                           std::to_string(present) + ", not " +
-                                           std::to_string(base_generation));
-  }
+// How packets get to other nodes; see `fabric` in skep/network.h.
+struct LbFabric {
+  std::string kind = {};
+  std::string device = {};
+  std::string address = {};
+  int64_t mtu = 0;
+  std::string netns = {};  // empty: the node's
+
+  bool operator==(const LbFabric&) const = default;
 };
 
 struct LbFailedService {
@@ -163,18 +155,38 @@ class BalancerDriver : public BaseDriver {
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
   // SKEP_E_NOTFOUND counts as done, here and in endpoint_detach.
   virtual void release(const std::string& scope) = 0;
+  // Optional (capability needs_fabric).
+  virtual void fabric_set(const std::string& /*scope*/, const LbFabric&) {
+    throw Failure(SKEP_E_UNIMPLEMENTED, "this driver needs no fabric");
+  }
   // After a start, for each scope that the host knows; the full state follows as an apply.
   virtual void restore(const std::string& scope) { (void)scope; }
 
   template <class D>
   static const void* table_of(std::string_view id) {
     if (id == SKEP_BASE_1) return base_table<D>();
-    return id == SKEP_LB_1 ? &lb_table : nullptr;
+    return id == SKEP_LB_1 ? lb_table<D>() : nullptr;
   }
 
  private:
   using Me = BalancerDriver;
-  static const skep_lb_1 lb_table;
+  template <class D>
+  static const skep_lb_1* lb_table() {
+    static const skep_lb_1 table = {
+        sizeof table,
+        0,
+        op<&Me::call_attach>,
+        op<&Me::call_detach>,
+        op<&Me::call_apply>,
+        op<&Me::call_cut>,
+        op<&Me::call_connections>,
+        op<&Me::call_dump>,
+        op<&Me::call_check>,
+        op<&Me::call_stats>,
+        op<&Me::call_release>,
+        if_overridden<&D::fabric_set, &Me::fabric_set, &Me::call_fabric_set>()};
+    return &table;
+  }
 
   json capabilities_document() override {
     const BalancerCapabilities has = capabilities();
@@ -243,6 +255,11 @@ class BalancerDriver : public BaseDriver {
     if (members.has("port")) backend.port = members.integer_within("port", 1, 65535);
     backend.weight = members.integer_within("weight", 1, 0, most);
     backend.draining = one_of(members, "state", {"active", "draining"}, "active") == "draining";
+    if (members.has("node_address")) {
+      backend.node_address =
+          checked_address(members.text("node_address"), members.path_to("node_address"), false);
+    }
+    backend.mac = members.text("mac", "");
     return backend;
   }
   static LbService read_service(const Members& members) {
@@ -272,6 +289,8 @@ class BalancerDriver : public BaseDriver {
                     {"state", backend.draining ? "draining" : "active"}};
       if (backend.port) entry["port"] = *backend.port;
       if (!backend.node.empty()) entry["node"] = backend.node;
+      if (!backend.node_address.empty()) entry["node_address"] = backend.node_address;
+      if (!backend.mac.empty()) entry["mac"] = backend.mac;
       backends.push_back(std::move(entry));
     }
     return {{"service", service.service},       {"vips", service.vips},
@@ -288,6 +307,7 @@ class BalancerDriver : public BaseDriver {
     if (members.has("ifindex")) endpoint.ifindex = members.integer_within("ifindex", 1, most);
     endpoint.addresses = addresses(members.with({"addresses"}), "addresses", true);
     endpoint.mac = members.text("mac", "");
+    endpoint.interface = members.text("interface", "");
     endpoint_attach(endpoint);
     return json::object();
   }
@@ -302,10 +322,18 @@ class BalancerDriver : public BaseDriver {
   json call_apply(const json& document) {
     check_in_service();
     const Members members(document);
-    LbApply request = {members.id("scope"), members.integer_within("base_generation", 0, most),
-                       members.integer_within("generation", 1, most),
-                       members.objects("upsert", read_service), members.ids("remove")};
-    return {{"generation", apply(request)}};
+    return pages_.take(members.id("scope"), members, read_service,
+                       [this](const LbApply& change) { return apply(change); });
+  }
+  json call_fabric_set(const json& document) {
+    check_in_service();
+    const Members members(document);
+    const std::string scope = members.id("scope");
+    const Members fabric = members.with({"fabric"}).object("fabric");
+    fabric_set(scope, {fabric.text("kind"), fabric.text("device"),
+                       checked_address(fabric.text("address"), fabric.path_to("address"), false),
+                       fabric.integer_within("mtu", 68, 65535), fabric.text("netns", "")});
+    return json::object();
   }
   json call_cut(const json& document) {
     check_in_service();
@@ -345,18 +373,13 @@ class BalancerDriver : public BaseDriver {
   json call_release(const json& document) {
     check_in_service();
     const std::string scope = Members(document).id("scope");
+    pages_.forget(scope);
     absent_is_done([&] { release(scope); });
     return json::object();
   }
 
   static constexpr int64_t most = std::numeric_limits<int64_t>::max();
+  detail::Pages<LbService> pages_;
 };
-
-inline const skep_lb_1 BalancerDriver::lb_table = {sizeof(skep_lb_1),         0,
-                                                   op<&Me::call_attach>,      op<&Me::call_detach>,
-                                                   op<&Me::call_apply>,       op<&Me::call_cut>,
-                                                   op<&Me::call_connections>, op<&Me::call_dump>,
-                                                   op<&Me::call_check>,       op<&Me::call_stats>,
-                                                   op<&Me::call_release>};
 
 }  // namespace skep::sdk

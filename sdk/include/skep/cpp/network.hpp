@@ -19,12 +19,45 @@
 #include <vector>
 
 #include "skep/cpp/base.hpp"
+#include "skep/cpp/numbered.hpp"
 #include "skep/network.h"
 
 namespace skep::sdk {
 
 struct NetworkCapabilities {
   std::string scope = "local";
+};
+
+// How a global network travels between nodes.
+struct Tunnel {
+  int64_t id = 0;
+  int64_t port = 0;        // UDP
+  std::string local = {};  // this node's address
+
+  bool operator==(const Tunnel&) const = default;
+};
+
+// An endpoint on another node.
+struct Peer {
+  std::string endpoint = {};
+  std::string address = {};
+  std::string mac = {};
+  std::string node_address = {};
+};
+
+// A node with its address, or a service with its virtual IP.
+struct NamedAddress {
+  std::string id = {};
+  std::string address = {};
+};
+
+// How a balancer sends packets to other nodes.
+struct Fabric {
+  std::string kind = {};
+  std::string device = {};
+  std::string address = {};
+  int64_t mtu = 0;
+  std::string netns = {};  // empty: the node's
 };
 
 struct CreateNetwork {
@@ -34,6 +67,8 @@ struct CreateNetwork {
   std::string gateway = {};
   std::optional<int64_t> mtu = std::nullopt;
   TextMap options = {};
+  bool ingress = false;
+  std::optional<Tunnel> tunnel = std::nullopt;
 
   bool operator==(const CreateNetwork&) const = default;
 };
@@ -65,6 +100,8 @@ struct JoinEndpoint {
   std::string endpoint = {};
   std::string netns = {};
   std::string interface = {};
+  bool default_route = true;
+  bool isolated = false;
 };
 
 struct LeaveEndpoint {
@@ -177,15 +214,57 @@ class NetworkDriver : public BaseDriver {
   // SKEP_E_NOTFOUND if it is gone.
   virtual void restore(const RestoreNetworkObject& request) = 0;
 
+  // Of global drivers only. Each apply gives the generation in force now; see Apply::step.
+  virtual int64_t peers_apply(const Apply<Peer>&) { throw not_global(); }
+  virtual int64_t nodes_apply(const Apply<NamedAddress>&) { throw not_global(); }
+  virtual int64_t vips_apply(const Apply<NamedAddress>&) { throw not_global(); }
+  virtual Fabric fabric(const std::string& /*network*/) { throw not_global(); }
+
   template <class D>
   static const void* table_of(std::string_view id) {
     if (id == SKEP_BASE_1) return base_table<D>();
-    return id == SKEP_NETWORK_1 ? &network_table : nullptr;
+    return id == SKEP_NETWORK_1 ? network_table<D>() : nullptr;
   }
 
  private:
   using Me = NetworkDriver;
-  static const skep_network_1 network_table;
+  template <class D>
+  static const skep_network_1* network_table() {
+    static const skep_network_1 table = {
+        sizeof table,
+        0,
+        op<&Me::call_create>,
+        op<&Me::call_remove>,
+        op<&Me::call_endpoint_create>,
+        op<&Me::call_endpoint_remove>,
+        op<&Me::call_join>,
+        op<&Me::call_leave>,
+        op<&Me::call_check>,
+        op<&Me::call_list>,
+        if_overridden<&D::peers_apply, &Me::peers_apply, &Me::call_peers_apply>(),
+        if_overridden<&D::nodes_apply, &Me::nodes_apply, &Me::call_nodes_apply>(),
+        if_overridden<&D::vips_apply, &Me::vips_apply, &Me::call_vips_apply>(),
+        if_overridden<&D::fabric, &Me::fabric, &Me::call_fabric>()};
+    return &table;
+  }
+
+  static Failure not_global() { return Failure(SKEP_E_UNIMPLEMENTED, "this driver is not global"); }
+  static std::string ipv4(const Members& members, std::string_view name) {
+    std::string text = members.text(name);
+    const std::optional<uint32_t> number = Ipv4Subnet::number_of(text);
+    if (number && Ipv4Subnet::text_of(*number) == text) return text;
+    throw Failure(SKEP_E_INVALID, "\"" + members.path_to(name) + "\" must be an IPv4 address");
+  }
+  static Peer read_peer(const Members& peer) {
+    return {peer.id("endpoint"), ipv4(peer, "address"), peer.text("mac"),
+            ipv4(peer, "node_address")};
+  }
+  static NamedAddress read_node(const Members& node) {
+    return {node.id("node"), ipv4(node, "address")};
+  }
+  static NamedAddress read_vip(const Members& vip) {
+    return {vip.id("service"), ipv4(vip, "address")};
+  }
 
   json capabilities_document() override { return {{"scope", capabilities().scope}}; }
   void restore_object(const Members& object) override {
@@ -199,6 +278,12 @@ class NetworkDriver : public BaseDriver {
                              members.text("subnet", ""), members.text("gateway", "")};
     if (members.has("mtu")) request.mtu = members.integer_within("mtu", 68, 65535);
     request.options = members.text_map("options");
+    request.ingress = members.boolean("ingress", false);
+    if (members.has("tunnel")) {
+      const Members tunnel = members.object("tunnel");
+      request.tunnel = {tunnel.integer_within("id", 0, 0xffffff),
+                        tunnel.integer_within("port", 1, 65535), ipv4(tunnel, "local")};
+    }
     const CreatedNetwork created = create(request);
     return {{"handle", created.handle},
             {"subnet", created.subnet},
@@ -210,6 +295,8 @@ class NetworkDriver : public BaseDriver {
     check_in_service();
     const std::string network = Members(document).id("network");
     absent_is_done([&] { remove(network); });
+    peer_pages_.forget(network);
+    vip_pages_.forget(network);
     return json::object();
   }
   json call_endpoint_create(const json& document) {
@@ -234,8 +321,12 @@ class NetworkDriver : public BaseDriver {
   json call_join(const json& document) {
     check_in_service();
     const Members members(document);
-    const JoinEndpoint request = {members.id("network"), members.id("endpoint"),
-                                  members.text("netns"), members.text("interface")};
+    const JoinEndpoint request = {members.id("network"),
+                                  members.id("endpoint"),
+                                  members.text("netns"),
+                                  members.text("interface"),
+                                  members.boolean("default_route", true),
+                                  members.boolean("isolated", false)};
     if (!request.netns.starts_with('/')) {
       throw Failure(SKEP_E_INVALID, "\"netns\" must be an absolute path");
     }
@@ -279,17 +370,35 @@ class NetworkDriver : public BaseDriver {
     }
     return reply;
   }
-};
+  json call_peers_apply(const json& document) {
+    check_in_service();
+    const Members members(document);
+    return peer_pages_.take(members.id("network"), members, read_peer,
+                            [this](const auto& change) { return peers_apply(change); });
+  }
+  json call_nodes_apply(const json& document) {
+    check_in_service();
+    return node_pages_.take("nodes", Members(document), read_node,
+                            [this](const auto& change) { return nodes_apply(change); });
+  }
+  json call_vips_apply(const json& document) {
+    check_in_service();
+    const Members members(document);
+    return vip_pages_.take(members.id("network"), members, read_vip,
+                           [this](const auto& change) { return vips_apply(change); });
+  }
+  json call_fabric(const json& document) {
+    check_in_service();
+    const Fabric way = fabric(Members(document).id("network"));
+    json reply = {
+        {"kind", way.kind}, {"device", way.device}, {"address", way.address}, {"mtu", way.mtu}};
+    if (!way.netns.empty()) reply["netns"] = way.netns;
+    return reply;
+  }
 
-inline const skep_network_1 NetworkDriver::network_table = {sizeof(skep_network_1),
-                                                            0,
-                                                            op<&Me::call_create>,
-                                                            op<&Me::call_remove>,
-                                                            op<&Me::call_endpoint_create>,
-                                                            op<&Me::call_endpoint_remove>,
-                                                            op<&Me::call_join>,
-                                                            op<&Me::call_leave>,
-                                                            op<&Me::call_check>,
-                                                            op<&Me::call_list>};
+  detail::Pages<Peer> peer_pages_;
+  detail::Pages<NamedAddress> node_pages_;
+  detail::Pages<NamedAddress> vip_pages_;
+};
 
 }  // namespace skep::sdk

@@ -1,10 +1,11 @@
 // libnl-route behind a small face.
 // SPDX-License-Identifier: Apache-2.0
-#include "netlink.hpp"
+#include "sdk/net/netlink.hpp"
 
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <netlink/errno.h>
+#include <netlink/msg.h>
 #include <netlink/netlink.h>
 #include <netlink/route/addr.h>
 #include <netlink/route/link.h>
@@ -12,67 +13,12 @@
 #include <netlink/route/link/veth.h>
 #include <netlink/route/nexthop.h>
 #include <netlink/route/route.h>
-#include <sched.h>
 
-#include <array>
-#include <cerrno>
-#include <cstring>
-#include <string_view>
-#include <thread>
+#include "sdk/net/libnl.hpp"
+#include "sdk/net/namespace_file.hpp"
 
-#include "skep/cpp/driver.hpp"
-
-namespace skep::net_bridge {
+namespace skep::net {
 namespace {
-
-using sdk::Failure;
-
-template <auto Free>
-struct Freer {
-  template <class T>
-  void operator()(T* object) const {
-    Free(object);
-  }
-};
-using Link = std::unique_ptr<rtnl_link, Freer<rtnl_link_put>>;
-using Address = std::unique_ptr<nl_addr, Freer<nl_addr_put>>;
-using LinkAddress = std::unique_ptr<rtnl_addr, Freer<rtnl_addr_put>>;
-using Route = std::unique_ptr<rtnl_route, Freer<rtnl_route_put>>;
-using Cache = std::unique_ptr<nl_cache, Freer<nl_cache_free>>;
-
-[[noreturn]] void throw_failure(const std::string& what, int error) {
-  skep_status code = SKEP_E_INTERNAL;
-  if (-error == NLE_PERM) code = SKEP_E_DENIED;
-  if (-error == NLE_EXIST) code = SKEP_E_EXISTS;
-  if (-error == NLE_NODEV || -error == NLE_OBJ_NOTFOUND) code = SKEP_E_NOTFOUND;
-  throw Failure(code, what + ": " + nl_geterror(error));
-}
-
-// The sentence is put together only when it is needed: what went well can't fail for want of
-// memory.
-void require(int result, std::string_view what, std::string_view subject = {}) {
-  if (result < 0) throw_failure(std::string(what) + std::string(subject), result);
-}
-
-template <class T>
-T checked(T object) {
-  if (!object) throw Failure(SKEP_E_INTERNAL, "no memory for a netlink request");
-  return object;
-}
-
-bool absent(int error) {
-  return -error == NLE_NODEV || -error == NLE_OBJ_NOTFOUND;
-}
-
-Address parse(const std::string& text, int family) {
-  nl_addr* address = nullptr;
-  require(nl_addr_parse(text.c_str(), family, &address), "the address ", text);
-  return Address(address);
-}
-
-// What all makers' groups begin with ("s"); the rest tells them apart.
-constexpr uint32_t group_family = 0x73000000;
-constexpr uint32_t group_family_mask = 0xff000000;
 
 nl_sock* open_socket() {
   nl_sock* socket = nl_socket_alloc();
@@ -98,10 +44,7 @@ LinkInfo Netlink::describe(rtnl_link* link) const {
   info.index = rtnl_link_get_ifindex(link);
   info.name = rtnl_link_get_name(link);
   if (const char* kind = rtnl_link_get_type(link)) info.kind = kind;
-  if (nl_addr* mac = rtnl_link_get_addr(link)) {
-    std::array<char, 64> buffer{};
-    info.mac = nl_addr2str(mac, buffer.data(), buffer.size());
-  }
+  if (nl_addr* mac = rtnl_link_get_addr(link)) info.mac = text_of(mac);
   info.master = rtnl_link_get_master(link);
   info.up = (rtnl_link_get_flags(link) & IFF_UP) != 0;
   info.mtu = rtnl_link_get_mtu(link);
@@ -119,20 +62,7 @@ void Netlink::Close::operator()(nl_sock* socket) const {
 Netlink::Netlink(LinkGroup own) : own_(own), socket_(open_socket()) {}
 
 Netlink::Netlink(int netns) {
-  std::exception_ptr failure;
-  std::thread visitor([&] {
-    try {
-      if (setns(netns, CLONE_NEWNET) != 0) {
-        throw Failure(SKEP_E_INTERNAL,
-                      std::string("the network namespace can't be entered: ") + strerror(errno));
-      }
-      socket_.reset(open_socket());
-    } catch (const std::exception&) {
-      failure = std::current_exception();
-    }
-  });
-  visitor.join();
-  if (failure) std::rethrow_exception(failure);
+  in_namespace(netns, [this] { socket_.reset(open_socket()); });
 }
 
 Netlink::~Netlink() = default;
@@ -151,12 +81,8 @@ std::vector<LinkInfo> Netlink::links() {
   const std::lock_guard lock(mutex_);
   nl_cache* list = nullptr;
   require(rtnl_link_alloc_cache(socket_.get(), AF_UNSPEC, &list), "the list of links");
-  const Cache owner(list);
   std::vector<LinkInfo> found;
-  for (nl_object* entry = nl_cache_get_first(list); entry != nullptr;
-       entry = nl_cache_get_next(entry)) {
-    found.push_back(describe(reinterpret_cast<rtnl_link*>(entry)));
-  }
+  consume<rtnl_link>(list, [&](rtnl_link* link) { found.push_back(describe(link)); });
   return found;
 }
 
@@ -251,6 +177,18 @@ void Netlink::make_port(int link, int bridge) {
   require(rtnl_link_enslave_ifindex(socket_.get(), bridge, link), "making a link a bridge's port");
 }
 
+// libnl 3.7 knows only some of the switches.
+void Netlink::set_port_switch(int link, int attribute, bool on) {
+  const std::lock_guard lock(mutex_);
+  std::unique_ptr<nl_msg, Freer<nlmsg_free>> message(checked(nlmsg_alloc_simple(RTM_SETLINK, 0)));
+  ifinfomsg head{.ifi_family = AF_BRIDGE, .ifi_index = link};
+  require(nlmsg_append(message.get(), &head, sizeof head, NLMSG_ALIGNTO), "a bridge's port");
+  nlattr* switches = checked(nla_nest_start(message.get(), IFLA_PROTINFO | NLA_F_NESTED));
+  require(nla_put_u8(message.get(), attribute, on), "a bridge's port");
+  require(nla_nest_end(message.get(), switches), "a bridge's port");
+  require(nl_send_sync(socket_.get(), message.release()), "a bridge's port");
+}
+
 void Netlink::add_address(int index, const std::string& cidr) {
   const std::lock_guard lock(mutex_);
   const LinkAddress address(checked(rtnl_addr_alloc()));
@@ -279,4 +217,4 @@ void Netlink::add_default_route(int index, const std::string& gateway) {
   if (-error != NLE_EXIST) require(error, "the default route via ", gateway);
 }
 
-}  // namespace skep::net_bridge
+}  // namespace skep::net

@@ -18,7 +18,7 @@
 struct nl_sock;
 struct rtnl_link;
 
-namespace skep::net_bridge {
+namespace skep::net {
 
 struct LinkInfo {
   int index = 0;
@@ -40,6 +40,9 @@ struct LinkGroup {
   uint32_t number = 0;  // 0: makes no links
 };
 LinkGroup link_group(const std::string& maker);
+// What all makers' groups begin with ("s"); the rest tells them apart.
+inline constexpr uint32_t group_family = 0x73000000;
+inline constexpr uint32_t group_family_mask = 0xff000000;
 
 // Both ends of a pair; the far one is made inside the namespace `netns`.
 struct VethRequest {
@@ -62,6 +65,7 @@ class Netlink {
   Netlink& operator=(const Netlink&) = delete;
 
   std::optional<LinkInfo> link(const std::string& name);
+  std::vector<LinkInfo> links();
   std::vector<LinkInfo> ports(int bridge);
   // Bridges that make_bridge() made for this maker, in whichever process.
   std::vector<LinkInfo> own_bridges();
@@ -79,15 +83,23 @@ class Netlink {
   void set_up(int index);
   // Makes a link a port of a bridge, also when it is one of another.
   void make_port(int link, int bridge);
+  // `attribute` is one of the kernel's IFLA_BRPORT_*.
+  void set_port_switch(int link, int attribute, bool on);
   // Present already is success.
   void add_address(int index, const std::string& cidr);
   void add_default_route(int index, const std::string& gateway);
+
+  // Calls `send` with the socket, for a request that this class doesn't have.
+  template <class Send>
+  auto request(Send send) {
+    const std::lock_guard lock(mutex_);
+    return send(socket_.get());
+  }
 
  private:
   struct Close {
     void operator()(nl_sock* socket) const;
   };
-  std::vector<LinkInfo> links();
   LinkInfo describe(rtnl_link* link) const;
 
   const LinkGroup own_;
@@ -95,4 +107,4 @@ class Netlink {
   std::unique_ptr<nl_sock, Close> socket_;
 };
 
-}  // namespace skep::net_bridge
+}  // namespace skep::net

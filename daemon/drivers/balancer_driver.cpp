@@ -1,0 +1,96 @@
+// The documents of skep/lb.h. Every call takes its scope as the key.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/drivers/balancer_driver.hpp"
+
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "daemon/drivers/numbered_call.hpp"
+#include "skep/lb.h"
+
+#define BALANCER_CALL(field) SKEP_OPERATION(SKEP_LB_1, skep_lb_1, field)
+
+namespace skep::drivers {
+namespace {
+
+namespace asio = boost::asio;
+
+json service_document(const BalancedService& service) {
+  json ports = json::array();
+  for (const BalancedService::Port& port : service.ports) {
+    ports.push_back(
+        {{"protocol", port.protocol}, {"published", port.published}, {"target", port.target}});
+  }
+  json backends = json::array();
+  for (const BalancedService::Backend& backend : service.backends) {
+    backends.push_back({{"task", backend.task},
+                        {"address", backend.address},
+                        {"mac", backend.mac},
+                        {"node_address", backend.node_address}});
+    if (backend.draining) backends.back()["state"] = "draining";
+  }
+  return {{"service", service.service},
+          {"vips", service.vips},
+          {"ports", std::move(ports)},
+          {"backends", std::move(backends)}};
+}
+
+asio::awaitable<Status> tell_scope(Plugin& plugin, const host::Operation& operation,
+                                   const std::string& scope, json request) {
+  request["scope"] = scope;
+  CallOptions options;
+  options.deadline_ms = operation.deadline_ms;
+  return tell(plugin, operation, scope, to_text(request), std::move(options));
+}
+
+}  // namespace
+
+asio::awaitable<Status> BalancerDriver::endpoint_attach(BalancerEndpoint endpoint) {
+  json request = {{"endpoint", endpoint.endpoint},
+                  {"interface", endpoint.interface},
+                  {"addresses", json::array({endpoint.address})}};
+  if (!endpoint.netns.empty()) request["netns"] = endpoint.netns;
+  if (!endpoint.mac.empty()) request["mac"] = endpoint.mac;
+  return tell_scope(*plugin_, BALANCER_CALL(endpoint_attach), endpoint.scope, std::move(request));
+}
+
+asio::awaitable<Status> BalancerDriver::endpoint_detach(std::string scope, std::string endpoint) {
+  return tell_scope(*plugin_, BALANCER_CALL(endpoint_detach), scope, {{"endpoint", endpoint}});
+}
+
+asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
+                                                       NumberedChange<BalancedService> change) {
+  return apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
+                         as_documents(std::move(change), &service_document));
+}
+
+asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {
+  return tell_scope(*plugin_, BALANCER_CALL(cut), scope, {{"task", task}});
+}
+
+asio::awaitable<Status> BalancerDriver::release(std::string scope) {
+  return tell_scope(*plugin_, BALANCER_CALL(release), scope, json::object());
+}
+
+asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {
+  json request;
+  request["fabric"] = json::parse(fabric, nullptr, /*allow_exceptions=*/false);
+  const Status set =
+      co_await tell_scope(*plugin_, BALANCER_CALL(fabric_set), scope, std::move(request));
+  if (!set && set.error().kind == ErrorKind::unimplemented) co_return Status();
+  co_return set;
+}
+
+asio::awaitable<Status> BalancerDriver::restore_from(RestoreSource source) {
+  return plugin_->restore_from(std::move(source));
+}
+
+void BalancerDriver::forget_source() {
+  plugin_->forget_source();
+}
+
+asio::awaitable<Status> BalancerDriver::restore_done(std::vector<std::string> ids) {
+  return end_restore(*plugin_, std::move(ids));
+}
+
+}  // namespace skep::drivers

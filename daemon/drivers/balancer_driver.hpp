@@ -1,0 +1,85 @@
+// This node's load balancer, typed: the documents of skep/lb.h as structs, its operations as
+// coroutines.
+//
+// Translation only, as in network_driver.hpp; skep/lb.h says what each operation means and how it
+// fails. Operations on one scope run in order. All calls: on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/model/result.hpp"
+#include "daemon/drivers/numbered_change.hpp"
+#include "daemon/drivers/restore_plan.hpp"
+
+namespace skep::drivers {
+
+class Plugin;
+
+// The scope of the published ports. Every other scope is a network's id.
+inline constexpr const char* kIngressScope = "ingress";
+
+struct BalancerEndpoint {
+  std::string scope;
+  std::string endpoint;
+  std::string netns;  // path; empty: the node itself
+  std::string interface;
+  std::string address;  // CIDR
+  std::string mac;      // may be empty
+};
+
+struct BalancedService {
+  struct Port {
+    std::string protocol;
+    int64_t published = 0;
+    int64_t target = 0;
+  };
+  struct Backend {
+    std::string task;
+    std::string address;  // IP
+    std::string mac;
+    std::string node_address;
+    bool draining = false;
+  };
+  std::string service;
+  std::vector<std::string> vips;
+  std::vector<Port> ports;  // none beside vips: every port
+  std::vector<Backend> backends;
+};
+
+class BalancerDriver {
+ public:
+  template <class T>
+  using Reply = boost::asio::awaitable<Result<T>>;
+
+  // `plugin` must outlive this object.
+  explicit BalancerDriver(Plugin& plugin) : plugin_(&plugin) {}
+  virtual ~BalancerDriver() = default;
+  BalancerDriver(const BalancerDriver&) = delete;
+  BalancerDriver& operator=(const BalancerDriver&) = delete;
+
+  virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
+  virtual Reply<void> endpoint_detach(std::string scope, std::string endpoint);
+  // Gives the generation that is in force.
+  virtual Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change);
+  virtual Reply<void> cut(std::string scope, std::string task);
+  virtual Reply<void> release(std::string scope);
+  // `fabric` is what NetworkDriver::fabric gave. Success also for a driver that needs none.
+  virtual Reply<void> fabric_set(std::string scope, std::string fabric);
+
+  // As those of NetworkDriver; the objects are scopes.
+  virtual Reply<void> restore_from(RestoreSource source);
+  virtual void forget_source();
+  virtual Reply<void> restore_done(std::vector<std::string> ids);
+
+ protected:
+  BalancerDriver() = default;  // for a test's fake, which overrides every operation
+
+ private:
+  Plugin* plugin_ = nullptr;
+};
+
+}  // namespace skep::drivers

@@ -1,0 +1,33 @@
+// Sends a NumberedChange to a driver, in as many messages as it needs.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "daemon/drivers/numbered_change.hpp"
+#include "daemon/drivers/typed_call.hpp"
+
+namespace skep::drivers {
+
+// The set that a change belongs to, as a member of the request: {"scope", "ingress"}. Calls on one
+// set run in order.
+struct SetName {
+  std::string member;  // empty: the driver has one set of this kind
+  std::string id;
+};
+
+// Gives the generation that is in force. Errors: the driver's, and those of numbered_change.hpp.
+boost::asio::awaitable<Result<int64_t>> apply_documents(Plugin& plugin,
+                                                        const host::Operation& operation,
+                                                        SetName set, NumberedChange<json> change);
+
+// The same change with each entry as the JSON that `write` makes of it.
+template <class Entry, class Write>
+auto as_documents(NumberedChange<Entry> change, Write write) {
+  NumberedChange<decltype(write(change.upsert.front()))> documents{
+      change.base_generation, change.generation, {}, std::move(change.remove)};
+  for (const Entry& entry : change.upsert) documents.upsert.push_back(write(entry));
+  return documents;
+}
+
+}  // namespace skep::drivers

@@ -1,0 +1,92 @@
+// Numbered sets, as a balancer's apply and a network's *_apply operations change them (skep/lb.h).
+//
+// The wrappers gather the pages of a full set, so a driver always sees a whole change.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <limits>
+#include <map>
+#include <mutex>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "skep/cpp/members.hpp"
+
+namespace skep::sdk {
+
+template <class Entry>
+struct Apply {
+  std::string scope = {};  // a balancer's scope, a network's id, or "nodes"
+  int64_t base_generation = 0;
+  int64_t generation = 0;
+  std::vector<Entry> upsert = {};
+  std::vector<std::string> remove = {};
+
+  enum class Step {
+    nothing,  // it is old, or there already
+    replace,  // what is in force and not in upsert goes
+    change,   // upsert and remove, the rest stays
+  };
+  // What this apply means where `present` is in force (0: nothing ever was). Throws
+  // SKEP_E_PRECONDITION when it builds on a state that is not there; the host then sends the full
+  // one.
+  Step step(int64_t present) const {
+    if (generation <= present) return Step::nothing;
+    if (base_generation == 0) return Step::replace;
+    if (base_generation == present) return Step::change;
+    throw Failure(SKEP_E_PRECONDITION, "scope " + scope + " is at generation " +
+                                           std::to_string(present) + ", not " +
+                                           std::to_string(base_generation));
+  }
+};
+
+namespace detail {
+
+// The pages that have come so far, by scope. Thread-safe.
+template <class Entry>
+class Pages {
+ public:
+  static constexpr size_t entries_max = 1'000'000;  // of one set
+
+  // Reads a request with `read` for each entry. Calls `apply` when the change is whole, and gives
+  // the reply.
+  template <class Read, class Act>
+  json take(const std::string& scope, const Members& members, Read read, Act apply) {
+    constexpr int64_t most = std::numeric_limits<int64_t>::max();
+    Apply<Entry> change = {scope, members.integer_within("base_generation", 0, most),
+                           members.integer_within("generation", 1, most),
+                           members.objects("upsert", read), members.ids("remove")};
+    const bool more = members.boolean("more", false);
+    if (more && change.base_generation != 0) {
+      throw Failure(SKEP_E_INVALID, "\"more\" is for a full state: \"base_generation\" must be 0");
+    }
+    std::unique_lock lock(mutex_);
+    auto before = gathered_.extract(scope);
+    if (before && change.base_generation == 0 && before.mapped().generation == change.generation) {
+      for (Entry& entry : change.upsert) before.mapped().upsert.push_back(std::move(entry));
+      change.upsert = std::move(before.mapped().upsert);
+    }
+    if (change.upsert.size() > entries_max) {
+      throw Failure(SKEP_E_EXHAUSTED, "scope " + scope + " has too many entries");
+    }
+    if (more) {
+      gathered_[scope] = std::move(change);
+      return {{"generation", 0}};
+    }
+    lock.unlock();
+    return {{"generation", apply(change)}};
+  }
+
+  void forget(const std::string& scope) {
+    const std::scoped_lock lock(mutex_);
+    gathered_.erase(scope);
+  }
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, Apply<Entry>> gathered_;
+};
+
+}  // namespace detail
+}  // namespace skep::sdk

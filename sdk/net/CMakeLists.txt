@@ -1,0 +1,7 @@
+# What the shipped network drivers share. It is linked into each of them, and is no part of the contract.
+pkg_check_modules(SKEP_NL REQUIRED IMPORTED_TARGET libnl-3.0 libnl-route-3.0)
+pkg_check_modules(SKEP_NFT REQUIRED IMPORTED_TARGET libnftables)
+set(SKEP_HEADERS plugin)
+skep_library(skep_sdk_net SOURCES namespace_file.cpp netlink.cpp nftables.cpp
+  LINK skep_sdk PkgConfig::SKEP_NL PkgConfig::SKEP_NFT Threads::Threads)
+set_target_properties(skep_sdk_net PROPERTIES CXX_VISIBILITY_PRESET hidden)

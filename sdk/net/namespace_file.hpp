@@ -1,0 +1,37 @@
+// Network namespaces that are kept by a file, and work inside them.
+//
+// A driver's threads are its host's and must never change their namespace, so each visit has a
+// thread of its own. Every function throws sdk::Failure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <string>
+
+namespace skep::net {
+
+// An open network namespace; NOTFOUND when its path is gone.
+class NamespaceFile {
+ public:
+  explicit NamespaceFile(const std::string& path);
+  ~NamespaceFile();
+  NamespaceFile(const NamespaceFile&) = delete;
+  NamespaceFile& operator=(const NamespaceFile&) = delete;
+
+  int descriptor() const { return descriptor_; }
+
+ private:
+  int descriptor_;
+};
+
+// Runs `work` in the namespace `netns` (a descriptor, borrowed), and throws what it throws.
+void in_namespace(int netns, const std::function<void()>& work);
+
+// False also for the bare file that a reboot or a crash leaves.
+bool is_namespace(const std::string& path);
+// Creates a namespace, runs `set_up` in it, and only then mounts it at `path`.
+void create_namespace(const std::string& path, const std::function<void()>& set_up);
+// Gone already is success.
+void remove_namespace(const std::string& path);
+
+}  // namespace skep::net

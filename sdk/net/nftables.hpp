@@ -1,0 +1,29 @@
+// The nftables rules of the namespace in which the object was created, as text.
+//
+// Throws sdk::Failure. Thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <string>
+
+struct nft_ctx;
+
+namespace skep::net {
+
+class Nftables {
+ public:
+  Nftables();
+
+  // All commands in one transaction. UNAVAILABLE with the reason when they are refused.
+  void run(const std::string& commands);
+  // `object` is "table ip NAME" or the like. Empty when there is none.
+  std::string list(const std::string& object);
+
+ private:
+  std::mutex mutex_;
+  std::unique_ptr<nft_ctx, void (*)(nft_ctx*)> context_;
+};
+
+}  // namespace skep::net
