@@ -1,4 +1,4 @@
-"""net-bridge through the conformance kit, against the kernel.
+"""A shipped network driver through the conformance kit, against the kernel.
 
 The kit gives each case a network of its own, and sees to it that the driver leaves nothing there. This program
 looks at the network in which the kit is started: its links, addresses, routes and rules must be the same
@@ -15,6 +15,11 @@ import sys
 import tempfile
 
 SKIPPED = 77
+PROFILES = {
+    "net-bridge": {"config": {"subnet": "172.31.7.0/24", "bridge": "skepkit0", "mtu": 1400}},
+    "net-vxlan": {"skip": {
+        "network.modes.two-instances": "an overlay is mounted in one instance's run_dir, so another can't adopt it"}},
+}
 LOOKS = {
     "links": "ip -o link show",
     "addresses": "ip -o address show",
@@ -36,8 +41,7 @@ def run_kit(words, mode, more, folder):
     scratch = f"{folder}/{mode}"
     os.makedirs(scratch)
     profile = f"{folder}/profile.json"
-    pathlib.Path(profile).write_text(json.dumps({
-        "config": {"subnet": "172.31.7.0/24", "bridge": "skepkit0", "mtu": 1400}}))
+    pathlib.Path(profile).write_text(json.dumps(PROFILES[pathlib.Path(driver).stem]))
     command = [kit, driver, "--kind", "network", "--host", host, "--profile", profile,
                "--scratch", scratch] + (["--in-process"] if mode == "in-process" else []) + more
     return subprocess.run(command).returncode
@@ -53,7 +57,7 @@ def main(words):
             return SKIPPED
     if "SKEP_OWN_NETWORK" not in os.environ:
         os.environ["SKEP_OWN_NETWORK"] = "1"
-        os.execvp("unshare", ["unshare", "-n", sys.executable, *sys.argv])
+        os.execvp("unshare", ["unshare", "-mn", sys.executable, *sys.argv])
     # No address of IPv6: the kernel would go on changing it for a second.
     for command in ("ip link add machine0 type bridge", "ip link set machine0 addrgenmode none",
                     "ip link set machine0 up",

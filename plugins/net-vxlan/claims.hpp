@@ -1,0 +1,71 @@
+// Which addresses the entries of a numbered set claim, so that a change knows what to remove.
+//
+// The host names entries by id and the kernel by address, and an address may pass from one id to
+// another within one change. So an address goes only when no entry claims it. Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "skep/cpp/network.hpp"
+
+namespace skep::net_vxlan {
+
+class Claims {
+ public:
+  // Calls `add(entry)` for each upsert, then `remove(address)` for each that is left unclaimed. For
+  // a full set those come from `in_kernel()`. Gives the generation in force. After a throw only a
+  // full set is accepted.
+  template <class Entry, class List, class Add, class Remove>
+  int64_t apply(const sdk::Apply<Entry>& change, List in_kernel, Add add, Remove remove) {
+    using Step = typename sdk::Apply<Entry>::Step;
+    const Step step = change.step(generation_);
+    if (step == Step::nothing) return generation_;
+    generation_ = 0;
+    std::set<std::string> loose;
+    if (step == Step::replace) {
+      loose = in_kernel();
+      by_id_.clear();
+      claimed_.clear();
+    }
+    for (const Entry& entry : change.upsert) {
+      add(entry);
+      const auto [id, addresses] = claim_of(entry);
+      release(id, loose);
+      claimed_.insert(addresses.begin(), addresses.end());
+      by_id_[id] = addresses;
+    }
+    for (const std::string& id : change.remove) release(id, loose);
+    for (const std::string& address : loose) {
+      if (!claimed_.contains(address)) remove(address);
+    }
+    return generation_ = change.generation;
+  }
+
+  // Whether a whole set was applied.
+  bool known() const { return generation_ != 0; }
+  std::set<std::string> addresses() const { return {claimed_.begin(), claimed_.end()}; }
+
+ private:
+  using Claim = std::pair<std::string, std::vector<std::string>>;
+  static Claim claim_of(const sdk::Peer& peer) { return {peer.endpoint, {peer.address, peer.mac}}; }
+  static Claim claim_of(const sdk::NamedAddress& one) { return {one.id, {one.address}}; }
+
+  void release(const std::string& id, std::set<std::string>& loose) {
+    const auto claim = by_id_.extract(id);
+    if (!claim) return;
+    for (const std::string& address : claim.mapped()) {
+      claimed_.erase(claimed_.find(address));
+      loose.insert(address);
+    }
+  }
+
+  int64_t generation_ = 0;
+  std::map<std::string, std::vector<std::string>> by_id_;
+  std::multiset<std::string> claimed_;
+};
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,280 @@
+// net-vxlan: overlay networks over VXLAN, and the fabric that carries published ports.
+//
+// An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is one
+// VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so what
+// the driver doesn't remember can still be adopted by create, or removed.
+//
+// Locks: `shape_` orders what creates and removes networks. `book_` guards the two maps and is never
+// held over a request to the kernel, so endpoints join side by side.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+
+#include "links.hpp"
+#include "sandbox.hpp"
+#include "tunnel_guard.hpp"
+
+namespace skep::net_vxlan {
+
+using sdk::Failure;
+
+class VxlanDriver final : public sdk::NetworkDriver {
+ public:
+  sdk::NetworkCapabilities capabilities() override { return {"global"}; }
+
+  void configure(const sdk::Members& config, const sdk::Place& place) override {
+    if (!config.document().empty()) {
+      throw Failure(SKEP_E_INVALID,
+                    "there is no setting \"" + config.document().begin().key() + "\"");
+    }
+    folder_ = place.run_dir;
+    group_ = net::link_group(std::filesystem::path(place.data_dir).filename());
+    node_.emplace(group_);
+    guard_.emplace(group_);
+  }
+
+  sdk::CreatedNetwork create(const sdk::CreateNetwork& request) override {
+    NetworkSettings settings = network_settings(request);
+    const std::scoped_lock lock(shape_);
+    const std::optional<Network> known = find(settings.id);
+    if (known) {
+      // Endpoints have the MTU that the network was created with. Only the node's address may change.
+      NetworkSettings moved = known->settings;
+      moved.tunnel.local = settings.tunnel.local;
+      if (settings.mtu == 0) settings.mtu = moved.mtu;
+      if (handle_of(moved) != handle_of(settings)) {
+        throw Failure(SKEP_E_EXISTS, "network " + settings.id + " exists with other settings");
+      }
+    } else if (settings.mtu == 0) {
+      // Jumbo frames on this node say nothing about the others: they are used only when asked for.
+      settings.mtu =
+          std::min(mtu_at(*node_, settings.tunnel.local), ethernet_mtu) - tunnel_overhead_bytes;
+    }
+    const bool existed = in_kernel(settings);
+    try {
+      build(settings, known && existed ? known->sandbox : nullptr);
+    } catch (const Failure&) {
+      if (!existed) remove_from_kernel(settings.id);
+      throw;
+    }
+    return {handle_of(settings), settings.subnet.text(), sdk::Ipv4Subnet::text_of(settings.gateway),
+            settings.mtu, settings.device()};
+  }
+
+  void remove(const std::string& id) override {
+    const std::scoped_lock lock(shape_);
+    {
+      const std::scoped_lock book(book_);
+      if (std::ranges::any_of(endpoints_,
+                              [&](const auto& one) { return one.second.network == id; })) {
+        throw Failure(SKEP_E_PRECONDITION, "network " + id + " still has endpoints");
+      }
+      networks_.erase(id);
+    }
+    remove_from_kernel(id);
+  }
+
+  sdk::CreatedEndpoint endpoint_create(const sdk::CreateEndpoint& request) override {
+    const NetworkSettings network = overlay(request.network).settings;
+    const sdk::ListedEndpoint made = endpoint_settings(network, request);
+    const std::scoped_lock book(book_);
+    for (const auto& [id, other] : endpoints_) {
+      const bool same_place = other.network == made.network && other.address == made.address;
+      if (id == made.endpoint && (!same_place || other.mac != made.mac)) {
+        throw Failure(SKEP_E_EXISTS, "endpoint " + id + " exists with other settings");
+      }
+      if (id != made.endpoint && same_place) {
+        throw Failure(SKEP_E_EXISTS, "address " + made.address + " belongs to endpoint " + id);
+      }
+    }
+    endpoints_[made.endpoint] = made;
+    return {handle_of(made), made.address, made.mac, sdk::Ipv4Subnet::text_of(network.gateway)};
+  }
+
+  void endpoint_remove(const std::string& network, const std::string& id) override {
+    leave({network, id});
+    const std::scoped_lock book(book_);
+    const auto found = endpoints_.find(id);
+    if (found != endpoints_.end() && found->second.network == network) endpoints_.erase(found);
+  }
+
+  std::string join(const sdk::JoinEndpoint& request) override {
+    const Network network = overlay(request.network);
+    network.sandbox->join(network.settings, endpoint(request.network, request.endpoint), request);
+    return request.interface;
+  }
+
+  // On a socket of its own: removing a link takes tens of milliseconds, and joins must not wait.
+  void leave(const sdk::LeaveEndpoint& request) override {
+    const std::string path = path_of(request.network);
+    if (net::is_namespace(path)) Sandbox(path).leave(request.endpoint);
+  }
+
+  std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
+    const Network network = overlay(endpoint(network_id, id).network);
+    std::vector<std::string> drift = network.sandbox->check(network.settings, id);
+    const std::scoped_lock lock(shape_);
+    if (!guard_->exists()) drift.push_back("the rules that guard the tunnel are missing");
+    return drift;
+  }
+
+  sdk::NetworkList list() override {
+    const std::scoped_lock book(book_);
+    sdk::NetworkList all;
+    for (const auto& [id, network] : networks_) {
+      const NetworkSettings& one = network.settings;
+      all.networks.push_back(
+          {id, one.subnet.text(), sdk::Ipv4Subnet::text_of(one.gateway), one.device()});
+    }
+    for (const auto& [id, one] : endpoints_) all.endpoints.push_back(one);
+    return all;
+  }
+
+  int64_t peers_apply(const sdk::Apply<sdk::Peer>& change) override {
+    const Network network = overlay(change.scope);
+    return network.sandbox->apply_peers(network.settings, change);
+  }
+
+  int64_t vips_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
+    return overlay(change.scope).sandbox->apply_virtual_ips(change);
+  }
+
+  int64_t nodes_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
+    const std::scoped_lock lock(shape_);
+    return guard_->apply(change);
+  }
+
+  sdk::Fabric fabric(const std::string& id) override {
+    const std::optional<Network> network = find(id);
+    if (!network) throw Failure(SKEP_E_NOTFOUND, "there is no network " + id);
+    const NetworkSettings& settings = network->settings;
+    if (network->sandbox) {
+      return {"vxlan-bridged", settings.device(), settings.tunnel.local, settings.mtu, path_of(id)};
+    }
+    return {"vxlan-external", settings.device(), settings.tunnel.local, settings.mtu};
+  }
+
+  // Changes nothing in the kernel: the host repeats create and join for that.
+  void restore(const sdk::RestoreNetworkObject& object) override {
+    if (object.handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + object.id);
+    if (is_endpoint_handle(object.handle)) {
+      endpoint_create(endpoint_of_handle(object));
+      return;
+    }
+    Network network{network_of_handle(object)};
+    const std::scoped_lock lock(shape_);
+    if (!in_kernel(network.settings))
+      throw Failure(SKEP_E_NOTFOUND, "network " + object.id + " is gone");
+    if (!network.settings.is_ingress())
+      network.sandbox = std::make_shared<Sandbox>(path_of(object.id));
+    const std::scoped_lock book(book_);
+    networks_.try_emplace(object.id, std::move(network));
+  }
+
+  // What was restored or created since the start is wanted too.
+  void restore_done(const std::vector<std::string>& named) override {
+    const std::scoped_lock lock(shape_);
+    std::vector<std::string> ids = named;
+    const sdk::NetworkList known = list();
+    for (const sdk::ListedNetwork& one : known.networks) ids.push_back(one.network);
+    for (const sdk::ListedEndpoint& one : known.endpoints) ids.push_back(one.endpoint);
+    std::set<std::string> kept;
+    for (const std::string& id : ids) kept.insert(NetworkSettings{id}.device());
+    for (const std::string& name : names_in_kernel()) {
+      if (!kept.contains(name)) {
+        remove_by_name(name);
+      } else if (net::is_namespace(folder_ / name)) {
+        Sandbox(folder_ / name).keep_only(ids);
+      }
+    }
+    if (names_in_kernel().empty()) guard_->remove();
+  }
+
+ private:
+  static constexpr uint32_t ethernet_mtu = 1500;
+
+  struct Network {
+    NetworkSettings settings;
+    std::shared_ptr<Sandbox> sandbox =
+        nullptr;  // shared with the calls under way; null for ingress
+  };
+
+  void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
+    guard_->protect(settings.tunnel.port);
+    if (settings.is_ingress()) {
+      ensure_vxlan(*node_, *node_, {settings.device(), settings.tunnel, settings.mtu, group_});
+    } else {
+      Sandbox::create(path_of(settings.id));
+      if (!sandbox) sandbox = std::make_shared<Sandbox>(path_of(settings.id));
+      sandbox->build(*node_, settings);
+    }
+    const std::scoped_lock book(book_);
+    networks_[settings.id] = {settings, std::move(sandbox)};
+  }
+
+  // A sandbox's file has the name of its VXLAN.
+  std::string path_of(const std::string& id) const {
+    return folder_ / NetworkSettings{id}.device();
+  }
+
+  bool in_kernel(const NetworkSettings& settings) {
+    if (settings.is_ingress()) return node_->link(settings.device()).has_value();
+    return net::is_namespace(path_of(settings.id));
+  }
+
+  std::vector<std::string> names_in_kernel() {
+    std::vector<std::string> names;
+    for (const auto& file : std::filesystem::directory_iterator(folder_)) {
+      const std::string name = file.path().filename();
+      if (name.starts_with("skx")) names.push_back(name);
+    }
+    for (const net::LinkInfo& link : node_->links()) {
+      if (link.ours) names.push_back(link.name);
+    }
+    return names;
+  }
+
+  void remove_by_name(const std::string& name) {
+    Sandbox::remove(folder_ / name);
+    node_->remove_link(name);
+  }
+
+  void remove_from_kernel(const std::string& id) {
+    remove_by_name(NetworkSettings{id}.device());
+    if (names_in_kernel().empty()) guard_->remove();
+  }
+
+  std::optional<Network> find(const std::string& id) {
+    const std::scoped_lock book(book_);
+    const auto found = networks_.find(id);
+    return found == networks_.end() ? std::nullopt : std::optional(found->second);
+  }
+
+  Network overlay(const std::string& id) {
+    const std::optional<Network> network = find(id);
+    if (!network || !network->sandbox)
+      throw Failure(SKEP_E_NOTFOUND, "there is no overlay network " + id);
+    return *network;
+  }
+
+  sdk::ListedEndpoint endpoint(const std::string& network, const std::string& id) {
+    const std::scoped_lock book(book_);
+    const auto found = endpoints_.find(id);
+    if (found != endpoints_.end() && found->second.network == network) return found->second;
+    throw Failure(SKEP_E_NOTFOUND, "there is no endpoint " + id + " in network " + network);
+  }
+
+  std::filesystem::path folder_;
+  net::LinkGroup group_;
+  std::optional<net::Netlink> node_;
+  std::mutex shape_;
+  std::optional<TunnelGuard> guard_;
+  std::mutex book_;
+  std::map<std::string, Network> networks_;
+  std::map<std::string, sdk::ListedEndpoint> endpoints_;
+};
+
+}  // namespace skep::net_vxlan
+
+SKEP_PLUGIN(skep::net_vxlan::VxlanDriver, "net-vxlan", "0.1.0", .vendor = "skep");

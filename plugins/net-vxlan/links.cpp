@@ -1,0 +1,188 @@
+// A peer is three entries: a neighbour (address to MAC), the bridge's forwarding entry (MAC to
+// port), and the VXLAN's own (MAC to node).
+// SPDX-License-Identifier: Apache-2.0
+#include "links.hpp"
+
+#include <linux/neighbour.h>
+#include <netlink/route/link/vxlan.h>
+#include <netlink/route/neighbour.h>
+
+#include "sdk/net/libnl.hpp"
+
+namespace skep::net_vxlan {
+namespace {
+
+using net::require;
+using Neighbour = std::unique_ptr<rtnl_neigh, net::Freer<rtnl_neigh_put>>;
+
+struct StaticEntry {
+  int link = 0;
+  std::string address = {};
+  std::string mac = {};
+  unsigned table = 0;  // NTF_MASTER: the bridge's; NTF_SELF: the VXLAN's; 0: the neighbours
+};
+
+Neighbour neighbour_of(const StaticEntry& entry) {
+  Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
+  rtnl_neigh_set_ifindex(neighbour.get(), entry.link);
+  // To a bridge, "permanent" means an address of its own.
+  rtnl_neigh_set_state(neighbour.get(), entry.table == NTF_MASTER ? NUD_NOARP : NUD_PERMANENT);
+  if (!entry.mac.empty())
+    rtnl_neigh_set_lladdr(neighbour.get(), net::parse(entry.mac, AF_LLC).get());
+  if (!entry.address.empty()) {
+    require(rtnl_neigh_set_dst(neighbour.get(), net::parse(entry.address, AF_INET).get()),
+            "the address ", entry.address);
+  }
+  if (entry.table != 0) {
+    rtnl_neigh_set_family(neighbour.get(), AF_BRIDGE);  // after the address, or libnl refuses that
+    rtnl_neigh_set_flags(neighbour.get(), entry.table);
+  }
+  return neighbour;
+}
+
+void add_entry(net::Netlink& netlink, const StaticEntry& entry) {
+  netlink.request([&](nl_sock* socket) {
+    require(rtnl_neigh_add(socket, neighbour_of(entry).get(), NLM_F_CREATE | NLM_F_REPLACE),
+            "the entry for ", entry.mac);
+  });
+}
+
+void remove_entry(net::Netlink& netlink, const StaticEntry& entry) {
+  netlink.request([&](nl_sock* socket) {
+    const int error = rtnl_neigh_delete(socket, neighbour_of(entry).get(), 0);
+    if (!net::absent(error)) require(error, "removing the entry for ", entry.address + entry.mac);
+  });
+}
+
+template <class Visit>
+void each_address(net::Netlink& netlink, Visit visit) {
+  netlink.request([&](nl_sock* socket) {
+    nl_cache* list = nullptr;
+    require(rtnl_addr_alloc_cache(socket, &list), "the list of addresses");
+    net::consume<rtnl_addr>(list, [&](rtnl_addr* address) {
+      if (rtnl_addr_get_family(address) != AF_INET) return;
+      const std::string text = net::text_of(rtnl_addr_get_local(address));
+      visit(rtnl_addr_get_ifindex(address), text.substr(0, text.find('/')),
+            rtnl_addr_get_prefixlen(address));
+    });
+  });
+}
+
+bool is_as_asked(nl_sock* socket, const VxlanRequest& request) {
+  rtnl_link* found = nullptr;
+  const int error = rtnl_link_get_kernel(socket, 0, request.name.c_str(), &found);
+  if (net::absent(error)) return false;
+  require(error, "the link ", request.name);
+  const net::Link link(found);
+  nl_addr* local = nullptr;
+  if (!rtnl_link_is_vxlan(found) || rtnl_link_vxlan_get_local(found, &local) < 0) return false;
+  const net::Address owner(local);
+  uint32_t id = 0;
+  uint32_t port = 0;
+  return rtnl_link_vxlan_get_id(found, &id) == 0 && rtnl_link_vxlan_get_port(found, &port) == 0 &&
+         sdk::Tunnel{id, port, net::text_of(local)} == request.tunnel &&
+         rtnl_link_get_mtu(found) == request.mtu;
+}
+
+void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
+  const sdk::Tunnel& tunnel = request.tunnel;
+  const std::string what = "the VXLAN with id " + std::to_string(tunnel.id);
+  const net::Link link(net::checked(rtnl_link_vxlan_alloc()));
+  rtnl_link_set_name(link.get(), request.name.c_str());
+  rtnl_link_set_mtu(link.get(), request.mtu);
+  rtnl_link_set_group(link.get(), request.group.number);
+  if (request.netns >= 0) rtnl_link_set_ns_fd(link.get(), request.netns);
+  require(rtnl_link_vxlan_set_port(link.get(), static_cast<uint32_t>(tunnel.port)), what);
+  require(rtnl_link_vxlan_set_local(link.get(), net::parse(tunnel.local, AF_INET).get()), what);
+  require(rtnl_link_vxlan_disable_learning(link.get()), what);
+  if (tunnel.id == 0) {
+    require(rtnl_link_vxlan_set_collect_metadata(link.get(), 1), what);
+  } else {
+    require(rtnl_link_vxlan_set_id(link.get(), static_cast<uint32_t>(tunnel.id)), what);
+    require(rtnl_link_vxlan_enable_proxy(link.get()), what);
+  }
+  require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);
+}
+
+}  // namespace
+
+int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request) {
+  if (!home.request([&](nl_sock* socket) { return is_as_asked(socket, request); })) {
+    home.remove_link(request.name);
+    node.request([&](nl_sock* socket) { add_vxlan(socket, request); });
+  }
+  const int index = home.link(request.name).value().index;
+  try {
+    home.set_up(index);
+  } catch (const sdk::Failure& failure) {
+    if (failure.code() != SKEP_E_EXISTS) throw;
+    throw sdk::Failure(
+        SKEP_E_UNAVAILABLE,
+        "the tunnel's UDP port " + std::to_string(request.tunnel.port) + " is in use on this node");
+  }
+  return index;
+}
+
+uint32_t mtu_at(net::Netlink& netlink, const std::string& address) {
+  int index = 0;
+  each_address(netlink, [&](int link, const std::string& text, int) {
+    if (text == address) index = link;
+  });
+  for (const net::LinkInfo& link : netlink.links()) {
+    if (link.index == index) return link.mtu;
+  }
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, "no interface of this node has its address " + address +
+                                             "; tunnels don't work through NAT");
+}
+
+std::set<std::string> single_addresses(net::Netlink& netlink, int link) {
+  std::set<std::string> found;
+  each_address(netlink, [&](int index, const std::string& text, int prefix) {
+    if (index == link && prefix == 32) found.insert(text);
+  });
+  return found;
+}
+
+void remove_single_address(net::Netlink& netlink, int link, const std::string& address) {
+  const net::LinkAddress entry(net::checked(rtnl_addr_alloc()));
+  rtnl_addr_set_ifindex(entry.get(), link);
+  require(rtnl_addr_set_local(entry.get(), net::parse(address, AF_INET).get()), address);
+  netlink.request([&](nl_sock* socket) {
+    const int error = rtnl_addr_delete(socket, entry.get(), 0);
+    if (-error != NLE_NOADDR) require(error, "removing the address ", address);
+  });
+}
+
+void pin_to_port(net::Netlink& netlink, int port, const std::string& mac) {
+  add_entry(netlink, {port, "", mac, NTF_MASTER});
+}
+
+void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
+  add_entry(netlink, {vxlan, peer.node_address, peer.mac, NTF_SELF});
+  pin_to_port(netlink, vxlan, peer.mac);
+  add_entry(netlink, {vxlan, peer.address, peer.mac});
+}
+
+std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan) {
+  std::set<std::string> found;
+  netlink.request([&](nl_sock* socket) {
+    nl_cache* list = nullptr;
+    require(rtnl_neigh_alloc_cache_flags(socket, &list, NL_CACHE_AF_ITER), "the list of peers");
+    net::consume<rtnl_neigh>(list, [&](rtnl_neigh* entry) {
+      if (rtnl_neigh_get_ifindex(entry) != vxlan || !rtnl_neigh_get_dst(entry)) return;
+      const bool forwarding = rtnl_neigh_get_family(entry) == AF_BRIDGE;
+      found.insert(
+          net::text_of(forwarding ? rtnl_neigh_get_lladdr(entry) : rtnl_neigh_get_dst(entry)));
+    });
+  });
+  return found;
+}
+
+void remove_peer_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac) {
+  if (sdk::Ipv4Subnet::number_of(address_or_mac))
+    return remove_entry(netlink, {vxlan, address_or_mac});
+  remove_entry(netlink, {vxlan, "", address_or_mac, NTF_MASTER});
+  remove_entry(netlink, {vxlan, "", address_or_mac, NTF_SELF});
+}
+
+}  // namespace skep::net_vxlan

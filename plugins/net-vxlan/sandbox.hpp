@@ -1,0 +1,58 @@
+// One overlay on this node: a network namespace with a bridge, a VXLAN, and a port for each endpoint.
+//
+//   task eth1 -- veth -- bridge -- VXLAN ~~ (UDP socket in the node's namespace) ~~ other nodes
+//
+// The namespace keeps the node from routing into the overlay, and its firewall out of it. Nothing is
+// learned or flooded: every MAC has a static entry, and the VXLAN answers ARP for remote peers. The
+// bridge has the gateway's address and the virtual IPs, so the kernel answers ping for them.
+//
+// Throws sdk::Failure. Thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <mutex>
+
+#include "claims.hpp"
+#include "sdk/net/namespace_file.hpp"
+#include "sdk/net/netlink.hpp"
+#include "settings.hpp"
+
+namespace skep::net_vxlan {
+
+class Sandbox {
+ public:
+  // Creates the namespace at `path` unless it is there.
+  static void create(const std::string& path);
+  // Removes it with all its links. Gone already is success.
+  static void remove(const std::string& path);
+
+  // Opens one that exists. Destroying the object changes nothing in the kernel.
+  explicit Sandbox(const std::string& path) : file_(path), netlink_(file_.descriptor()) {}
+
+  // Creates or corrects bridge and VXLAN. After one of them was replaced, peers and virtual IPs
+  // must come as full sets.
+  void build(net::Netlink& node, const NetworkSettings& network);
+  void join(const NetworkSettings& network, const sdk::ListedEndpoint& endpoint,
+            const sdk::JoinEndpoint& request);
+  void leave(const std::string& endpoint);
+  // Removes the ports of all other endpoints.
+  void keep_only(const std::vector<std::string>& endpoints);
+  // What isn't as it should be, as sentences.
+  std::vector<std::string> check(const NetworkSettings& network, const std::string& endpoint);
+
+  // Each gives the generation in force.
+  int64_t apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change);
+  int64_t apply_virtual_ips(const sdk::Apply<sdk::NamedAddress>& change);
+
+ private:
+  int index_of(const std::string& link);
+  int plug_in(const std::string& link);
+
+  net::NamespaceFile file_;
+  net::Netlink netlink_;
+  std::mutex sets_;  // guards the next two
+  Claims peers_;
+  Claims virtual_ips_;
+};
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,121 @@
+// A handle is read by the same checks as a request.
+// SPDX-License-Identifier: Apache-2.0
+#include "settings.hpp"
+
+#include <netinet/ether.h>
+
+#include <charconv>
+
+namespace skep::net_vxlan {
+namespace {
+
+using sdk::Failure;
+using sdk::Ipv4Subnet;
+
+constexpr int handle_version = 1;
+constexpr const char* mtu_option = "com.docker.network.driver.mtu";
+constexpr int64_t mtu_min = 576;  // every IPv4 host takes that
+constexpr int64_t mtu_max = 65535 - tunnel_overhead_bytes;
+
+uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {
+  const std::optional<uint32_t> address = Ipv4Subnet::number_of(text.substr(0, text.find('/')));
+  if (address && subnet.is_host(*address)) return *address;
+  throw Failure(SKEP_E_INVALID, "\"" + member + "\" must be a host's address in " + subnet.text());
+}
+
+uint32_t asked_mtu(const sdk::CreateNetwork& request) {
+  std::optional<int64_t> mtu = request.mtu;
+  if (const auto option = request.options.find(mtu_option); option != request.options.end()) {
+    const char* end = option->second.data() + option->second.size();
+    if (std::from_chars(option->second.data(), end, mtu.emplace()).ptr != end) mtu = 0;
+  }
+  if (mtu && (*mtu < mtu_min || *mtu > mtu_max)) {
+    throw Failure(SKEP_E_INVALID, "\"mtu\" must be from 576 to 65485");
+  }
+  return static_cast<uint32_t>(mtu.value_or(0));
+}
+
+std::string mac_text(const uint8_t* bytes) {
+  std::array<char, 18> text{};
+  std::snprintf(text.data(), text.size(), "%02x:%02x:%02x:%02x:%02x:%02x", bytes[0], bytes[1],
+                bytes[2], bytes[3], bytes[4], bytes[5]);
+  return text.data();
+}
+
+}  // namespace
+
+std::string mac_of(uint32_t address) {
+  const auto byte = [&](int shift) { return static_cast<uint8_t>(address >> shift); };
+  const uint8_t bytes[] = {0x02, 0x42, byte(24), byte(16), byte(8), byte(0)};
+  return mac_text(bytes);
+}
+
+std::string checked_mac(const std::string& text) {
+  ether_addr mac{};
+  if (!ether_aton_r(text.c_str(), &mac) || (mac.ether_addr_octet[0] & 1) != 0) {
+    throw Failure(SKEP_E_INVALID, "\"mac\" must be a unicast MAC address");
+  }
+  return mac_text(mac.ether_addr_octet);
+}
+
+NetworkSettings network_settings(const sdk::CreateNetwork& request) {
+  const Ipv4Subnet subnet = Ipv4Subnet::read(request.subnet, "subnet");
+  const uint32_t gateway =
+      request.gateway.empty() ? subnet.first + 1 : host_of(subnet, request.gateway, "gateway");
+  if (!request.tunnel) throw Failure(SKEP_E_INVALID, "\"tunnel\" is missing");
+  if (request.ingress != (request.tunnel->id == 0)) {
+    throw Failure(SKEP_E_INVALID,
+                  "\"tunnel.id\" must be 0 for the ingress network, and only for it");
+  }
+  return {request.network, subnet, gateway, *request.tunnel, asked_mtu(request)};
+}
+
+sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
+                                      const sdk::CreateEndpoint& request) {
+  const uint32_t address = host_of(network.subnet, request.address, "address");
+  if (address == network.gateway) throw Failure(SKEP_E_EXISTS, "\"address\" is the gateway's");
+  return {request.network, request.endpoint, network.subnet.text_of_host(address),
+          request.mac.empty() ? mac_of(address) : checked_mac(request.mac)};
+}
+
+sdk::json handle_of(const NetworkSettings& network) {
+  return {{"version", handle_version},
+          {"subnet", network.subnet.text()},
+          {"gateway", Ipv4Subnet::text_of(network.gateway)},
+          {"mtu", network.mtu},
+          {"tunnel", network.tunnel.id},
+          {"port", network.tunnel.port},
+          {"local", network.tunnel.local}};
+}
+
+sdk::json handle_of(const sdk::ListedEndpoint& endpoint) {
+  return {{"version", handle_version},
+          {"network", endpoint.network},
+          {"address", endpoint.address},
+          {"mac", endpoint.mac}};
+}
+
+bool is_endpoint_handle(const sdk::json& handle) {
+  if (!handle.contains("version") || handle.at("version") != handle_version) {
+    throw Failure(SKEP_E_PRECONDITION, "the handle is of a version that this driver doesn't know");
+  }
+  return handle.contains("network");
+}
+
+NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object) {
+  const sdk::Members handle(object.handle);
+  const sdk::Tunnel tunnel{handle.integer("tunnel"), handle.integer("port"), handle.text("local")};
+  return network_settings({.network = object.id,
+                           .subnet = handle.text("subnet"),
+                           .gateway = handle.text("gateway"),
+                           .mtu = handle.integer("mtu"),
+                           .ingress = tunnel.id == 0,
+                           .tunnel = tunnel});
+}
+
+sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object) {
+  const sdk::Members handle(object.handle);
+  return {handle.id("network"), object.id, handle.text("address"), handle.text("mac")};
+}
+
+}  // namespace skep::net_vxlan

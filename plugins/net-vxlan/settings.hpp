@@ -1,0 +1,43 @@
+// Networks and endpoints as the host asked for them, checked, and as handles that bring them back.
+//
+// Every function throws sdk::Failure that names the member that is wrong.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "skep/cpp/network.hpp"
+
+namespace skep::net_vxlan {
+
+// Outer IPv4, UDP and VXLAN headers, and the inner Ethernet header.
+inline constexpr uint32_t tunnel_overhead_bytes = 50;
+
+struct NetworkSettings {
+  std::string id;
+  sdk::Ipv4Subnet subnet;
+  uint32_t gateway = 0;
+  sdk::Tunnel tunnel;
+  uint32_t mtu = 0;  // 0 in a request: what the node's link allows
+
+  bool is_ingress() const { return tunnel.id == 0; }
+  // The name of its VXLAN.
+  std::string device() const { return sdk::interface_name("skx", id); }
+};
+
+NetworkSettings network_settings(const sdk::CreateNetwork& request);
+// With the MAC filled in.
+sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
+                                      const sdk::CreateEndpoint& request);
+
+sdk::json handle_of(const NetworkSettings& network);
+sdk::json handle_of(const sdk::ListedEndpoint& endpoint);
+// PRECONDITION for a handle of another version.
+bool is_endpoint_handle(const sdk::json& handle);
+NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object);
+sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
+
+// "02:42:" and the address's four bytes.
+std::string mac_of(uint32_t address);
+// As the kernel prints it. INVALID unless it is the MAC of one interface.
+std::string checked_mac(const std::string& text);
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,59 @@
+// Each change is one transaction, so no packet meets a half-made table.
+// SPDX-License-Identifier: Apache-2.0
+#include "tunnel_guard.hpp"
+
+namespace skep::net_vxlan {
+
+TunnelGuard::TunnelGuard(net::LinkGroup owner)
+    : table_("inet skep_vxlan_" + std::to_string(owner.number)) {}
+
+void TunnelGuard::protect(int64_t port) {
+  const std::string not_from_bridge = "iifgroup & " + std::to_string(net::group_family_mask) +
+                                      " != " + std::to_string(net::group_family);
+  // Flushing a table removes its rules and keeps its sets' elements.
+  std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
+  commands += "table " + table_ + R"( {
+    set nodes { type ipv4_addr; }
+    set ports { type inet_service; }
+    chain arrivals {
+      ip saddr @nodes ip daddr @nodes )" +
+              not_from_bridge + R"( notrack accept
+      ip daddr @nodes drop
+      fib daddr type != unicast drop
+    }
+    chain prerouting {
+      type filter hook prerouting priority raw
+      udp dport @ports goto arrivals
+    }
+    chain output {
+      type filter hook output priority raw
+      udp dport @ports notrack
+    }
+  })";
+  commands += "\nadd element " + table_ + " ports { " + std::to_string(port) + " }\n";
+  if (nodes_.known()) commands += node_commands();
+  nftables_.run(commands);
+}
+
+// Nodes change rarely, so the kernel's set is replaced as a whole.
+int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
+  const auto none = [] { return std::set<std::string>(); };
+  const auto later = [](const auto&) {};
+  const int64_t generation = nodes_.apply(nodes, none, later, later);
+  if (exists()) nftables_.run(node_commands());
+  return generation;
+}
+
+std::string TunnelGuard::node_commands() const {
+  std::string elements;
+  for (const std::string& address : nodes_.addresses()) elements += address + ",";
+  const std::string flush = "flush set " + table_ + " nodes\n";
+  return elements.empty() ? flush
+                          : flush + "add element " + table_ + " nodes { " + elements + " }\n";
+}
+
+void TunnelGuard::remove() {
+  if (exists()) nftables_.run("delete table " + table_);
+}
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,37 @@
+// The nftables table that opens the tunnels' UDP ports to the cluster's nodes only.
+//
+// A packet into a tunnel reaches any container, so it must come from a node's address and not from
+// a container's bridge, where it could be forged or be masqueraded to one. Tunnel packets skip
+// connection tracking. The table exists while this node has a tunnel; after a restart it keeps its
+// nodes until a full set comes. Throws sdk::Failure. Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "claims.hpp"
+#include "sdk/net/netlink.hpp"
+#include "sdk/net/nftables.hpp"
+
+namespace skep::net_vxlan {
+
+class TunnelGuard {
+ public:
+  // `owner` tells the tables of several plugins of this driver apart.
+  explicit TunnelGuard(net::LinkGroup owner);
+
+  // Call it before a tunnel listens on `port`.
+  void protect(int64_t port);
+  // Gives the generation in force.
+  int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
+  // Call it after the last tunnel has gone. The nodes are remembered.
+  void remove();
+  bool exists() { return !nftables_.list("set " + table_ + " ports").empty(); }
+
+ private:
+  std::string node_commands() const;
+
+  const std::string table_;
+  net::Nftables nftables_;
+  Claims nodes_;
+};
+
+}  // namespace skep::net_vxlan
