@@ -1,0 +1,116 @@
+/* Which backend a flow goes to.
+ *
+ * A new flow is hashed into its service's Maglev table, and the choice is stored. The stored choice
+ * keeps a flow on its backend while the table changes. It is a cache: a flow that lost it is hashed
+ * again, and most likely finds the same backend.
+ *
+ * A choice names a task and not an address, since addresses are reused. Once that task is removed,
+ * a UDP flow chooses again, and a TCP packet gets no backend, so that it is answered with a reset.
+ *
+ * A SYN that is repeated without an answer goes to another node: the first one may be dead.
+ * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
+#ifndef SKEP_LB_EBPF_CHOICE_H
+#define SKEP_LB_EBPF_CHOICE_H
+
+#include "flows.h"
+
+SKEP_MAP(settings, ARRAY, __u32, struct settings);
+SKEP_MAP(frontends, HASH, struct frontend_key, struct frontend);
+SKEP_MAP(pages, HASH, struct page_key, struct slot_page);
+SKEP_MAP(backends, HASH, struct backend_key, struct backend);
+
+/* With half of the backends on a dead node, one repeated SYN in 4096 goes there again. */
+enum { draws_max = 12 };
+
+static __always_inline const struct settings* scope_settings(void) {
+  const __u32 only = 0;
+  return bpf_map_lookup_elem(&settings, &only);
+}
+
+static __always_inline struct flow_state* find_choice(const struct packet* packet) {
+  const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
+  /* A SYN can only repeat that of an open connection. Each table that is spared is a cache miss. */
+  return is_syn(packet) ? bpf_map_lookup_elem(&open_flows, &key) : find_flow(&key);
+}
+
+/* Draws from the Maglev table until a backend is not on the node `avoided`. A draw also fails when
+ * the driver removes its page or its backend at that moment. */
+static __always_inline struct backend* draw(const struct packet* packet,
+                                            const struct frontend* frontend, __be32 avoided,
+                                            struct choice* choice) {
+#pragma nounroll
+  for (__u32 i = 0; i < draws_max; ++i) {
+    const __u32 slot = hash_of(&packet->tuple, choice->retries * draws_max + i) % frontend->slots;
+    const struct page_key key = {frontend->service, slot / page_slots};
+    const struct slot_page* page = bpf_map_lookup_elem(&pages, &key);
+    __u64 index = slot % page_slots;
+    barrier_var(index); /* The verifier needs the check that the compiler knows to be redundant. */
+    if (!page || index >= page_slots) continue;
+    choice->key = (struct backend_key){frontend->service, page->backends[index]};
+    struct backend* backend = bpf_map_lookup_elem(&backends, &choice->key);
+    if (backend && (!avoided || backend->node != avoided)) return backend;
+  }
+  return NULL;
+}
+
+/* The backend for a request, or NULL if it is to be refused. `known` is from find_choice(). */
+static __always_inline const struct backend* choose(const struct packet* packet,
+                                                    const struct frontend* frontend,
+                                                    struct flow_state* known) {
+  const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
+  struct backend* previous = known ? bpf_map_lookup_elem(&backends, &known->choice.key) : NULL;
+  struct flow_state state = {};
+  __be32 avoided = 0;
+  if (!is_syn(packet)) {
+    if (previous) {
+      refresh_flow(packet, known);
+      if (packet->flags & tcp_ack) known->choice.acknowledged = packet->acknowledged;
+      if (is_last(packet) && close_flow(&key, known))
+        __sync_fetch_and_add(&previous->connections, -1);
+      return previous;
+    }
+    if (known && packet->protocol == IPPROTO_TCP) return NULL;
+  } else if (previous && known->open && known->stamp == packet->sequence) {
+    if (known->choice.answered) { /* The backend is alive; its answer was lost behind us. */
+      known->choice.answered = false;
+      return previous;
+    }
+    state.choice.retries = known->choice.retries + 1;
+    avoided = previous->node;
+  }
+  if (packet->form != form_plain || !frontend->slots) return NULL;
+  struct backend* backend = draw(packet, frontend, avoided, &state.choice);
+  if (!backend) return previous;
+  state.choice.acknowledged = packet->acknowledged;
+  begin_flow(packet, &key, &state, BPF_ANY);
+  __sync_fetch_and_add(&backend->connections, state.open);
+  return backend;
+}
+
+static __always_inline __be16 port_of(const struct packet* packet, const struct frontend* frontend,
+                                      const struct backend* backend) {
+  if (backend->port) return backend->port;
+  return frontend->target ? frontend->target : packet->tuple.destination_port;
+}
+
+/* Notes a reply in the form that the client will see; `sender` is the backend's node or address.
+ * False for a late SYN-ACK or reset from a backend that a repeated SYN has left. */
+static __always_inline bool accept_reply(const struct packet* packet, __be32 sender) {
+  if (!(packet->flags & (tcp_syn | tcp_rst))) return true;
+  const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);
+  struct flow_state* state = bpf_map_lookup_elem(&open_flows, &key);
+  if (!state) return true;
+  if (!state->choice.retries && !(packet->flags & tcp_rst)) {
+    state->choice.answered = true;
+    return true;
+  }
+  struct backend* backend = bpf_map_lookup_elem(&backends, &state->choice.key);
+  if (!backend) return true;
+  if (backend->node && sender != backend->node && sender != backend->address) return false;
+  state->choice.answered = true;
+  if (packet->flags & tcp_rst && close_flow(&key, state))
+    __sync_fetch_and_add(&backend->connections, -1);
+  return true;
+}
+
+#endif

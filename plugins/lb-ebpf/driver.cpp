@@ -1,0 +1,271 @@
+// lb-ebpf: published ports and virtual IPs, balanced by eBPF programs at tc hooks.
+//
+// bpf/mesh.c and bpf/overlay.c describe the paths of packets, services.hpp the tables behind them.
+// This file decides when programs are attached: only once their scope has had a full state. After a
+// restart the earlier driver's programs serve from their own tables until then, and are replaced by
+// programs that share their flow tables. So a restart or an upgrade costs no connection.
+//
+// Maps are created for the first apply and freed with the last release. One mutex orders all
+// operations except probe.
+// SPDX-License-Identifier: Apache-2.0
+#include <memory>
+#include <mutex>
+
+#include "maglev.hpp"
+#include "mesh.hpp"
+#include "overlay.hpp"
+#include "resets.hpp"
+#include "services.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ebpf {
+namespace {
+
+using sdk::Failure;
+
+constexpr int64_t flows_default = 65'536;
+constexpr int64_t flows_min = 1'024;
+constexpr int64_t flows_limit = 16'777'216;
+
+constexpr const char* config_schema = R"({
+  "type": "object",
+  "additionalProperties": false,
+  "properties": {
+    "flows": {"type": "integer", "default": 65536, "minimum": 1024, "maximum": 16777216,
+              "description": "entries for open connections, 180 bytes each; a connection takes 1 to 3"},
+    "conntrack": {"type": "boolean", "default": true,
+                  "description": "use conntrack if the kernel offers it; needed for ports from 32768 up"}
+  }
+})";
+
+struct Scope {
+  std::map<std::string, sdk::LbEndpoint> endpoints;
+  std::unique_ptr<Services> services;   // since the first full state
+  std::unique_ptr<Overlay> overlay;     // of a network, since it has had services and a task
+  std::optional<sdk::LbFabric> fabric;  // a network works without one
+  std::unique_ptr<Mesh> mesh;           // of ingress
+};
+
+// An endpoint that names no namespace has no interface to attach to; check() reports it.
+bool is_task(const sdk::LbEndpoint& endpoint) {
+  return endpoint.scope != ingress_scope && !endpoint.netns.empty();
+}
+
+class EbpfBalancer final : public sdk::BalancerDriver {
+ public:
+  sdk::BalancerCapabilities capabilities() override {
+    return {.ingress = true,
+            .east_west = true,
+            .protocols = {"tcp", "udp"},
+            .keep_source = true,
+            .draining = true,
+            .needs_fabric = true,
+            .max_backends = large_table_slots};
+  }
+
+  void configure(const sdk::Members& config, const sdk::Place& place) override {
+    flows_max_ = static_cast<uint32_t>(
+        config.integer_within("flows", flows_default, flows_min, flows_limit));
+    options_ = {place.run_dir, config.boolean("conntrack", true),
+                [this](const std::string& text) { log(SKEP_LOG_WARNING, text); }};
+  }
+
+  sdk::Health probe() override {
+    if (kernel_fits_) return {};
+    if (const auto missing = missing_kernel_feature()) return sdk::Health::broken(*missing);
+    kernel_fits_ = true;
+    return {};
+  }
+
+  // An empty scope keeps the flow tables from being forgotten while it waits for its state.
+  void restore(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    scopes_.try_emplace(id);
+  }
+
+  void restore_done(const std::vector<std::string>& ids) override {
+    const std::scoped_lock lock(mutex_);
+    std::erase_if(scopes_, [](const auto& entry) {
+      return !entry.second.services && !entry.second.fabric && entry.second.endpoints.empty();
+    });
+    for (const std::string& id : ids) scopes_.try_emplace(id);
+    if (!scopes_.contains(ingress_scope)) Mesh::detach(options_.run_dir);
+    free_unused_maps();
+  }
+
+  void fabric_set(const std::string& id, const sdk::LbFabric& fabric) override {
+    if (id != ingress_scope && fabric.kind != "vxlan-bridged") return;
+    if (id == ingress_scope && fabric.kind != "vxlan-external") {
+      throw Failure(SKEP_E_PRECONDITION,
+                    "lb-ebpf needs a fabric of kind vxlan-external, not " + fabric.kind);
+    }
+    const std::scoped_lock lock(mutex_);
+    Scope& scope = scopes_[id];
+    scope.fabric = fabric;
+    attach_all(scope);
+  }
+
+  void endpoint_attach(const sdk::LbEndpoint& endpoint) override {
+    for (const std::string& address : endpoint.addresses) ipv4_address(address);
+    const bool has_device = is_task(endpoint) || endpoint.scope == ingress_scope;
+    if (has_device && (endpoint.interface.empty() || endpoint.addresses.empty())) {
+      throw Failure(SKEP_E_INVALID,
+                    "endpoint " + endpoint.endpoint + " needs an \"interface\" and \"addresses\"");
+    }
+    const std::scoped_lock lock(mutex_);
+    Scope& scope = scopes_[endpoint.scope];
+    const auto known = scope.endpoints.find(endpoint.endpoint);
+    if (known != scope.endpoints.end() && known->second != endpoint) {
+      throw Failure(SKEP_E_EXISTS,
+                    "endpoint " + endpoint.endpoint + " is attached with other arguments");
+    }
+    attach(scope, endpoint);
+    scope.endpoints.emplace(endpoint.endpoint, endpoint);
+  }
+
+  void endpoint_detach(const std::string& id, const std::string& endpoint) override {
+    std::unique_lock lock(mutex_);
+    Scope& scope = known_scope(id);
+    const auto removed = scope.endpoints.extract(endpoint);
+    if (!removed) return;
+    if (scope.overlay) scope.overlay->forget(endpoint);
+    if (id == ingress_scope) {
+      scope.mesh.reset();
+      Mesh::detach(options_.run_dir);
+    }
+    lock.unlock();  // The kernel waits for packets in flight.
+    if (is_task(removed.mapped())) Overlay::detach(removed.mapped());
+  }
+
+  int64_t apply(const sdk::LbApply& request) override {
+    const std::scoped_lock lock(mutex_);
+    if (!has_services(request.scope)) request.step(0);  // Refuses a difference to nothing.
+    Scope& scope = scopes_[request.scope];
+    if (!maps_) maps_.emplace(options_.run_dir, flows_max_);
+    const int64_t port_max =
+        request.scope == ingress_scope ? mesh_of(scope).port_max() : UINT16_MAX;
+    if (!scope.services) scope.services = std::make_unique<Services>(request.scope, *maps_);
+    const std::vector<sdk::LbFailedService> failed = scope.services->apply(request, port_max);
+    if (request.base_generation == 0) attach_all(scope);
+    if (!failed.empty()) throw sdk::some_services_failed(failed);
+    return scope.services->generation();
+  }
+
+  int64_t cut(const std::string& id, const std::string& task) override {
+    const std::scoped_lock lock(mutex_);
+    if (!has_services(id)) return 0;
+    const Scope& scope = scopes_.at(id);
+    const EndedFlows ended = end_flows(*maps_, scope.services->take_backends(task));
+    if (ended.established.empty()) return ended.count;
+    if (id == ingress_scope) send_resets(ended.established);
+    for_each_task(scope,
+                  [&](const sdk::LbEndpoint& one) { Overlay::reset(one, ended.established); });
+    return ended.count;
+  }
+
+  sdk::LbState in_force(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    const Services& services = *applied_scope(id).services;
+    return {services.generation(), services.in_force()};
+  }
+
+  std::vector<std::string> check(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    const Scope& scope = applied_scope(id);
+    std::vector<std::string> drift = scope.services->drift();
+    if (scope.mesh) std::ranges::move(scope.mesh->drift(), std::back_inserter(drift));
+    if (id == ingress_scope) return drift;
+    for (const auto& entry : scope.endpoints) {
+      bool attached = false;
+      absent_is_done([&] { attached = scope.overlay && scope.overlay->is_attached(entry.second); });
+      if (!attached) drift.push_back("endpoint " + entry.first + " lacks its programs");
+    }
+    return drift;
+  }
+
+  // The programs count no packets, so there are only the names.
+  std::vector<sdk::LbServiceStats> stats(const std::string& id) override {
+    std::vector<sdk::LbServiceStats> all;
+    for (const sdk::LbService& service : in_force(id).services) all.push_back({service.service});
+    return all;
+  }
+
+  void release(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    Scope& scope = scopes_[id];
+    scope.mesh.reset();
+    if (id == ingress_scope) Mesh::detach(options_.run_dir);
+    for_each_task(scope, Overlay::detach);
+    if (id != ingress_scope && scope.fabric)
+      absent_is_done([&] { Overlay::detach_fabric(*scope.fabric); });
+    if (scope.services) scope.services->clear();
+    scopes_.erase(id);
+    free_unused_maps();
+  }
+
+ private:
+  bool has_services(const std::string& id) const {
+    return scopes_.contains(id) && scopes_.at(id).services;
+  }
+
+  Scope& known_scope(const std::string& id) {
+    if (!scopes_.contains(id)) throw Failure(SKEP_E_NOTFOUND, "there is no scope " + id);
+    return scopes_.at(id);
+  }
+
+  const Scope& applied_scope(const std::string& id) const {
+    if (!has_services(id)) throw Failure(SKEP_E_NOTFOUND, "nothing was applied to scope " + id);
+    return scopes_.at(id);
+  }
+
+  Mesh& mesh_of(Scope& scope) {
+    if (!scope.mesh) scope.mesh = std::make_unique<Mesh>(*maps_, options_);
+    return *scope.mesh;
+  }
+
+  // Skips the tasks that have ended and are not detached yet.
+  static void for_each_task(const Scope& scope,
+                            const std::function<void(const sdk::LbEndpoint&)>& visit) {
+    for (const auto& entry : scope.endpoints) {
+      if (is_task(entry.second)) absent_is_done([&] { visit(entry.second); });
+    }
+  }
+
+  // Does nothing while the scope lacks its state or its fabric; attach_all() follows those.
+  void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
+    if (!scope.services) return;
+    if (is_task(endpoint)) {
+      if (!scope.overlay) scope.overlay = std::make_unique<Overlay>(endpoint.scope, *maps_);
+      scope.overlay->attach(endpoint);
+      if (scope.fabric) scope.overlay->attach_fabric(*scope.fabric);
+    } else if (endpoint.scope == ingress_scope && scope.fabric) {
+      mesh_of(scope).attach(*scope.fabric, endpoint);
+    }
+  }
+
+  void attach_all(Scope& scope) {
+    for_each_task(scope, [&](const sdk::LbEndpoint& task) { attach(scope, task); });
+    for (const auto& [id, endpoint] : scope.endpoints) {
+      if (endpoint.scope == ingress_scope) attach(scope, endpoint);
+    }
+  }
+
+  void free_unused_maps() {
+    if (!scopes_.empty()) return;
+    maps_.reset();
+    SharedMaps::forget(options_.run_dir);
+  }
+
+  uint32_t flows_max_ = 0;
+  Mesh::Options options_;
+  std::atomic<bool> kernel_fits_ = false;
+  std::mutex mutex_;
+  std::optional<SharedMaps> maps_;
+  std::map<std::string, Scope> scopes_;
+};
+
+}  // namespace
+}  // namespace skep::lb_ebpf
+
+SKEP_PLUGIN(skep::lb_ebpf::EbpfBalancer, "lb-ebpf", "0.1.0", .vendor = "skep",
+            .config_schema = skep::lb_ebpf::config_schema);

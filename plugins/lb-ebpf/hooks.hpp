@@ -1,0 +1,51 @@
+// The tc hooks of the devices in one network namespace.
+//
+// Our filter has a fixed priority and handle. So attaching replaces an earlier driver's program
+// atomically, detaching needs no memory, and other software's filters are left alone. Classic
+// filters are used because tcx needs Linux 6.6 and was hardly faster (decisions/0019).
+//
+// An object is used on one thread, and works in that thread's namespace.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+struct nl_sock;
+
+namespace skep::lb_ebpf {
+
+enum class Direction { ingress, egress };
+
+struct Device {
+  uint32_t index = 0;
+  bool ethernet = false;
+  std::vector<uint32_t> addresses;  // IPv4, in network byte order
+  uint64_t mac = 0;                 // its bytes, padded with zeros
+  uint32_t peer = 0;                // of a veth: the other end's index in its own namespace
+};
+
+class Hooks {
+ public:
+  Hooks();
+
+  std::vector<Device> devices();
+  // Idempotent. SKEP_E_NOTFOUND if the device is gone.
+  void attach(uint32_t device, Direction direction, int program);
+  // Whether that hook runs this very program.
+  bool runs(uint32_t device, Direction direction, int program);
+  // Removes our filters, and the qdisc if they were its only ones.
+  void detach(uint32_t device);
+
+ private:
+  struct Filters {
+    bool ours = false;
+    bool others = false;
+  };
+  Filters filters(uint32_t device, Direction direction);
+
+  std::unique_ptr<nl_sock, void (*)(nl_sock*)> socket_;
+};
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,69 @@
+// The sizes of the maps, and how a flow table passes from one driver to the next.
+// SPDX-License-Identifier: Apache-2.0
+#include "maps.hpp"
+
+#include <fstream>
+
+#include "maglev.hpp"
+
+namespace skep::lb_ebpf {
+namespace {
+
+static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32, "the flow tables are frozen");
+
+// An unused entry of these three costs 16 bytes.
+constexpr uint32_t frontends_max = 32'768;
+constexpr uint32_t pages_max = 16'384;
+constexpr uint32_t backends_max = 131'072;
+// Datagrams whose fragments are passing at one moment.
+constexpr uint32_t fragments_max = 4'096;
+
+constexpr const char* open_flows_file = "open-flows.id";
+constexpr const char* brief_flows_file = "brief-flows.id";
+
+bpf_map_info describe_map(const Descriptor& map) {
+  bpf_map_info info = {};
+  uint32_t bytes = sizeof info;
+  checked(bpf_obj_get_info_by_fd(map.get(), &info, &bytes), "inspect an eBPF map");
+  return info;
+}
+
+Descriptor flow_table(const std::filesystem::path& id_file, uint32_t entries_max) {
+  // An id from before a reboot may be another map's now. The name tells them apart.
+  const std::string name =
+      "skep_" + std::to_string(static_cast<uint32_t>(stable_hash(id_file.native())));
+  if (uint32_t id = 0; std::ifstream(id_file) >> id) {
+    Descriptor kept(bpf_map_get_fd_by_id(id));
+    if (kept.get() >= 0 && describe_map(kept).name == name) return kept;
+  }
+  Descriptor map =
+      create_map(name, {BPF_MAP_TYPE_LRU_HASH, sizeof(flow_key), sizeof(flow_state), entries_max});
+  write_number(id_file, describe_map(map).id);
+  return map;
+}
+
+}  // namespace
+
+Descriptor create_map(const std::string& name, const MapShape& shape) {
+  bpf_map_create_opts options = {.sz = sizeof options};
+  if (shape.type == BPF_MAP_TYPE_HASH) options.map_flags = BPF_F_NO_PREALLOC;
+  return Descriptor(checked(bpf_map_create(shape.type, name.c_str(), shape.key_bytes,
+                                           shape.value_bytes, shape.entries_max, &options),
+                            "create an eBPF map"));
+}
+
+SharedMaps::SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max)
+    : adopted(std::filesystem::exists(run_dir / open_flows_file)),
+      open_flows(flow_table(run_dir / open_flows_file, flows_max)),
+      brief_flows(flow_table(run_dir / brief_flows_file, flows_max / 2)),
+      fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, fragments_max),
+      frontends("skep_frontends", BPF_MAP_TYPE_HASH, frontends_max),
+      pages("skep_pages", BPF_MAP_TYPE_HASH, pages_max),
+      backends("skep_backends", BPF_MAP_TYPE_HASH, backends_max) {}
+
+void SharedMaps::forget(const std::filesystem::path& run_dir) {
+  std::filesystem::remove(run_dir / open_flows_file);
+  std::filesystem::remove(run_dir / brief_flows_file);
+}
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,95 @@
+// The kernel's maps, typed, and the set of them that all scopes of a node share.
+//
+// Nothing is pinned. A map lives as long as this driver or an attached program uses it, so the
+// programs keep serving when the driver dies, and nothing remains once they are detached. A new
+// driver finds the two flow tables by their ids, which it keeps in run_dir. It builds all other
+// maps again beside the old ones.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <bpf/bpf.h>
+
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <optional>
+#include <vector>
+
+#include "bpf/layout.h"
+#include "system.hpp"
+
+namespace skep::lb_ebpf {
+
+struct MapShape {
+  bpf_map_type type;
+  uint32_t key_bytes;
+  uint32_t value_bytes;
+  uint32_t entries_max;
+};
+
+// A plain hash map allocates its entries on demand; the other types do so at once.
+Descriptor create_map(const std::string& name, const MapShape& shape);
+
+template <class Key, class Value>
+class Map {
+ public:
+  explicit Map(Descriptor map) : map_(std::move(map)) {}
+  Map(const std::string& name, bpf_map_type type, uint32_t entries_max)
+      : map_(create_map(name, {type, sizeof(Key), sizeof(Value), entries_max})) {}
+
+  int descriptor() const { return map_.get(); }
+
+  std::optional<Value> find(const Key& key) const {
+    Value value;
+    if (bpf_map_lookup_elem(map_.get(), &key, &value) != 0) return std::nullopt;
+    return value;
+  }
+  bool holds(const Key& key, const Value& value) const {
+    const std::optional<Value> found = find(key);
+    return found && std::memcmp(&*found, &value, sizeof value) == 0;
+  }
+  // Leaves an equal entry untouched.
+  void put(const Key& key, const Value& value) {
+    if (holds(key, value)) return;
+    const int result = bpf_map_update_elem(map_.get(), &key, &value, BPF_ANY);
+    checked(result, result == -E2BIG ? "add to a full eBPF map" : "write to an eBPF map");
+  }
+  void erase(const Key& key) { bpf_map_delete_elem(map_.get(), &key); }
+
+  // Calls visit(key, value) for each entry of a hash map, which may change meanwhile.
+  template <class Visit>
+  void for_each(Visit visit) const {
+    constexpr uint32_t batch_entries = 1024;
+    std::vector<Key> keys(batch_entries);
+    std::vector<Value> values(batch_entries);
+    uint32_t bucket = 0;
+    for (int result = 0; result != -ENOENT;) {
+      uint32_t count = batch_entries;
+      result = bpf_map_lookup_batch(map_.get(), &bucket, &bucket, keys.data(), values.data(),
+                                    &count, nullptr);
+      if (result != -ENOENT) checked(result, "read an eBPF map");
+      for (uint32_t i = 0; i < count; ++i) visit(keys[i], values[i]);
+    }
+  }
+
+ private:
+  Descriptor map_;
+};
+
+// See bpf/flows.h and bpf/choice.h for what they mean.
+struct SharedMaps {
+  // Adopts the flow tables of an earlier driver, with their size, if they still exist.
+  SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max);
+  // Removes the ids from run_dir: the next driver starts with empty flow tables.
+  static void forget(const std::filesystem::path& run_dir);
+
+  bool adopted;  // there may be flows that this driver's backends have not counted
+  Map<flow_key, flow_state> open_flows;
+  Map<flow_key, flow_state> brief_flows;
+  Map<flow_key, tuple> fragments;
+  Map<frontend_key, frontend> frontends;
+  Map<page_key, slot_page> pages;
+  Map<backend_key, backend> backends;
+};
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,192 @@
+// An address event is only a signal: all devices are read again, so a lost event does no harm.
+// Files in run_dir record what has to be undone. Each is written before the change it stands for.
+// SPDX-License-Identifier: Apache-2.0
+#include "mesh.hpp"
+
+#include <linux/rtnetlink.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <fstream>
+#include <set>
+
+#include "services.hpp"
+
+namespace skep::lb_ebpf {
+namespace {
+
+constexpr uint32_t node_addresses_max = 4'096;
+constexpr uint32_t loopback_index = 1;
+constexpr int64_t tcp_ip_header_bytes = 40;
+constexpr int64_t ephemeral_port_min = 32'768;
+constexpr const char* attached_file = "mesh-attached";
+constexpr std::array loopback_switches = {"route_localnet", "accept_local"};
+
+std::string switch_path(const char* name) {
+  return std::string("/proc/sys/net/ipv4/conf/lo/") + name;
+}
+
+Descriptor subscribe_to_addresses() {
+  Descriptor events(
+      checked(socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE),
+              "open a netlink socket"));
+  const sockaddr_nl groups = {.nl_family = AF_NETLINK, .nl_groups = RTMGRP_IPV4_IFADDR};
+  checked(bind(events.get(), reinterpret_cast<const sockaddr*>(&groups), sizeof groups),
+          "follow the node's addresses");
+  return events;
+}
+
+bool is_loopback(uint32_t address) {
+  return ntohl(address) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+}
+
+settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
+  const std::string& cidr = bridge.addresses.at(0);
+  const uint32_t gateway = ipv4_address(cidr);
+  const int prefix = std::stoi(cidr.substr(cidr.find('/') + 1));
+  const uint32_t node = ipv4_address(fabric.address);
+  return {.scope = scope_number(ingress_scope),
+          .node = node,
+          // A cluster of one node may run on 127.0.0.1, which a container would take for itself.
+          .local_source = is_loopback(node) ? gateway : node,
+          .bridge_address = gateway,
+          .bridge_mask = htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - prefix))),
+          .bridge_index = device_index(bridge.interface),
+          .tunnel_index = device_index(fabric.device),
+          .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - tcp_ip_header_bytes)};
+}
+
+void assign_set(Map<uint32_t, uint8_t>& map, const std::set<uint32_t>& members) {
+  map.for_each([&](uint32_t member, uint8_t) {
+    if (!members.contains(member)) map.erase(member);
+  });
+  for (const uint32_t member : members) map.put(member, 1);
+}
+
+}  // namespace
+
+Mesh::Mesh(const SharedMaps& maps, Options options)
+    : options_(std::move(options)),
+      settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
+      addresses_("skep_addresses", BPF_MAP_TYPE_HASH, node_addresses_max),
+      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, node_addresses_max),
+      programs_(load(maps)),
+      address_events_(subscribe_to_addresses()),
+      stop_(checked(eventfd(0, EFD_CLOEXEC), "create an eventfd")),
+      follower_([this] { follow_addresses(); }) {}
+
+Mesh::~Mesh() {
+  eventfd_write(stop_.get(), 1);
+  follower_.join();
+}
+
+Programs Mesh::load(const SharedMaps& maps) {
+  const std::map<std::string, int> own = {{"settings", settings_.descriptor()},
+                                          {"addresses", addresses_.descriptor()},
+                                          {"bare_links", bare_links_.descriptor()}};
+  try {
+    if (options_.conntrack) return Programs(Programs::Object::mesh_conntrack, maps, own);
+  } catch (const sdk::Failure& failure) {
+    options_.conntrack = false;
+    options_.warn(
+        std::string("no access to conntrack, so ports from 32768 up can't be published: ") +
+        failure.what());
+  }
+  return Programs(Programs::Object::mesh, maps, own);
+}
+
+int64_t Mesh::port_max() const {
+  return options_.conntrack ? UINT16_MAX : ephemeral_port_min - 1;
+}
+
+void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
+  const std::scoped_lock lock(mutex_);
+  node_ = settings_of(fabric, bridge);
+  settings_.put(0, *node_);
+  write_number(options_.run_dir / attached_file, 1);
+  for (const char* const name : loopback_switches) {
+    if (int value = 0; std::ifstream(switch_path(name)) >> value && value != 0) continue;
+    write_number(options_.run_dir / name, 0);
+    write_number(switch_path(name), 1);
+  }
+  reconcile_devices();
+}
+
+void Mesh::detach(const std::filesystem::path& run_dir) {
+  if (!std::filesystem::exists(run_dir / attached_file)) return;
+  Hooks hooks;
+  for (const Device& device : hooks.devices()) hooks.detach(device.index);
+  for (const char* const name : loopback_switches) {
+    if (std::filesystem::exists(run_dir / name)) write_number(switch_path(name), 0);
+    std::filesystem::remove(run_dir / name);
+  }
+  std::filesystem::remove(run_dir / attached_file);
+}
+
+// The path of replies comes first.
+std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices) const {
+  std::vector<Placement> all = {{node_->bridge_index, Direction::ingress, "skep_bridge"},
+                                {node_->tunnel_index, Direction::ingress, "skep_tunnel"},
+                                {loopback_index, Direction::egress, "skep_loopback"}};
+  for (const Device& device : devices) {
+    if (device.addresses.empty() || std::ranges::count(all, device.index, &Placement::device) != 0)
+      continue;
+    all.push_back({device.index, Direction::ingress, "skep_uplink"});
+  }
+  return all;
+}
+
+void Mesh::reconcile_devices() {
+  Hooks hooks;
+  const std::vector<Device> devices = hooks.devices();
+  std::set<uint32_t> addresses;
+  std::set<uint32_t> bare_links;
+  for (const Device& device : devices) {
+    addresses.insert(device.addresses.begin(), device.addresses.end());
+    if (!device.ethernet) bare_links.insert(device.index);
+  }
+  std::erase_if(addresses, is_loopback);  // Only the node itself may ask these.
+  assign_set(addresses_, addresses);
+  assign_set(bare_links_, bare_links);
+  for (const Placement& one : placements(devices)) {
+    try {
+      hooks.attach(one.device, one.direction, programs_.descriptor(one.program));
+    } catch (const sdk::Failure& failure) {
+      if (failure.code() != SKEP_E_NOTFOUND) throw;  // A device may go at any moment.
+    }
+  }
+}
+
+void Mesh::follow_addresses() {
+  std::array<pollfd, 2> sources = {{{stop_.get(), POLLIN}, {address_events_.get(), POLLIN}}};
+  while (true) {
+    if (poll(sources.data(), sources.size(), -1) < 0) continue;
+    if (sources[0].revents != 0) return;
+    while (recv(address_events_.get(), nullptr, 0, MSG_TRUNC) > 0) {
+    }
+    try {
+      const std::scoped_lock lock(mutex_);
+      if (node_) reconcile_devices();
+    } catch (const std::exception& error) {
+      options_.warn(std::string("published ports may be missing on a new address: ") +
+                    error.what());
+    }
+  }
+}
+
+std::vector<std::string> Mesh::drift() {
+  const std::scoped_lock lock(mutex_);
+  if (!node_) return {"the programs for published ports are not attached"};
+  Hooks hooks;
+  std::vector<std::string> sentences;
+  for (const Placement& one : placements(hooks.devices())) {
+    if (hooks.runs(one.device, one.direction, programs_.descriptor(one.program))) continue;
+    sentences.push_back("device " + std::to_string(one.device) + " lacks the program " +
+                        one.program);
+  }
+  return sentences;
+}
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,66 @@
+// The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the fabric, and
+// every other device that has an IPv4 address. A thread follows the node's addresses from then on.
+//
+// Replies to the node's own processes arrive on loopback with a local source. That needs
+// route_localnet and accept_local, which are switched on for loopback only, until detach().
+//
+// The end of this object leaves everything attached.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <mutex>
+#include <thread>
+
+#include "hooks.hpp"
+#include "programs.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ebpf {
+
+class Mesh {
+ public:
+  struct Options {
+    std::filesystem::path run_dir;
+    bool conntrack = true;                         // used if the kernel offers it
+    std::function<void(const std::string&)> warn;  // called on any thread
+  };
+
+  // Loads the programs, and attaches nothing yet.
+  Mesh(const SharedMaps& maps, Options options);
+  ~Mesh();
+
+  // Replaces the programs of an earlier driver, and repairs what is missing. Idempotent.
+  void attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge);
+  // Undoes attach(), also that of an earlier driver. Requires: no Mesh exists.
+  static void detach(const std::filesystem::path& run_dir);
+
+  // The highest port that may be published. Without conntrack, replies to masqueraded connections
+  // can't be told from requests, so the ephemeral ports are excluded.
+  int64_t port_max() const;
+  // A sentence for each device that lacks its program.
+  std::vector<std::string> drift();
+
+ private:
+  struct Placement {
+    uint32_t device;
+    Direction direction;
+    const char* program;
+  };
+  Programs load(const SharedMaps& maps);
+  std::vector<Placement> placements(const std::vector<Device>& devices) const;
+  void reconcile_devices();
+  void follow_addresses();
+
+  Options options_;
+  Map<uint32_t, settings> settings_;
+  Map<uint32_t, uint8_t> addresses_;
+  Map<uint32_t, uint8_t> bare_links_;
+  Programs programs_;
+  Descriptor address_events_;
+  Descriptor stop_;
+  std::mutex mutex_;              // held while the devices are read or changed
+  std::optional<settings> node_;  // since attach()
+  std::thread follower_;
+};
+
+}  // namespace skep::lb_ebpf

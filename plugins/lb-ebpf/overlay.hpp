@@ -1,0 +1,44 @@
+// The programs of bpf/overlay.c on the interfaces that tasks have in one overlay.
+//
+// They are loaded once for each overlay, with its number in their settings, so a task can neither
+// use the virtual IPs of another overlay nor touch its flows. A filter ends with its interface:
+// nothing is left of a task that ended while no driver was running.
+//
+// All functions throw SKEP_E_NOTFOUND when the endpoint's namespace or interface is gone.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "programs.hpp"
+#include "resets.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ebpf {
+
+class Overlay {
+ public:
+  Overlay(const std::string& scope, const SharedMaps& maps);
+
+  // Replaces the programs of an earlier driver. Idempotent.
+  void attach(const sdk::LbEndpoint& endpoint);
+  bool is_attached(const sdk::LbEndpoint& endpoint) const;
+  // Also removes the programs of an earlier driver.
+  static void detach(const sdk::LbEndpoint& endpoint);
+  // Resets those of the connections whose client is this endpoint.
+  static void reset(const sdk::LbEndpoint& endpoint, const std::vector<Connection>& connections);
+
+  // From now on frames from other nodes reach the attached tasks directly. Idempotent.
+  void attach_fabric(const sdk::LbFabric& fabric) const;
+  static void detach_fabric(const sdk::LbFabric& fabric);
+  // This endpoint's frames go through the overlay's bridge again.
+  void forget(const std::string& endpoint);
+
+ private:
+  static constexpr uint32_t tasks_max = 1024;  // the ports of a Linux bridge
+
+  std::map<std::string, uint64_t> macs_;  // by endpoint
+  Map<uint64_t, uint32_t> task_ports_{"skep_task_ports", BPF_MAP_TYPE_HASH, tasks_max};
+  Map<uint32_t, settings> settings_;
+  Programs programs_;
+};
+
+}  // namespace skep::lb_ebpf

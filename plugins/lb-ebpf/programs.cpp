@@ -1,0 +1,63 @@
+// libbpf's loader, given maps that exist already.
+// SPDX-License-Identifier: Apache-2.0
+#include "programs.hpp"
+
+#include <bpf/libbpf.h>
+
+#include <span>
+
+extern "C" const char skep_mesh_begin[], skep_mesh_end[], skep_mesh_conntrack_begin[],
+    skep_mesh_conntrack_end[], skep_overlay_begin[], skep_overlay_end[];
+
+namespace skep::lb_ebpf {
+namespace {
+
+std::span<const char> bytes_of(Programs::Object object) {
+  switch (object) {
+    case Programs::Object::mesh:
+      return {skep_mesh_begin, skep_mesh_end};
+    case Programs::Object::mesh_conntrack:
+      return {skep_mesh_conntrack_begin, skep_mesh_conntrack_end};
+    case Programs::Object::overlay:
+      return {skep_overlay_begin, skep_overlay_end};
+  }
+  return {};
+}
+
+}  // namespace
+
+Programs::Programs(Object object, const SharedMaps& shared, std::map<std::string, int> maps)
+    : object_(bpf_object__open_mem(bytes_of(object).data(), bytes_of(object).size(), nullptr),
+              bpf_object__close) {
+  checked(object_ ? 0 : -1, "read the embedded eBPF programs");
+  maps.insert({{"open_flows", shared.open_flows.descriptor()},
+               {"brief_flows", shared.brief_flows.descriptor()},
+               {"fragments", shared.fragments.descriptor()},
+               {"frontends", shared.frontends.descriptor()},
+               {"pages", shared.pages.descriptor()},
+               {"backends", shared.backends.descriptor()}});
+  bpf_map* map = nullptr;
+  bpf_object__for_each_map(map, object_.get()) {
+    // The compiler may add a section of constants, which libbpf handles itself.
+    if (bpf_map__is_internal(map)) continue;
+    checked(bpf_map__reuse_fd(map, maps.at(bpf_map__name(map))), "hand a map to the eBPF programs");
+  }
+  // On failure libbpf prints the verifier's reasons to standard error.
+  checked(bpf_object__load(object_.get()), "load the eBPF programs");
+}
+
+int Programs::descriptor(const char* name) const {
+  return bpf_program__fd(bpf_object__find_program_by_name(object_.get(), name));
+}
+
+std::optional<std::string> missing_kernel_feature() {
+  if (libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, nullptr) != 1) {
+    return "can't load eBPF programs for tc: that needs root and CONFIG_BPF_SYSCALL";
+  }
+  if (libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_redirect_neigh, nullptr) != 1) {
+    return "the kernel lacks bpf_redirect_neigh (Linux 5.10)";
+  }
+  return std::nullopt;
+}
+
+}  // namespace skep::lb_ebpf

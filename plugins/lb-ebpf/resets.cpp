@@ -1,0 +1,85 @@
+// Resets are sent through a raw socket, in the name of the address that the client asked.
+// SPDX-License-Identifier: Apache-2.0
+#include "resets.hpp"
+
+#include <netinet/in.h>
+#include <netinet/ip.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+
+namespace skep::lb_ebpf {
+namespace {
+
+struct Reset {
+  iphdr ip;
+  tcphdr tcp;
+};
+
+// The kernel fills in the length, id and checksum of the IP header.
+Reset reset_for(const Connection& connection) {
+  Reset reset = {};
+  reset.ip.saddr = connection.request.destination;
+  reset.ip.daddr = connection.request.source;
+  reset.ip.protocol = IPPROTO_TCP;
+  reset.tcp.th_sport = connection.request.destination_port;
+  reset.tcp.th_dport = connection.request.source_port;
+  reset.tcp.th_seq = connection.acknowledged;
+  reset.tcp.th_off = sizeof reset.tcp / 4;
+  reset.tcp.th_flags = TH_RST;
+  // So far the IP header holds exactly the fields of TCP's pseudo header, except the length.
+  uint32_t sum = htons(sizeof reset.tcp);
+  for (const uint16_t word : std::bit_cast<std::array<uint16_t, sizeof reset / 2>>(reset))
+    sum += word;
+  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >> 16);
+  reset.tcp.th_sum = static_cast<uint16_t>(~sum);
+  reset.ip.version = IPVERSION;
+  reset.ip.ihl = sizeof reset.ip / 4;
+  reset.ip.ttl = IPDEFTTL;
+  return reset;
+}
+
+}  // namespace
+
+EndedFlows end_flows(SharedMaps& maps, const std::vector<backend_key>& backends) {
+  EndedFlows ended;
+  if (backends.empty()) return ended;
+  const auto affected = [&](const flow_key& key, const flow_state& state) {
+    return key.kind == flow_choice && std::ranges::any_of(backends, [&](const backend_key& one) {
+             return one.service == state.choice.key.service &&
+                    one.backend == state.choice.key.backend;
+           });
+  };
+  maps.brief_flows.for_each([&](const flow_key& key, const flow_state& state) {
+    if (key.protocol != IPPROTO_UDP || !affected(key, state)) return;
+    maps.brief_flows.erase(key);
+    ++ended.count;
+  });
+  maps.open_flows.for_each([&](const flow_key& key, const flow_state& state) {
+    if (!affected(key, state)) return;
+    maps.brief_flows.put(key, {});  // a closed flow without a backend
+    maps.open_flows.erase(key);
+    ++ended.count;
+    // A client that is still connecting gets no reset: its next SYN finds another backend.
+    if (state.choice.acknowledged != 0)
+      ended.established.push_back({key.tuple, state.choice.acknowledged});
+  });
+  return ended;
+}
+
+void send_resets(const std::vector<Connection>& connections) {
+  const Descriptor raw(
+      checked(socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW), "open a raw socket"));
+  for (const Connection& connection : connections) {
+    const Reset reset = reset_for(connection);
+    const sockaddr_in client = {.sin_family = AF_INET, .sin_addr = {reset.ip.daddr}};
+    // A client that misses this one gets a reset for its next packet.
+    sendto(raw.get(), &reset, sizeof reset, MSG_DONTWAIT,
+           reinterpret_cast<const sockaddr*>(&client), sizeof client);
+  }
+}
+
+}  // namespace skep::lb_ebpf

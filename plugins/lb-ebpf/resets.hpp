@@ -1,0 +1,31 @@
+// Ending the flows of a backend.
+//
+// The programs refuse the next packet of such a flow. But a client that waits for a response sends
+// none, and would hang if the backend's node has died. So the driver sends each client a TCP reset,
+// at the sequence number that the client acknowledged last.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <vector>
+
+#include "maps.hpp"
+
+namespace skep::lb_ebpf {
+
+struct Connection {
+  tuple request;          // as the client sends it
+  uint32_t acknowledged;  // in network byte order
+};
+
+struct EndedFlows {
+  int64_t count = 0;
+  std::vector<Connection> established;
+};
+
+// Takes these backends away from their flows. Reads both flow tables, unless there are no backends.
+EndedFlows end_flows(SharedMaps& maps, const std::vector<backend_key>& backends);
+
+// From the calling thread's namespace, once each and without blocking.
+void send_resets(const std::vector<Connection>& connections);
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,230 @@
+// All ids are hashes of names, so a restarted driver arrives at the ids that the flow tables hold.
+// SPDX-License-Identifier: Apache-2.0
+#include "services.hpp"
+
+#include <netinet/ether.h>
+
+#include <algorithm>
+#include <set>
+
+#include "maglev.hpp"
+
+namespace skep::lb_ebpf {
+namespace {
+
+static_assert(small_table_slots == page_slots, "a small table changes in one atomic step");
+
+// A cut follows its removal at once. This bounds the memory for a host that never cuts.
+constexpr size_t awaiting_cut_max = 4'096;
+// The count of a backend that may have connections from before a restart. It never gets to zero.
+constexpr int64_t connections_unknown = int64_t{1} << 40;
+
+uint16_t network_port(int64_t port) {
+  return htons(static_cast<uint16_t>(port));
+}
+
+uint32_t backend_id(const sdk::LbBackend& listed) {
+  return std::max(1u, static_cast<uint32_t>(stable_hash(listed.task + " " + listed.address)));
+}
+
+backend backend_value(const sdk::LbBackend& listed) {
+  backend value = {.address = ipv4_address(listed.address),
+                   .node = listed.node_address.empty() ? 0 : ipv4_address(listed.node_address),
+                   .port = network_port(listed.port.value_or(0)),
+                   .mac = {0x02, 0x42}};
+  if (listed.mac.empty()) {
+    std::memcpy(value.mac + 2, &value.address, sizeof value.address);
+  } else if (ether_addr mac = {}; ether_aton_r(listed.mac.c_str(), &mac) != nullptr) {
+    std::memcpy(value.mac, &mac, sizeof value.mac);
+  } else {
+    throw sdk::Failure(SKEP_E_INVALID, "\"" + listed.mac + "\" is not a MAC address");
+  }
+  return value;
+}
+
+bool same_backend(const std::optional<backend>& found, const backend& wanted) {
+  return found && std::memcmp(&*found, &wanted, offsetof(backend, connections)) == 0;
+}
+
+void check_supported(const sdk::LbService& service, int64_t port_max) {
+  const auto refuse_if = [](bool asked, const char* what) {
+    if (asked) throw sdk::Failure(SKEP_E_INVALID, std::string("lb-ebpf doesn't support ") + what);
+  };
+  refuse_if(service.policy != "maglev", "policies other than maglev");
+  refuse_if(service.affinity_s != 0, "affinity");
+  refuse_if(service.backends.size() > large_table_slots, "that many backends");
+  for (const sdk::LbBackend& listed : service.backends) refuse_if(listed.weight != 1, "weights");
+  for (const sdk::LbPort& port : service.ports) {
+    refuse_if(port.protocol == "sctp", "sctp");
+    refuse_if(port.mode == "host", "host-mode ports");
+    refuse_if(port.published > port_max,
+              "published ports from 32768 up without access to conntrack (Linux 6.0 with BTF)");
+  }
+}
+
+}  // namespace
+
+uint32_t scope_number(const std::string& scope) {
+  return static_cast<uint32_t>(stable_hash(scope));
+}
+
+Services::Entries Services::entries_of(const sdk::LbService& service, int64_t port_max) const {
+  check_supported(service, port_max);
+  Entries entries = {service, stable_hash(scope_ + " " + service.service)};
+  std::vector<uint32_t> active;
+  for (const sdk::LbBackend& listed : service.backends) {
+    const uint32_t id = backend_id(listed);
+    const bool added =
+        entries.backends.emplace(id, Member{listed.task, backend_value(listed)}).second;
+    if (added && !listed.draining) active.push_back(id);
+  }
+  const std::vector<uint32_t> table = maglev_table(std::move(active));
+  const auto slots = static_cast<uint32_t>(table.size());
+  for (uint32_t at = 0; at < slots; at += page_slots) {
+    std::copy_n(&table[at], std::min<uint32_t>(page_slots, slots - at),
+                entries.pages.emplace_back().backends);
+  }
+  const uint32_t scope = scope_number(scope_);
+  const auto add_ports = [&](uint32_t address) {
+    for (const sdk::LbPort& port : service.ports) {
+      const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+      entries.frontends.push_back({{scope, address, network_port(port.published), protocol},
+                                   {entries.id, slots, network_port(port.target)}});
+    }
+  };
+  if (scope_ == ingress_scope) {
+    add_ports(INADDR_ANY);
+    return entries;
+  }
+  for (const std::string& vip : service.vips) {
+    const uint32_t address = ipv4_address(vip);
+    add_ports(address);
+    entries.frontends.push_back(
+        {{scope, address},
+         {.service = entries.id, .slots = slots, .by_port = !service.ports.empty()}});
+  }
+  return entries;
+}
+
+std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, int64_t port_max) {
+  const sdk::LbApply::Step step = request.step(generation_);
+  if (step == sdk::LbApply::Step::nothing) return {};
+  std::set<std::string> gone(request.remove.begin(), request.remove.end());
+  if (step == sdk::LbApply::Step::replace) {
+    for (const auto& [id, entries] : services_) gone.insert(id);
+    for (const sdk::LbService& service : request.upsert) gone.erase(service.service);
+  }
+  std::vector<sdk::LbFailedService> failed;
+  for (const sdk::LbService& service : request.upsert) {
+    try {
+      upsert(entries_of(service, port_max));
+    } catch (const sdk::Failure& failure) {
+      failed.push_back({service.service, failure.what()});
+    }
+  }
+  for (const std::string& service : gone) remove(service);
+  if (failed.empty()) generation_ = request.generation;
+  return failed;
+}
+
+void Services::upsert(Entries next) {
+  const std::string service = next.applied.service;
+  const auto [place, added] = services_.try_emplace(service);
+  Entries& present = place->second;
+  try {
+    write(next);
+  } catch (const sdk::Failure&) {  // A map is full: the service stays as it was.
+    write(present);
+    erase(next, present);
+    if (added) services_.erase(place);
+    throw;
+  }
+  erase(present, next);
+  present = std::move(next);
+}
+
+void Services::write(const Entries& entries) {
+  for (const auto& [id, member] : entries.backends) {
+    const std::optional<backend> found = maps_.backends.find({entries.id, id});
+    if (same_backend(found, member.value)) continue;
+    backend value = member.value;
+    if (found || (maps_.adopted && generation_ == 0)) value.connections = connections_unknown;
+    maps_.backends.put({entries.id, id}, value);
+  }
+  for (size_t i = 0; i < entries.pages.size(); ++i)
+    maps_.pages.put({entries.id, i}, entries.pages[i]);
+  for (const auto& [key, value] : entries.frontends) maps_.frontends.put(key, value);
+}
+
+void Services::erase(const Entries& stale, const Entries& kept) {
+  for (const auto& entry : stale.frontends) {
+    const bool stays = std::ranges::any_of(kept.frontends, [&](const auto& other) {
+      return std::memcmp(&other.first, &entry.first, sizeof entry.first) == 0;
+    });
+    // The port or the address may have passed to another service.
+    if (!stays && maps_.frontends.holds(entry.first, entry.second))
+      maps_.frontends.erase(entry.first);
+  }
+  for (size_t i = kept.pages.size(); i < stale.pages.size(); ++i) maps_.pages.erase({stale.id, i});
+  for (const auto& [id, member] : stale.backends) {
+    if (kept.backends.contains(id)) continue;
+    const backend_key key = {stale.id, id};
+    const std::optional<backend> found = maps_.backends.find(key);
+    maps_.backends.erase(key);
+    if (found && found->connections != 0) awaiting_cut_.emplace_back(member.task, key);
+    if (awaiting_cut_.size() > awaiting_cut_max) awaiting_cut_.pop_front();
+  }
+}
+
+void Services::remove(const std::string& service) {
+  if (const auto removed = services_.extract(service)) erase(removed.mapped(), {});
+}
+
+void Services::clear() {
+  for (const auto& [id, entries] : services_) erase(entries, {});
+  services_.clear();
+}
+
+std::vector<backend_key> Services::take_backends(const std::string& task) {
+  std::vector<backend_key> keys;
+  for (const auto& [owner, key] : awaiting_cut_) {
+    if (owner == task) keys.push_back(key);
+  }
+  std::erase_if(awaiting_cut_, [&](const auto& entry) { return entry.first == task; });
+  for (const auto& [service, entries] : services_) {
+    for (const auto& [id, member] : entries.backends) {
+      if (member.task == task) keys.push_back({entries.id, id});
+    }
+  }
+  return keys;
+}
+
+bool Services::intact(const Entries& entries) const {
+  for (const auto& [id, member] : entries.backends) {
+    if (!same_backend(maps_.backends.find({entries.id, id}), member.value)) return false;
+  }
+  for (size_t i = 0; i < entries.pages.size(); ++i) {
+    if (!maps_.pages.holds({entries.id, i}, entries.pages[i])) return false;
+  }
+  return std::ranges::all_of(entries.frontends, [&](const auto& entry) {
+    return maps_.frontends.holds(entry.first, entry.second);
+  });
+}
+
+std::vector<sdk::LbService> Services::in_force() const {
+  std::vector<sdk::LbService> services;
+  for (const auto& [id, entries] : services_) {
+    if (intact(entries)) services.push_back(entries.applied);
+  }
+  return services;
+}
+
+std::vector<std::string> Services::drift() const {
+  std::vector<std::string> sentences;
+  for (const auto& [id, entries] : services_) {
+    if (!intact(entries)) sentences.push_back("the kernel's entries of service " + id + " differ");
+  }
+  return sentences;
+}
+
+}  // namespace skep::lb_ebpf

@@ -1,0 +1,72 @@
+// The services of one scope, as entries of the kernel's maps.
+//
+// A packet goes from a frontend (a published port or a virtual IP) through a page of the service's
+// Maglev table to a backend. Entries are written in the opposite order, and stale ones are erased
+// last, so a packet never follows a reference to something that isn't there yet. A draining backend
+// has its entry, which keeps its flows alive, but no slot.
+//
+// Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "maps.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ebpf {
+
+constexpr const char* ingress_scope = "ingress";
+
+// What stands for a scope in the keys of maps.
+uint32_t scope_number(const std::string& scope);
+
+class Services {
+ public:
+  // `maps` outlives this object, whose end leaves the entries in the kernel.
+  Services(std::string scope, SharedMaps& maps) : scope_(std::move(scope)), maps_(maps) {}
+
+  // Returns the services that failed, such as those that publish a port above `port_max`.
+  std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, int64_t port_max);
+  // Erases every entry.
+  void clear();
+  // The backends of a task that may have flows: those still listed, and those that were removed
+  // with open connections. The latter are returned once.
+  std::vector<backend_key> take_backends(const std::string& task);
+
+  int64_t generation() const { return generation_; }
+  // The services whose entries the kernel has as they were applied, and a sentence for each other.
+  std::vector<sdk::LbService> in_force() const;
+  std::vector<std::string> drift() const;
+
+ private:
+  struct Member {
+    std::string task;
+    backend value;
+  };
+  struct Entries {
+    sdk::LbService applied;
+    uint64_t id = 0;
+    std::map<uint32_t, Member> backends;
+    std::vector<slot_page> pages;
+    std::vector<std::pair<frontend_key, frontend>> frontends;
+  };
+
+  Entries entries_of(const sdk::LbService& service, int64_t port_max) const;
+  void upsert(Entries next);
+  void write(const Entries& entries);
+  void erase(const Entries& stale, const Entries& kept);
+  void remove(const std::string& service);
+  bool intact(const Entries& entries) const;
+
+  const std::string scope_;
+  SharedMaps& maps_;
+  int64_t generation_ = 0;
+  std::map<std::string, Entries> services_;
+  std::deque<std::pair<std::string, backend_key>> awaiting_cut_;  // by task, oldest first
+};
+
+}  // namespace skep::lb_ebpf

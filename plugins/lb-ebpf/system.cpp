@@ -1,0 +1,65 @@
+// System calls, with their errors turned into sentences.
+// SPDX-License-Identifier: Apache-2.0
+#include "system.hpp"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <net/if.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include <fstream>
+#include <future>
+#include <system_error>
+
+#include "skep/cpp/driver.hpp"
+
+namespace skep::lb_ebpf {
+
+Descriptor::~Descriptor() {
+  if (number_ >= 0) close(number_);
+}
+
+int checked(int result, std::string_view action) {
+  if (result >= 0) return result;
+  const int error = errno;
+  throw sdk::Failure(
+      error == ENODEV ? SKEP_E_NOTFOUND : SKEP_E_INTERNAL,
+      "can't " + std::string(action) + ": " + std::generic_category().message(error));
+}
+
+void write_number(const std::string& path, uint32_t number) {
+  const std::string action = "write " + path;
+  std::ofstream file(path);
+  checked(file << number << std::flush ? 0 : -1, action);
+}
+
+uint32_t ipv4_address(const std::string& text) {
+  in_addr address = {};
+  if (inet_pton(AF_INET, text.substr(0, text.find('/')).c_str(), &address) != 1) {
+    throw sdk::Failure(SKEP_E_INVALID, "\"" + text + "\" is not an IPv4 address");
+  }
+  return address.s_addr;
+}
+
+uint32_t device_index(const std::string& name) {
+  const uint32_t index = if_nametoindex(name.c_str());
+  if (index == 0) throw sdk::Failure(SKEP_E_NOTFOUND, "there is no interface \"" + name + "\"");
+  return index;
+}
+
+void in_namespace(const std::string& path, const std::function<void()>& work) {
+  const auto enter_and_work = [&] {
+    const Descriptor netns(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    const int entered = netns.get() < 0 ? -1 : setns(netns.get(), CLONE_NEWNET);
+    // EINVAL: the file is still there, but the namespace was unmounted.
+    if (entered < 0 && (errno == ENOENT || errno == EINVAL)) {
+      throw sdk::Failure(SKEP_E_NOTFOUND, "there is no network namespace at " + path);
+    }
+    checked(entered, "enter the task's network namespace");
+    work();
+  };
+  std::async(std::launch::async, enter_and_work).get();
+}
+
+}  // namespace skep::lb_ebpf

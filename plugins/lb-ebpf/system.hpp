@@ -1,0 +1,42 @@
+// What this driver needs of the operating system besides eBPF: descriptors, errors as sdk::Failure,
+// IPv4 addresses, and work inside a task's network namespace.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace skep::lb_ebpf {
+
+// Owns a file descriptor. A negative number is none.
+class Descriptor {
+ public:
+  explicit Descriptor(int number = -1) : number_(number) {}
+  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
+  ~Descriptor();
+  int get() const { return number_; }
+
+ private:
+  int number_;
+};
+
+// Returns the result of a system or libbpf call. If it is negative, throws "can't ACTION: errno".
+int checked(int result, std::string_view action);
+
+// Replaces the content of a file.
+void write_number(const std::string& path, uint32_t number);
+
+// In network byte order; a prefix length is ignored. SKEP_E_INVALID for anything but IPv4.
+uint32_t ipv4_address(const std::string& text);
+
+// The index of a device in the thread's namespace, or SKEP_E_NOTFOUND.
+uint32_t device_index(const std::string& name);
+
+// Runs `work` on a thread of its own in that namespace, and waits for it; the host's threads never
+// change theirs. SKEP_E_NOTFOUND if the namespace is gone.
+void in_namespace(const std::string& path, const std::function<void()>& work);
+
+}  // namespace skep::lb_ebpf

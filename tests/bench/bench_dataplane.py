@@ -1,0 +1,131 @@
+"""What balancing adds to the path of a packet, with the real drivers, in namespaces of this program's own.
+
+Each path has its own two nodes, A and B, and ends in a container on B. The baselines have no eBPF programs.
+  routed          client -> A -> VXLAN -> B -> container, by plain routes, on nodes with their usual netfilter rules
+  routed, bare    the same without any netfilter rule, so without conntrack: less than a node can run with
+  published port  client -> a port of A
+  sandbox         Docker Swarm's shape: DNAT into a namespace on A, there DNAT and SNAT (nftables in place of IPVS)
+  direct          a container on A -> the overlay address of the container on B
+  direct, hooked  the same with the balancer's programs on both tasks, as in a running cluster
+  virtual IP      the same through the service's address
+Figures are medians of shuffled rounds; ratios are taken within each round. Exits with 1 if a goal is missed.
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+import pathlib
+import random
+import subprocess
+import sys
+from statistics import median
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/integration/lb_ebpf"))
+from cluster import CLIENT, VIP, Cluster, isolate
+
+ROUNDS = 9
+TURNS = 10  # of each path in a round: a shared machine's speed changes within a second
+CONNECTIONS = 200  # in a turn
+
+
+def routed(cluster):
+    a, b = cluster.nodes
+    container = cluster.tasks[1].place("bridge")["address"]
+    for node, peer, own, other, beyond in ((a, b, 1, 2, container), (b, a, 2, 1, CLIENT)):
+        # Like the fabric, this tunnel has no UDP checksum and is not tracked.
+        node.run(f"""ip link add routed up mtu 1450 type vxlan id 1 dstport 4800 remote {peer.address} noudpcsum
+            ip address add 10.9.0.{own}/24 dev routed; ip route add {beyond} via 10.9.0.{other}
+            nft 'table ip routed {{
+              chain in {{ type filter hook prerouting priority raw; udp dport 4800 notrack; }}
+              chain out {{ type filter hook output priority raw; udp dport 4800 notrack; }}
+            }}'""")
+    cluster.client.run(f"ip route add {container} via {a.address}")
+    return cluster.client, container, 80
+
+
+def routed_bare(cluster):
+    way = routed(cluster)
+    for node in cluster.nodes:
+        node.run("nft flush ruleset")
+    return way
+
+
+def published_port(cluster):
+    for node in cluster.nodes:
+        node.publish(cluster.tasks[1:])
+    return cluster.client, cluster.nodes[0].address, 8080
+
+
+def sandbox(cluster):
+    box, backend, _ = direct(cluster)
+    for namespace, target in ((box.node, box.place("bridge")["address"]), (box, f"{backend}:80")):
+        namespace.run(f"""echo 1 > /proc/sys/net/ipv4/ip_forward
+            nft 'table ip sandbox {{
+              chain in {{ type nat hook prerouting priority dstnat; tcp dport 8080 dnat to {target}; }}
+              chain out {{ type nat hook postrouting priority srcnat; oifname eth1 masquerade; }}
+            }}'""")
+    return cluster.client, box.node.address, 8080
+
+
+def direct(cluster):
+    cluster.add_overlay()
+    return cluster.tasks[0], cluster.tasks[1].place("overlay")["address"], 80
+
+
+def virtual_ip(cluster):
+    cluster.add_overlay()
+    for task in cluster.tasks:
+        task.node.serve_vip(cluster.tasks[1:])
+        task.attach()
+    return cluster.tasks[0], VIP, 80
+
+
+def direct_hooked(cluster):
+    client, _, port = virtual_ip(cluster)
+    return client, cluster.tasks[1].place("overlay")["address"], port
+
+
+# name: how it is built, its baseline, and the highest ratios for connect and send
+PATHS = {
+    "routed": (routed, "routed", None),
+    "routed, bare": (routed_bare, "routed", None),
+    "published port": (published_port, "routed", (1.10, 1.05)),
+    "sandbox": (sandbox, "routed", None),
+    "direct": (direct, "direct", None),
+    "direct, hooked": (direct_hooked, "direct", None),
+    "virtual IP": (virtual_ip, "direct", (1.08, 1.05)),
+}
+
+
+def measure(server, client, address, port):
+    words = [ROOT / "out/bin/bench_dataplane", server.path, client.path, address, str(port), str(CONNECTIONS)]
+    return [float(word) for word in subprocess.check_output(words).split()]
+
+
+def main():
+    isolate()
+    clusters = {name: Cluster(2) for name in PATHS}
+    ways = {name: PATHS[name][0](cluster) for name, cluster in clusters.items()}
+    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
+    times = {name: [] for name in PATHS}
+    for _ in range(ROUNDS):
+        turns = {name: [] for name in PATHS}
+        for _ in range(TURNS):
+            for name in random.sample(list(PATHS), len(PATHS)):
+                turns[name].append(measure(clusters[name].tasks[1], *ways[name]))
+        for name in PATHS:
+            times[name].append([median(column) for column in zip(*turns[name])])
+    print(f"{'':16}{'connect µs':>11}{'ratio':>7}{'send µs':>11}{'ratio':>7}")
+    missed = False
+    for name, (_, baseline, goals) in PATHS.items():
+        ratios = [median(own[i] / base[i] for own, base in zip(times[name], times[baseline])) for i in (0, 1)]
+        line = "".join(f"{median(own[i] for own in times[name]):11.1f}{ratios[i]:7.3f}" for i in (0, 1))
+        if goals:
+            met = all(ratio <= goal for ratio, goal in zip(ratios, goals))
+            missed |= not met
+            line += f"   goals {goals[0]:.2f} and {goals[1]:.2f}: {'met' if met else 'MISSED'}"
+        print(f"{name:16}{line}")
+    return int(missed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

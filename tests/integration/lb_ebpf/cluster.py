@@ -1,0 +1,187 @@
+"""Nodes as network namespaces, each with the real net-bridge, net-vxlan and lb-ebpf, called as the agent calls them.
+
+Node N is 192.168.50.N on a switch, and the client outside is 192.168.50.9. The bridges of all nodes use the same
+addresses. Reverse path filtering is strict everywhere. After isolate(), all of it ends with the process.
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import ctypes
+import itertools
+import json
+import os
+import pathlib
+import shutil
+import socket
+import subprocess
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+PLUGINS = os.environ.get("SKEP_PLUGINS", HERE.parents[2] / "out/lib/skep/plugins")
+CLIENT = "192.168.50.9"
+VIP = "10.0.1.2"
+TIMEOUT_S = 5
+SKIPPED = 77
+LIBC = ctypes.CDLL(None)
+numbers = itertools.count(1)  # for names and generations
+
+
+def isolate():
+    """Runs this program again with a network, mounts and process ids of its own."""
+    if os.geteuid() != 0 or not all(map(shutil.which, ("ip", "tc", "nft", "bpftool", "unshare"))):
+        print("SKIP: needs root, iproute2, nftables and bpftool")
+        sys.exit(SKIPPED)
+    if "SKEP_ISOLATED" not in os.environ:
+        os.environ["SKEP_ISOLATED"] = "1"
+        os.execvp("unshare", ["unshare", "-mnp", "--kill-child", "--mount-proc", sys.executable, "-B", *sys.argv])
+    subprocess.run("mount -t tmpfs tmpfs /run".split(), check=True)
+
+
+class Namespace:
+    def __init__(self):
+        self.name = f"n{next(numbers)}"
+        self.path = f"/run/netns/{self.name}"
+        subprocess.run(["ip", "netns", "add", self.name], check=True)
+        self.run("ip link set lo up; echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
+
+    @contextlib.contextmanager
+    def entered(self):
+        with open("/proc/thread-self/ns/net") as before, open(self.path) as inside:
+            if LIBC.setns(inside.fileno(), 0) != 0:
+                raise RuntimeError(f"can't enter {self.path}")
+            try:
+                yield
+            finally:
+                LIBC.setns(before.fileno(), 0)
+
+    def run(self, script):
+        with self.entered():
+            return subprocess.check_output(["sh", "-ec", script], text=True)
+
+    def new_socket(self, kind=socket.SOCK_STREAM, port=0, family=socket.AF_INET):
+        with self.entered():
+            made = socket.socket(family, kind)
+        made.settimeout(TIMEOUT_S)
+        if port:
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            made.bind(("", port))
+        return made
+
+    def connect(self, address, port, kind=socket.SOCK_STREAM, own_port=0):
+        made = self.new_socket(kind, own_port, socket.AF_INET6 if ":" in address else socket.AF_INET)
+        made.connect((address, port))
+        return made
+
+    def plug(self, switch, address):
+        self.address = address
+        switch.run(f"ip link add {self.name} up master switch type veth peer name eth0 netns {self.name}")
+        self.run(f"ip address add {address}/24 dev eth0; ip link set eth0 up")
+
+
+class Driver:
+    """A driver in a process of its own; calling the object calls an operation."""
+
+    def __init__(self, node, name, **config):
+        folder = f"/run/{node.name}/{name}"
+        os.makedirs(folder, exist_ok=True)
+        self.folder = pathlib.Path(folder)
+        with node.entered():
+            self.process = subprocess.Popen([sys.executable, "-S", HERE / "small_host.py", f"{PLUGINS}/{name}.so"],
+                                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self("configure", config=config, run_dir=folder, data_dir=folder, plugin_dir=str(PLUGINS), node=node.name)
+
+    def __call__(self, operation, **request):
+        print(json.dumps([operation, request]), file=self.process.stdin, flush=True)
+        status, reply, error = json.loads(self.process.stdout.readline())
+        if status != 0:
+            raise RuntimeError(f"{operation}: {error}")
+        return reply
+
+    def replace(self, operation, entries, **request):
+        self(operation, base_generation=0, generation=next(numbers), upsert=entries, **request)
+
+
+class Node(Namespace):
+    def __init__(self, switch, address):
+        super().__init__()
+        self.plug(switch, address)
+        self.bridge, self.vxlan, self.balancer = (Driver(self, name) for name in ("net-bridge", "net-vxlan", "lb-ebpf"))
+        self.bridge("create", network="bridge", name="bridge")
+        self.vxlan("create", network="ingress", name="ingress", subnet="10.0.0.0/24", gateway="10.0.0.1", ingress=True,
+                   tunnel={"id": 0, "port": 4790, "local": address})
+        self.fabric = self.vxlan("fabric", network="ingress")
+
+    def restart_balancer(self, **config):
+        self.balancer.process.kill()
+        self.balancer.process.wait()
+        self.balancer = Driver(self, "lb-ebpf", **config)
+
+    def publish(self, tasks, draining=(), port=8080):
+        self.balancer("fabric_set", scope="ingress", fabric=self.fabric)
+        self.balancer("endpoint_attach", scope="ingress", endpoint="node", interface="skep0",
+                      addresses=["172.30.0.1/16"])
+        ports = [{"protocol": protocol, "published": port, "target": 80} for protocol in ("tcp", "udp")]
+        service = {"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining)}
+        self.balancer.replace("apply", [service], scope="ingress")
+
+    def serve_vip(self, tasks, draining=()):
+        self.balancer("fabric_set", scope="overlay", fabric=self.vxlan("fabric", network="overlay"))
+        service = {"service": "web", "vips": [VIP], "ports": [], "backends": backends("overlay", tasks, draining)}
+        self.balancer.replace("apply", [service], scope="overlay")
+
+
+def backends(network, tasks, draining):
+    return [{"task": task.name, "state": "draining" if task in draining else "active", **task.place(network)}
+            for task in (*tasks, *draining)]
+
+
+class Task(Namespace):
+    def __init__(self, node):
+        super().__init__()
+        self.node = node
+        self.endpoints = {"bridge": node.bridge("endpoint_create", network="bridge", endpoint=self.name)}
+        node.bridge("join", network="bridge", endpoint=self.name, netns=self.path, interface="eth0")
+
+    def place(self, network):
+        endpoint = self.endpoints[network]
+        return {"address": endpoint["address"].split("/")[0], "mac": endpoint["mac"],
+                "node_address": self.node.fabric["address"]}
+
+    def attach(self, scope="overlay"):
+        self.node.balancer("endpoint_attach", scope=scope, endpoint=self.name, netns=self.path, interface="eth1",
+                           addresses=[self.endpoints["overlay"]["address"]], mac=self.endpoints["overlay"]["mac"])
+
+
+class Cluster:
+    """`size` nodes with one task each."""
+
+    def __init__(self, size):
+        self.switch = Namespace()
+        self.switch.run("ip link add switch up type bridge")
+        self.client = Namespace()
+        self.client.plug(self.switch, CLIENT)
+        self.nodes = [Node(self.switch, f"192.168.50.{i + 1}") for i in range(size)]
+        for node in self.nodes:
+            node.vxlan.replace("nodes_apply", [{"node": one.name, "address": one.address} for one in self.nodes])
+        self.tasks = [Task(node) for node in self.nodes]
+
+    def add_overlay(self):
+        for host, task in enumerate(self.tasks, start=11):
+            vxlan = task.node.vxlan
+            vxlan("create", network="overlay", name="overlay", subnet="10.0.1.0/24", gateway="10.0.1.1",
+                  tunnel={"id": 4097, "port": 4789, "local": task.node.address})
+            ids = {"network": "overlay", "endpoint": task.name}
+            task.endpoints["overlay"] = vxlan("endpoint_create", address=f"10.0.1.{host}/24",
+                                              mac=f"02:42:0a:00:01:{host:02x}", **ids)
+            vxlan("join", netns=task.path, interface="eth1", default_route=False, **ids)
+        for node in self.nodes:
+            peers = [{"endpoint": task.name, **task.place("overlay")} for task in self.tasks if task.node != node]
+            node.vxlan.replace("peers_apply", peers, network="overlay")
+            node.vxlan.replace("vips_apply", [{"service": "web", "address": VIP}], network="overlay")
+
+    @contextlib.contextmanager
+    def unplugged(self, node):
+        self.switch.run(f"ip link set {node.name} nomaster")
+        try:
+            yield
+        finally:
+            self.switch.run(f"ip link set {node.name} master switch")
