@@ -53,7 +53,7 @@ skep_library(skep_cli_commands
   SOURCES clock.cpp converge.cpp daemon.cpp hijacked_connection.cpp registry_login.cpp terminal.cpp
     commands/container_options.cpp commands/containers.cpp commands/events.cpp
     commands/exec.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp
-    commands/networks.cpp commands/nodes.cpp
+    commands/endpoint_options.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp
     commands/mount_option.cpp commands/service_edit.cpp commands/service_options.cpp
     commands/service_pretty.cpp commands/plugin.cpp commands/plugin_inspect.cpp
     commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp

@@ -127,7 +127,8 @@ constexpr std::string_view kOnlyDockers[] = {
 
 int report_unknown_command(const CommandRecord& group, const std::string& word) {
   const bool of_containers = group.path == "skep" || group.path == "skep container";
-  if (of_containers && std::ranges::find(kOnlyDockers, word) != std::end(kOnlyDockers)) {
+  const bool connects = group.path == "skep network" && (word == "connect" || word == "disconnect");
+  if (connects || (of_containers && std::ranges::count(kOnlyDockers, word) != 0)) {
     return report(group, "not implemented yet: " + group.path + " " + word, kExitFailure);
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + word;

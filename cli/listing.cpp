@@ -92,4 +92,12 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
   return {};
 }
 
+std::string labels_text(const Json& labels) {
+  std::string text;
+  for (const auto& [key, value] : labels.items()) {
+    text += (text.empty() ? "" : ",") + key + "=" + (value.is_string() ? std::string(value) : "");
+  }
+  return text;
+}
+
 }  // namespace skep::cli

@@ -32,4 +32,7 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
 // Prints inspected objects: as one JSON array, as JSON lines ("json"), or through a template.
 Status print_objects(const std::vector<Json>& objects, const std::optional<std::string>& format);
 
+// "a=1,b=2": the Labels field of a row.
+std::string labels_text(const Json& labels);
+
 }  // namespace skep::cli

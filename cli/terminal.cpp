@@ -12,6 +12,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <iostream>
 
 namespace skep::cli {
 namespace {
@@ -114,6 +115,14 @@ Result<int> window_change_file() {
                 std::string("cannot watch the terminal's size: ") + std::strerror(errno));
   }
   return file;
+}
+
+bool confirmed(const char* warning) {
+  std::printf("WARNING! %s\nAre you sure you want to continue? [y/N] ", warning);
+  std::fflush(stdout);
+  std::string answer;
+  std::getline(std::cin, answer);
+  return answer == "y" || answer == "Y" || answer == "yes";
 }
 
 }  // namespace skep::cli

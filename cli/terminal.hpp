@@ -54,4 +54,7 @@ class RawMode {
 // the signal for the process. The caller closes the file.
 Result<int> window_change_file();
 
+// Prints the warning, asks whether to continue, and reads the answer from standard input.
+bool confirmed(const char* warning);
+
 }  // namespace skep::cli

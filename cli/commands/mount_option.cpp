@@ -9,6 +9,7 @@
 #include <optional>
 #include <vector>
 
+#include "cli/commands/option_fields.hpp"
 #include "cli/values.hpp"
 #include "core/model/size.hpp"
 
@@ -17,40 +18,6 @@ namespace {
 
 tl::unexpected<Error> invalid_value(const std::string& key, const std::string& value) {
   return fail(ErrorKind::invalid, "invalid value for " + key + ": " + value);
-}
-
-std::string lowered(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(),
-                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
-  return text;
-}
-
-Result<std::vector<std::string>> fields_of(const std::string& text) {
-  std::vector<std::string> fields(1);
-  bool quoted = false;
-  bool begun = false;  // this field has had a character, if only a quote
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    std::string& field = fields.back();
-    const bool last = i + 1 == text.size();
-    if (quoted && c == '"' && !last && text[i + 1] == '"') {
-      field += '"';
-      ++i;
-    } else if (c == '"' && ((quoted && (last || text[i + 1] == ',')) || (!quoted && !begun))) {
-      quoted = !quoted;
-    } else if (c == '"') {
-      return fail(ErrorKind::invalid, "a quote stands in the middle of a field in '" + text + "'");
-    } else if (c == ',' && !quoted) {
-      fields.emplace_back();
-      begun = false;
-      continue;
-    } else {
-      field += c;
-    }
-    begun = true;
-  }
-  if (quoted) return fail(ErrorKind::invalid, "a quote is not closed in '" + text + "'");
-  return fields;
 }
 
 // One field into the mount. `value` is empty for a key alone, which only flags may be.

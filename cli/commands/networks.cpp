@@ -1,14 +1,145 @@
-// `skep network`: what networks there are. Making and removing them is not built yet.
+// `skep network`: create, list, inspect, remove and prune networks, with docker's options.
+//
+// As with docker, the default driver is bridge. What the daemon doesn't do yet, such as that, is
+// sent all the same: the daemon refuses it by name.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/spec_lists.hpp"
 #include "cli/listing.hpp"
+#include "cli/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
 namespace {
+
+Positionals some_networks() {
+  return {.usage = "NETWORK [NETWORK...]", .min = 1, .max = Positionals::kAnyNumber};
+}
+
+struct NetworkCreateOptions {
+  std::optional<std::string> driver, scope, ipam_driver, config_from;
+  std::optional<bool> ipv4, ipv6;
+  bool attachable = false;
+  bool ingress = false;
+  bool internal = false;
+  bool config_only = false;
+  Words labels, driver_options, ipam_options, subnets, ip_ranges, gateways, aux_addresses;
+};
+
+// Ranges and gateways go with the subnets in the order in which they were given.
+Result<Json> ipam_request(const NetworkCreateOptions& options) {
+  const size_t subnets = options.subnets.size();
+  if (options.ip_ranges.size() > subnets || options.gateways.size() > subnets ||
+      (subnets == 0 && !options.aux_addresses.empty())) {
+    return fail(ErrorKind::invalid,
+                "every --ip-range, --gateway and --aux-address needs a --subnet");
+  }
+  Json config = Json::array();
+  for (size_t i = 0; i < subnets; ++i) {
+    config[i]["Subnet"] = options.subnets[i];
+    if (i < options.ip_ranges.size()) config[i]["IPRange"] = options.ip_ranges[i];
+    if (i < options.gateways.size()) config[i]["Gateway"] = options.gateways[i];
+  }
+  if (!options.aux_addresses.empty()) {
+    add_pairs(config[0]["AuxiliaryAddresses"], options.aux_addresses);
+  }
+  Json ipam = {{"Driver", options.ipam_driver.value_or("default")}, {"Config", config}};
+  add_pairs(ipam["Options"], options.ipam_options);
+  return ipam;
+}
+
+Result<int> create(const NetworkCreateOptions& options, const std::string& name,
+                   const Session& session) {
+  Json request = {{"Name", name}, {"Driver", options.driver.value_or("bridge")}};
+  SKEP_TRY_ASSIGN(request["IPAM"], ipam_request(options));
+  add_pairs(request["Options"], options.driver_options);
+  add_pairs(request["Labels"], options.labels);
+  if (options.scope) request["Scope"] = *options.scope;
+  if (options.ipv4) request["EnableIPv4"] = *options.ipv4;
+  if (options.ipv6) request["EnableIPv6"] = *options.ipv6;
+  if (options.attachable) request["Attachable"] = true;
+  if (options.ingress) request["Ingress"] = true;
+  if (options.internal) request["Internal"] = true;
+  if (options.config_only) request["ConfigOnly"] = true;
+  if (options.config_from) request["ConfigFrom"]["Network"] = *options.config_from;
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json made, daemon.post("/networks/create", request));
+  std::printf("%s\n", text_at(made, "/Id").c_str());
+  return 0;
+}
+
+void add_network_create(const Command& group, const Session& session) {
+  const Command command =
+      group.command("create", "Create a network", {.usage = "NETWORK", .min = 1, .max = 1});
+  NetworkCreateOptions& options = command.own<NetworkCreateOptions>();
+  command.text("-d,--driver", options.driver, "string",
+               "Driver of the network (default \"bridge\"; \"overlay\" spans the cluster)");
+  command.list("-o,--opt", options.driver_options, "map", "Options for the driver");
+  command.list("--label", options.labels, "list", "Labels of the network", check_label);
+  command.list("--subnet", options.subnets, "strings", "Subnet, such as 10.1.0.0/24");
+  command.list("--ip-range", options.ip_ranges, "strings", "Part of the subnet to allocate from");
+  command.list("--gateway", options.gateways, "strings", "Gateway address in the subnet");
+  command.list("--aux-address", options.aux_addresses, "map", "Addresses to keep unallocated");
+  command.text("--ipam-driver", options.ipam_driver, "string", "Driver that allocates addresses");
+  command.list("--ipam-opt", options.ipam_options, "map", "Options for the IPAM driver");
+  command.text("--scope", options.scope, "string", "Scope of the network");
+  command.flag("--attachable", options.attachable, "Allow containers outside of services to join");
+  command.flag("--ingress", options.ingress, "Make it the network of published ports");
+  command.flag("--internal", options.internal, "Allow no traffic to or from outside");
+  command.flag("--ipv4", options.ipv4, "Assign IPv4 addresses (default true)");
+  command.flag("--ipv6", options.ipv6, "Assign IPv6 addresses");
+  command.flag("--config-only", options.config_only, "Only hold settings for other networks");
+  command.text("--config-from", options.config_from, "string", "Network to take settings from");
+  command.run([&](const Words& names) { return create(options, names[0], session); });
+}
+
+void add_network_remove(const Command& group, const Session& session) {
+  const Command command =
+      group.command("rm", "Remove one or more networks", some_networks()).alias("remove");
+  bool& force = command.own<bool>();
+  command.flag("-f,--force", force, "Ignore networks that don't exist");
+  command.run([&](const Words& names) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    int exit_code = 0;
+    for (const std::string& name : names) {
+      const Result<Json> gone = daemon.del("/networks/" + url_escape(name));
+      if (gone) {
+        std::printf("%s\n", name.c_str());
+        std::fflush(stdout);
+      } else if (!force || gone.error().kind != ErrorKind::not_found) {
+        std::fprintf(stderr, "%s\n", gone.error().message.c_str());
+        exit_code = 1;
+      }
+    }
+    return exit_code;
+  });
+}
+
+void add_network_prune(const Command& group, const Session& session) {
+  const Command command = group.command("prune", "Remove all unused networks", {});
+  bool& force = command.own<bool>();
+  Words& filters = command.own<Words>();
+  command.flag("-f,--force", force, "Do not prompt for confirmation");
+  command.list("--filter", filters, "filter", "Provide filter values (e.g. \"until=24h\")");
+  command.run([&](const Words&) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
+    if (!force && !confirmed("This will remove all custom networks that no service uses.")) {
+      return fail(ErrorKind::cancelled, "network prune has been cancelled");
+    }
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    SKEP_TRY_ASSIGN(const Json report, daemon.post_patiently("/networks/prune?filters=" + value));
+    std::string lines;
+    for (const Json& name : array_at(report, "/NetworksDeleted")) {
+      if (name.is_string()) lines += name.get<std::string>() + "\n";
+    }
+    if (!lines.empty()) std::printf("Deleted Networks:\n%s\n", lines.c_str());
+    return 0;
+  });
+}
 
 struct NetworkListOptions {
   ListingOptions listing;
@@ -30,6 +161,9 @@ Result<int> list(const NetworkListOptions& options, const Session& session) {
                     {"Name", text_at(network, "/Name")},
                     {"Driver", text_at(network, "/Driver")},
                     {"Scope", text_at(network, "/Scope")},
+                    {"IPv4", flag_at(network, "/EnableIPv4") ? "true" : "false"},
+                    {"IPv6", flag_at(network, "/EnableIPv6") ? "true" : "false"},
+                    {"Labels", labels_text(value_at(network, "/Labels"))},
                     {"Internal", flag_at(network, "/Internal") ? "true" : "false"},
                     {"CreatedAt", text_at(network, "/Created")}});
   }
@@ -39,10 +173,7 @@ Result<int> list(const NetworkListOptions& options, const Session& session) {
   return 0;
 }
 
-}  // namespace
-
-void add_network_commands(Command root, const Session& session) {
-  const Command group = root.group("network", "Manage networks");
+void add_network_list(const Command& group, const Session& session) {
   const Command ls = group.command("ls", "List networks", {}).alias("list");
   NetworkListOptions& options = ls.own<NetworkListOptions>();
   ls.flag("-q,--quiet", options.listing.quiet, "Only display network IDs");
@@ -51,14 +182,15 @@ void add_network_commands(Command root, const Session& session) {
   ls.text("--format", options.listing.format, "string",
           "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
   ls.run([&](const Words&) { return list(options, session); });
+}
 
+void add_network_inspect(const Command& group, const Session& session) {
   struct InspectOptions {
     std::optional<std::string> format;
     bool verbose = false;
   };
-  const Command show =
-      group.command("inspect", "Display detailed information on one or more networks",
-                    {.usage = "NETWORK [NETWORK...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command show = group.command(
+      "inspect", "Display detailed information on one or more networks", some_networks());
   InspectOptions& show_options = show.own<InspectOptions>();
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
   show.flag("-v,--verbose", show_options.verbose, "Verbose output for diagnostics");
@@ -73,6 +205,17 @@ void add_network_commands(Command root, const Session& session) {
     SKEP_TRY(print_objects(networks, show_options.format));
     return 0;
   });
+}
+
+}  // namespace
+
+void add_network_commands(Command root, const Session& session) {
+  const Command group = root.group("network", "Manage networks");
+  add_network_create(group, session);
+  add_network_inspect(group, session);
+  add_network_list(group, session);
+  add_network_prune(group, session);
+  add_network_remove(group, session);
 }
 
 }  // namespace skep::cli

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "cli/commands/container_options.hpp"
+#include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/mount_option.hpp"
 
 namespace skep::cli {
@@ -40,10 +41,6 @@ Result<std::vector<Json>> parsed(const Words& words, Parse parse) {
     SKEP_TRY_ASSIGN(out.emplace_back(), parse(word));
   }
   return out;
-}
-
-Result<Json> parse_network(const std::string& text) {
-  return Json{{"Target", text}};
 }
 
 template <class Parse>
@@ -167,44 +164,11 @@ Status edit_placement(const EditOptions& options, Json& task) {
   return {};
 }
 
-// A port is removed by its target, protocol and mode, as docker's command does it: "53/udp" leaves
-// 53/tcp alone. Two published ports may lead to one target.
-Status edit_ports(const ListChange& change, Json& spec) {
-  if (change.empty()) return {};
-  const auto target = [](const Json& port) {
-    const auto word = [&](const char* path, const char* fallback) {
-      const std::string text = text_at(port, path);
-      return text.empty() ? std::string(fallback) : text;
-    };
-    return std::to_string(integer_at(port, "/TargetPort")) + "/" + word("/Protocol", "tcp") + "/" +
-           word("/PublishMode", "ingress");
-  };
-  Words removed;
-  for (const std::string& word : change.remove) {
-    SKEP_TRY_ASSIGN(const Json port, parse_published_port(word));
-    removed.push_back(target(port));
-  }
-  SKEP_TRY_ASSIGN(const std::vector<Json> added, parsed(change.add, parse_published_port));
-  Json& endpoint = spec["EndpointSpec"];
-  change_list(endpoint, "Ports", removed, {}, target);
-  change_list(endpoint, "Ports", {}, added, [&](const Json& port) {
-    return std::to_string(integer_at(port, "/PublishedPort")) + ":" + target(port);
-  });
-  return {};
-}
-
 // An option's check that reads the value and forgets it; the reading that counts comes later.
 template <auto parse>
 Status readable(const std::string& text) {
   const auto value = parse(text);
   return value ? Status() : fail(value.error());
-}
-
-Status check_label(const std::string& label) {
-  const std::string name = label.substr(0, label.find('='));
-  if (name.empty()) return fail(ErrorKind::invalid, "invalid label '" + label + "': empty name");
-  if (name.find_first_of(" \t\n") == std::string::npos) return {};
-  return fail(ErrorKind::invalid, "label '" + name + "' contains whitespaces");
 }
 
 Status check_variable(const std::string& variable) {
@@ -225,9 +189,10 @@ void CreateOptions::declare(const Command& command) {
   command.list("--env-file", env_files, "list", "Read in a file of environment variables");
   command.list("--placement-pref", preferences, "pref", "Add a placement preference",
                readable<parse_preference>);
-  command.list("--network", networks, "network", "Network attachments");
+  command.list("--network", networks, "network", "Network attachments",
+               readable<parse_network_attachment>);
   command.list("-p,--publish", ports, "port", "Publish a port as a node port",
-               readable<parse_published_port>);
+               readable<parse_published_ports>);
   command.list("--mount", mounts, "mount", "Attach a filesystem mount to the service",
                readable<parse_mount>);
   command.list("--host", hosts, "list", "Set one or more custom host-to-IP mappings (host:ip)",
@@ -257,10 +222,8 @@ Result<Json> make_spec(const CreateOptions& options, const Words& words) {
   if (!options.preferences.empty()) {
     SKEP_TRY(append(task["Placement"], "Preferences", options.preferences, parse_preference));
   }
-  SKEP_TRY(append(task, "Networks", options.networks, parse_network));
-  if (!options.ports.empty()) {
-    SKEP_TRY(append(spec["EndpointSpec"], "Ports", options.ports, parse_published_port));
-  }
+  SKEP_TRY(append(task, "Networks", options.networks, parse_network_attachment));
+  SKEP_TRY(edit_ports({.add = options.ports, .remove = {}}, spec));
   SKEP_TRY(options.fields.apply(spec));
   return spec;
 }
@@ -275,8 +238,8 @@ void EditOptions::declare(const Command& command) {
   env.declare(command, "env", "an environment variable", check_variable);
   preferences.declare(command, "placement-pref", "a placement preference",
                       readable<parse_preference>);
-  networks.declare(command, "network", "a network");
-  ports.declare(command, "publish", "a published port", readable<parse_published_port>);
+  networks.declare(command, "network", "a network", readable<parse_network_attachment>);
+  ports.declare(command, "publish", "a published port", readable<parse_published_ports>);
   mounts.declare(command, "mount", "a mount, known by its target path", readable<parse_mount>);
   hosts.declare(command, "host", "a custom host-to-IP mapping (\"host:ip\")", readable<parse_host>);
   groups.declare(command, "group", "a supplementary user group");
@@ -305,9 +268,6 @@ Status edit_spec(const EditOptions& options, Json& spec) {
   Json& task = spec["TaskTemplate"];
   SKEP_TRY(edit_container(options, task["ContainerSpec"]));
   SKEP_TRY(edit_placement(options, task));
-  SKEP_TRY_ASSIGN(const std::vector<Json> networks, parsed(options.networks.add, parse_network));
-  change_list(task, "Networks", options.networks.remove, networks,
-              [](const Json& network) { return text_at(network, "/Target"); });
   if (options.force) task["ForceUpdate"] = integer_at(task, "/ForceUpdate") + 1;
   return edit_ports(options.ports, spec);  // may add a member, which ends the reference above
 }

@@ -38,6 +38,7 @@ struct EditOptions {
   void declare(const Command& command);
 };
 
+// Applies all options but the networks, whose ids the daemon must be asked for: see edit_networks().
 Status edit_spec(const EditOptions& options, Json& spec);
 
 }  // namespace skep::cli

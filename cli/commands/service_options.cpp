@@ -1,8 +1,7 @@
-// Options into spec fields, and the small grammars of ports and variables.
+// Options into spec fields, and the small grammars of preferences and variables.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
-#include <charconv>
 #include <cstdlib>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -16,35 +15,6 @@ constexpr int64_t kSecondNs = 1'000'000'000;
 template <class T>
 void set(Json& object, const char* key, const std::optional<T>& value) {
   if (value) object[key] = *value;
-}
-
-struct Pair {
-  std::string key;
-  std::string value;
-};
-
-// "a=b,c" to pairs; a key alone has an empty value.
-std::vector<Pair> comma_pairs(const std::string& text) {
-  std::vector<Pair> pairs;
-  size_t start = 0;
-  while (start <= text.size()) {
-    const size_t end = std::min(text.find(',', start), text.size());
-    const std::string one = text.substr(start, end - start);
-    const size_t equals = std::min(one.find('='), one.size());
-    pairs.push_back({one.substr(0, equals), equals < one.size() ? one.substr(equals + 1) : ""});
-    start = end + 1;
-  }
-  return pairs;
-}
-
-Result<uint32_t> parse_port(std::string_view text) {
-  constexpr uint32_t kPortMax = 65'535;
-  uint32_t port = 0;
-  const auto [stop, code] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (code != std::errc() || stop != text.data() + text.size() || port > kPortMax) {
-    return fail(ErrorKind::invalid, "\"" + std::string(text) + "\" is not a port number");
-  }
-  return port;
 }
 
 }  // namespace
@@ -283,38 +253,6 @@ Result<Words> variables_of_file(const std::string& path) {
     if (variable.find('=') != std::string::npos) variables.push_back(std::move(variable));
   }
   return variables;
-}
-
-Result<Json> parse_published_port(const std::string& text) {
-  Json port = {
-      {"Protocol", "tcp"}, {"TargetPort", 0}, {"PublishedPort", 0}, {"PublishMode", "ingress"}};
-  if (text.find('=') == std::string::npos) {
-    const size_t slash = std::min(text.find('/'), text.size());
-    if (slash < text.size()) port["Protocol"] = text.substr(slash + 1);
-    const std::string ports = text.substr(0, slash);
-    const size_t colon = ports.rfind(':');
-    if (colon != std::string::npos) {
-      SKEP_TRY_ASSIGN(const uint32_t published, parse_port(ports.substr(0, colon)));
-      port["PublishedPort"] = published;
-    }
-    const size_t start = colon == std::string::npos ? 0 : colon + 1;
-    SKEP_TRY_ASSIGN(const uint32_t target, parse_port(ports.substr(start)));
-    port["TargetPort"] = target;
-    return port;
-  }
-  for (const Pair& pair : comma_pairs(text)) {
-    if (pair.key == "protocol") {
-      port["Protocol"] = pair.value;
-    } else if (pair.key == "mode") {
-      port["PublishMode"] = pair.value;
-    } else if (pair.key == "target" || pair.key == "published") {
-      SKEP_TRY_ASSIGN(const uint32_t number, parse_port(pair.value));
-      port[pair.key == "target" ? "TargetPort" : "PublishedPort"] = number;
-    } else {
-      return fail(ErrorKind::invalid, "invalid field key " + pair.key + " in a published port");
-    }
-  }
-  return port;
 }
 
 Result<Json> parse_preference(const std::string& text) {

@@ -7,6 +7,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/service_edit.hpp"
 #include "cli/commands/service_pretty.hpp"
 #include "cli/commands/task_rows.hpp"
@@ -70,17 +71,6 @@ std::string replica_counts(const Json& service) {
   return counts;
 }
 
-std::string ingress_ports(const Json& service) {
-  std::string out;
-  for (const Json& port : array_at(service, "/Endpoint/Ports")) {
-    if (text_at(port, "/PublishMode") != "ingress") continue;
-    if (!out.empty()) out += ", ";
-    out += "*:" + std::to_string(integer_at(port, "/PublishedPort")) + "->" +
-           std::to_string(integer_at(port, "/TargetPort")) + "/" + text_at(port, "/Protocol");
-  }
-  return out;
-}
-
 struct ServiceListOptions {
   ListingOptions listing;
   Words filters;
@@ -103,7 +93,7 @@ Result<int> list(const ServiceListOptions& options, const Session& session) {
                     {"Mode", mode_name(service)},
                     {"Replicas", replica_counts(service)},
                     {"Image", image},
-                    {"Ports", ingress_ports(service)}});
+                    {"Ports", ingress_ports_text(array_at(service, "/Endpoint/Ports"))}});
   }
   const std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},
                                        {"MODE", "Mode"},   {"REPLICAS", "Replicas"},
@@ -134,6 +124,20 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
   return 0;
 }
 
+Result<Json> cluster_network(const Daemon& daemon, const std::string& reference) {
+  return daemon.get("/networks/" + url_escape(reference) + "?scope=swarm");
+}
+
+// Puts the names of the service's networks in the place of their ids, where they can be found.
+Json with_network_names(const Daemon& daemon, Json service) {
+  if (array_at(service, "/Spec/TaskTemplate/Networks").empty()) return service;
+  for (Json& attachment : service["Spec"]["TaskTemplate"]["Networks"]) {
+    const Result<Json> network = cluster_network(daemon, text_at(attachment, "/Target"));
+    if (network) attachment["Target"] = text_at(*network, "/Name");
+  }
+  return service;
+}
+
 struct ServiceInspectOptions {
   bool pretty = false;
   std::optional<std::string> format;
@@ -159,7 +163,7 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
   }
   if (options.pretty) {
     for (const Json& service : services) {
-      std::fputs(service_in_words(service, now()).c_str(), stdout);
+      std::fputs(service_in_words(with_network_names(daemon, service), now()).c_str(), stdout);
     }
   } else {
     SKEP_TRY(print_objects(services, options.format));
@@ -263,6 +267,11 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
   SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
   Json spec = value_at(service, "/Spec");
   SKEP_TRY(edit_spec(options, spec));
+  const auto network_id = [&](const std::string& reference) -> Result<std::string> {
+    SKEP_TRY_ASSIGN(const Json network, cluster_network(daemon, reference));
+    return text_at(network, "/Id");
+  };
+  SKEP_TRY(edit_networks(options.networks, network_id, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   SKEP_TRY(
       send_update(daemon, service, spec, headers.empty() ? "&registryAuthFrom=spec" : "", headers));

@@ -13,6 +13,13 @@ void ListChange::declare(const Command& command, const std::string& name, const 
   command.list("--" + name + "-rm", remove, "list", "Remove " + what);
 }
 
+Status check_label(const std::string& label) {
+  const std::string name = label.substr(0, label.find('='));
+  if (name.empty()) return fail(ErrorKind::invalid, "invalid label '" + label + "': empty name");
+  if (name.find_first_of(" \t\n") == std::string::npos) return {};
+  return fail(ErrorKind::invalid, "label '" + name + "' contains whitespaces");
+}
+
 void add_pairs(Json& object, const Words& pairs) {
   if (!object.is_object()) object = Json::object();
   for (const std::string& pair : pairs) {

@@ -29,6 +29,9 @@ struct ListChange {
                Check check = nullptr);
 };
 
+// Refuses a label whose name is empty or holds whitespace.
+Status check_label(const std::string& label);
+
 // "k=v" into an object, which is made if there is none; "k" alone gets the empty value.
 void add_pairs(Json& object, const Words& pairs);
 

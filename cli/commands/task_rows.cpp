@@ -73,7 +73,7 @@ std::string shown_error(const Json& task, bool truncate) {
   return compact(truncate ? ellipsis(error, kErrorCharactersMax) : error);
 }
 
-std::string host_ports(const Json& task) {
+std::string task_ports(const Json& task) {
   std::string out;
   for (const Json& port : array_at(task, "/Status/PortStatus/Ports")) {
     if (!out.empty()) out += ",";
@@ -116,7 +116,7 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
                     {"DesiredState", title(text_at(task, "/DesiredState"))},
                     {"CurrentState", current_state(task)},
                     {"Error", shown_error(task, truncate)},
-                    {"Ports", host_ports(task)}});
+                    {"Ports", task_ports(task)}});
   }
   const std::vector<Column> columns = {{"ID", "ID"},
                                        {"NAME", "Name"},

@@ -3,11 +3,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>
-#include <iostream>
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
 #include "cli/listing.hpp"
+#include "cli/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
@@ -46,14 +46,6 @@ Result<int> create(const VolumeCreateOptions& options, const Words& names, const
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/volumes/create", request));
   std::printf("%s\n", text_at(made, "/Name").c_str());
   return 0;
-}
-
-std::string labels_text(const Json& labels) {
-  std::string text;
-  for (const auto& [key, value] : labels.items()) {
-    text += (text.empty() ? "" : ",") + key + "=" + (value.is_string() ? std::string(value) : "");
-  }
-  return text;
 }
 
 struct VolumeListOptions {
@@ -107,14 +99,6 @@ Result<int> remove(bool force, const Words& names, const Session& session) {
   }
   if (failure) return fail(*failure);
   return 0;
-}
-
-bool confirmed(const char* warning) {
-  std::printf("WARNING! %s\nAre you sure you want to continue? [y/N] ", warning);
-  std::fflush(stdout);
-  std::string answer;
-  std::getline(std::cin, answer);
-  return answer == "y" || answer == "Y" || answer == "yes";
 }
 
 struct PruneOptions {

@@ -4,7 +4,7 @@ find_package(nlohmann_json REQUIRED)
 add_executable(cli_tests framed_stream_test.cpp grammar_test.cpp hijacked_connection_test.cpp mount_option_test.cpp
   playground_test.cpp plugin_command_test.cpp progress_test.cpp registry_login_test.cpp
   service_pretty_test.cpp service_spec_test.cpp service_update_test.cpp swarm_lock_test.cpp table_test.cpp
-  task_history_test.cpp template_test.cpp values_test.cpp)
+  endpoint_options_test.cpp task_history_test.cpp template_test.cpp values_test.cpp)
 target_include_directories(cli_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_tests PRIVATE skep_playground skep_cli_commands skep_cli_grammar skep_cli_text
   nlohmann_json::nlohmann_json skep_test_main)
@@ -13,7 +13,7 @@ add_test(NAME unit-cli COMMAND cli_tests)
 
 # Whole commands, as they are typed, against a daemon that only notes what it is asked.
 add_executable(cli_command_tests fake_daemon.cpp plugin_network_test.cpp service_commands_test.cpp
-  volume_commands_test.cpp)
+  network_commands_test.cpp volume_commands_test.cpp)
 target_include_directories(cli_command_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_command_tests PRIVATE Threads::Threads skep_test_main)
 target_compile_definitions(cli_command_tests PRIVATE SKEP_TEST_PROGRAM="$<TARGET_FILE:skep>"

@@ -26,7 +26,7 @@ constexpr PluginTemplateFile kFiles[] = {
     {"volume-c", "src/@name@.c", "const char* a = \"@name@\", *b = \"@name@@name@ @nam\";\n"},
     {"volume-cpp", "README.md", "in C++\n"}};
 
-class Folder : public skep::testing::TemporaryFolder {
+class ProjectFolder : public skep::testing::TemporaryFolder {
  public:
   Status make(NewPlugin wanted) const { return make_plugin_project(wanted, path(), kFiles); }
   std::string text(const std::string& inside) const {
@@ -41,7 +41,7 @@ class Folder : public skep::testing::TemporaryFolder {
 }  // namespace
 
 TEST_CASE("a new plugin gets the files of its kind and language, with its name filled in") {
-  const Folder folder;
+  const ProjectFolder folder;
   const Status made = folder.make({.kind = "volume", .language = "c", .name = "my-disk"});
   if (!made) FAIL(made.error().message);
   CHECK(folder.text("my-disk/README.md") == "# my-disk\n");
@@ -55,7 +55,7 @@ TEST_CASE("a new plugin gets the files of its kind and language, with its name f
 }
 
 TEST_CASE("a name that can't be a plugin's makes nothing") {
-  const Folder folder;
+  const ProjectFolder folder;
   for (const std::string& name :
        {std::string(), std::string("Disk"), std::string("1disk"), std::string("-disk"),
         std::string("a/b"), std::string(".."), std::string("my_disk"), std::string(65, 'a')}) {
@@ -68,7 +68,7 @@ TEST_CASE("a name that can't be a plugin's makes nothing") {
 }
 
 TEST_CASE("a kind or language without a template is answered with those there are") {
-  const Folder folder;
+  const ProjectFolder folder;
   const Status kind = folder.make({.kind = "volum", .language = "c", .name = "a"});
   REQUIRE(!kind);
   CHECK(kind.error().message ==
@@ -81,7 +81,7 @@ TEST_CASE("a kind or language without a template is answered with those there ar
 }
 
 TEST_CASE("what already has the name stays as it is") {
-  const Folder folder;
+  const ProjectFolder folder;
   fs::create_directory(folder.path() + "/taken");
   REQUIRE_FALSE(symlink("nowhere", (folder.path() + "/link").c_str()));
   for (const char* name : {"taken", "link"}) {
@@ -96,7 +96,7 @@ TEST_CASE("what already has the name stays as it is") {
 }
 
 TEST_CASE("a file that can't be written leaves no folder") {
-  const Folder folder;
+  const ProjectFolder folder;
   // One path is a file in one row and a folder in the next.
   constexpr PluginTemplateFile clash[] = {{"volume-c", "a", ""}, {"volume-c", "a/b", ""}};
   CHECK(!make_plugin_project({.kind = "volume", .language = "c", .name = "disk"}, folder.path(),

@@ -73,7 +73,7 @@ std::string folder_of(const Ran& ran) {
   return ran.output.substr(at, ran.output.find('\n', at) - at);
 }
 
-using Folder = skep::testing::TemporaryFolder;
+using RunFolder = skep::testing::TemporaryFolder;
 
 std::string text_of(const std::string& path) {
   std::ifstream file(path);
@@ -135,7 +135,7 @@ TEST_CASE("a script ends with 1 when a line failed, or did not fail though it ha
 }
 
 TEST_CASE("folders that are to be kept are kept, and the next run finds what this one left") {
-  const Folder folder;
+  const RunFolder folder;
   CHECK(code(volume("create {\"volume\": \"kept\"}\n", {.keep = folder.path()})) == 0);
   const Ran again = volume("list\n", {.keep = folder.path()});
   CHECK(code(again) == 0);
@@ -148,7 +148,7 @@ TEST_CASE("folders that are to be kept are kept, and the next run finds what thi
 }
 
 TEST_CASE("a driver that is watched is started anew, with its objects, when its file has changed") {
-  const Folder folder;
+  const RunFolder folder;
   const std::string plugin = folder.path() + "/watched.so";
   const std::string seen = folder.path() + "/output";
   fs::copy_file(SKEP_TEST_VOLUME_PLUGIN, plugin);

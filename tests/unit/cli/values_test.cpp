@@ -9,14 +9,14 @@
 using namespace skep::cli;
 
 namespace {
-constexpr int64_t kSecond = 1'000'000'000;
+constexpr int64_t kOneSecond = 1'000'000'000;
 }
 
 TEST_CASE("a duration is the sum of its parts") {
-  CHECK(parse_duration_ns("1m30s").value() == 90 * kSecond);
-  CHECK(parse_duration_ns("1.5h").value() == 5400 * kSecond);
-  CHECK(parse_duration_ns("300ms").value() == kSecond * 3 / 10);
-  CHECK(parse_duration_ns("-2s").value() == -2 * kSecond);
+  CHECK(parse_duration_ns("1m30s").value() == 90 * kOneSecond);
+  CHECK(parse_duration_ns("1.5h").value() == 5400 * kOneSecond);
+  CHECK(parse_duration_ns("300ms").value() == kOneSecond * 3 / 10);
+  CHECK(parse_duration_ns("-2s").value() == -2 * kOneSecond);
   CHECK(parse_duration_ns("0").value() == 0);
 }
 
@@ -30,9 +30,9 @@ TEST_CASE("a duration without a unit, or with an unknown one, is refused") {
 
 TEST_CASE("durations are printed as Go prints them") {
   CHECK(format_duration(0) == "0s");
-  CHECK(format_duration(90 * kSecond) == "1m30s");
-  CHECK(format_duration(2160 * 3600 * kSecond) == "2160h0m0s");
-  CHECK(format_duration(kSecond / 2) == "500ms");
+  CHECK(format_duration(90 * kOneSecond) == "1m30s");
+  CHECK(format_duration(2160 * 3600 * kOneSecond) == "2160h0m0s");
+  CHECK(format_duration(kOneSecond / 2) == "500ms");
   CHECK(format_duration(1500) == "1.5µs");
 }
 
@@ -47,8 +47,8 @@ TEST_CASE("sizes are powers of 1024 whatever the spelling of the unit") {
 }
 
 TEST_CASE("CPUs are read as billionths") {
-  CHECK(parse_nano_cpus("0.5").value() == kSecond / 2);
-  CHECK(parse_nano_cpus("2").value() == 2 * kSecond);
+  CHECK(parse_nano_cpus("0.5").value() == kOneSecond / 2);
+  CHECK(parse_nano_cpus("2").value() == 2 * kOneSecond);
   CHECK_FALSE(parse_nano_cpus("q"));
   CHECK_FALSE(parse_nano_cpus("nan"));
   CHECK_FALSE(parse_nano_cpus("0.00000000001"));
@@ -71,16 +71,16 @@ TEST_CASE("ages are told as a person would") {
 }
 
 TEST_CASE("times are RFC 3339, and Go's zero time is no time") {
-  CHECK(parse_time("1970-01-01T00:00:01.5Z").value().unix_ns == kSecond * 3 / 2);
+  CHECK(parse_time("1970-01-01T00:00:01.5Z").value().unix_ns == kOneSecond * 3 / 2);
   CHECK(parse_time("1970-01-01T02:00:00+02:00").value().unix_ns == 0);
   CHECK_FALSE(parse_time("0001-01-01T00:00:00Z"));
   CHECK_FALSE(parse_time("yesterday"));
-  CHECK(format_time({kSecond * 3 / 2}) == "1970-01-01 00:00:01.5 +0000 UTC");
-  CHECK(format_rfc3339({kSecond * 3 / 2}) == "1970-01-01T00:00:01.500000000Z");
+  CHECK(format_time({kOneSecond * 3 / 2}) == "1970-01-01 00:00:01.5 +0000 UTC");
+  CHECK(format_rfc3339({kOneSecond * 3 / 2}) == "1970-01-01T00:00:01.500000000Z");
 }
 
 TEST_CASE("a moment is a time, unix seconds, or so long before now") {
-  const skep::model::WallTime noon{1'000 * kSecond};
+  const skep::model::WallTime noon{1'000 * kOneSecond};
   CHECK(parse_moment("1m", noon).value() == "940.000000000");
   CHECK(parse_moment("12.5", noon).value() == "12.5");
   CHECK(parse_moment("1970-01-01T00:00:02Z", noon).value() == "2.000000000");

@@ -1,0 +1,38 @@
+// A service's ports and networks on the command line: --publish, --network, their -add and -rm
+// forms, and the PORTS column.
+//
+// The API knows single ports only, so a range is expanded when it is read and folded again when it
+// is shown. What the daemon doesn't do (host mode, sctp) is sent all the same, and refused there.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "cli/commands/spec_lists.hpp"
+
+namespace skep::cli {
+
+// "80", "8080:80/udp", "8000-8002:80-82", "8000-8002:80" or "published=8080,target=80,..." as the
+// API's PortConfigs. Errors: invalid.
+Result<std::vector<Json>> parse_published_ports(const std::string& text);
+
+// Changes the ports of a service's spec. A port is removed by its target, protocol and mode, as
+// with docker: "53/udp" leaves 53/tcp alone. Adding a port that is there changes nothing.
+Status edit_ports(const ListChange& change, Json& spec);
+
+// "*:8000-8002->80-82/tcp, *:53->53/udp": the ingress ports among `ports`, as in `service ls`.
+std::string ingress_ports_text(const Json& ports);
+
+// "NAME" or "name=NAME,alias=A,driver-opt=K=V" as the API's NetworkAttachmentConfig. Errors: invalid.
+Result<Json> parse_network_attachment(const std::string& text);
+
+// Gives the id of the network that a user named.
+using NetworkIdOf = std::function<Result<std::string>(const std::string& reference)>;
+
+// Changes the networks of a service's spec, which holds their ids. Removing and adding a network at
+// once replaces its aliases. Errors: those of `id_of`; conflict when an added network is there.
+Status edit_networks(const ListChange& change, const NetworkIdOf& id_of, Json& spec);
+
+}  // namespace skep::cli

@@ -1,0 +1,54 @@
+// Splits an option's value at the commas outside of quotes.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/option_fields.hpp"
+
+#include <algorithm>
+
+namespace skep::cli {
+
+std::string lowered(std::string text) {
+  std::transform(text.begin(), text.end(), text.begin(),
+                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
+  return text;
+}
+
+Result<std::vector<std::string>> fields_of(const std::string& text) {
+  std::vector<std::string> fields(1);
+  bool quoted = false;
+  bool begun = false;  // this field has had a character, if only a quote
+  for (size_t i = 0; i < text.size(); ++i) {
+    const char c = text[i];
+    std::string& field = fields.back();
+    const bool last = i + 1 == text.size();
+    if (quoted && c == '"' && !last && text[i + 1] == '"') {
+      field += '"';
+      ++i;
+    } else if (c == '"' && ((quoted && (last || text[i + 1] == ',')) || (!quoted && !begun))) {
+      quoted = !quoted;
+    } else if (c == '"') {
+      return fail(ErrorKind::invalid, "a quote stands in the middle of a field in '" + text + "'");
+    } else if (c == ',' && !quoted) {
+      fields.emplace_back();
+      begun = false;
+      continue;
+    } else {
+      field += c;
+    }
+    begun = true;
+  }
+  if (quoted) return fail(ErrorKind::invalid, "a quote is not closed in '" + text + "'");
+  return fields;
+}
+
+Result<std::vector<OptionPair>> pairs_of(const std::string& text) {
+  SKEP_TRY_ASSIGN(const std::vector<std::string> fields, fields_of(text));
+  std::vector<OptionPair> pairs;
+  for (const std::string& field : fields) {
+    const size_t equals = field.find('=');
+    if (equals == std::string::npos) return fail(ErrorKind::invalid, "invalid field: " + field);
+    pairs.push_back({lowered(field.substr(0, equals)), field.substr(equals + 1)});
+  }
+  return pairs;
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,29 @@
+// The long syntax that --mount, --network and --publish share: "key=value,key=value".
+//
+// The value is one CSV record: a field in double quotes may hold commas, and a doubled quote in it
+// is one quote. Keys may be written in capitals. Pure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/result.hpp"
+
+namespace skep::cli {
+
+// The text with its ASCII capitals in lower case.
+std::string lowered(std::string text);
+
+// The fields of the record, without their quotes. Errors: invalid, for a misplaced quote.
+Result<std::vector<std::string>> fields_of(const std::string& text);
+
+struct OptionPair {
+  std::string key;  // in lower case
+  std::string value;
+};
+
+// The same for an option without flags. Errors: also invalid for a field that isn't "key=value".
+Result<std::vector<OptionPair>> pairs_of(const std::string& text);
+
+}  // namespace skep::cli
