@@ -1,5 +1,5 @@
 # The deciding core: pure. One target per module, so that a forbidden dependency is a link error.
-foreach(room model raft store orchestrator scheduler dispatcher identity update planner)
+foreach(room model raft store allocator orchestrator scheduler dispatcher identity update endpoints planner)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/CMakeLists.txt)
     add_subdirectory(${room})
   endif()

@@ -50,9 +50,9 @@ fs::path own_program() {
   return fs::read_symlink("/proc/self/exe", error);
 }
 
-// What runs a driver in a process of its own lies beside skepd.
-std::string plugin_host_program() {
-  return (own_program().parent_path() / "skep-plugin-host").string();
+// skep-plugin-host and skep-dns are installed beside skepd.
+std::string sibling_program(const char* name) {
+  return (own_program().parent_path() / name).string();
 }
 
 // The folder of the shipped plugins, seen from the running program: bin/../lib/skep/plugins.
@@ -127,7 +127,7 @@ asio::awaitable<Status> Node::start_drivers() {
   place.run_dir = config_.run_dir;
   place.data_dir = config_.data_dir;
   place.node = name_;
-  place.helper = plugin_host_program();
+  place.helper = sibling_program("skep-plugin-host");
   SKEP_CO_TRY_ASSIGN(place.log_level, drivers::log_level_of(config_.log_level));
   drivers::DriverSetOptions options;
   options.lb = config_.lb;
@@ -158,26 +158,52 @@ Result<drivers::PluginConfig> Node::fresh_config(const std::string& name) const 
                                        " any more: taking it away needs a restart of skepd");
 }
 
+// The first local driver serves the bridge, and the first global one the overlays.
+asio::awaitable<Result<agent::NetworkDrivers>> Node::network_drivers() {
+  drivers::NetworkDriver* local = nullptr;
+  drivers::NetworkDriver* overlay = nullptr;
+  for (const std::string& id : drivers_->network_ids()) {
+    SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(id));
+    const Result<bool> global = co_await driver->is_global();
+    if (!global) {
+      base::log_warning("node",
+                        "network driver " + id +
+                            " counts as local until skepd is restarted: " + global.error().message);
+    }
+    if (!global.value_or(false)) {
+      if (!local) local = driver;
+    } else if (!overlay) {
+      overlay = driver;
+      overlay_driver_ = id;
+      resolver_ =
+          dns::make_resolver(loop_.get_executor(), {sibling_program("skep-dns"), config_.run_dir});
+    }
+  }
+  if (!local) {
+    co_return fail(ErrorKind::precondition,
+                   "no network driver is configured for the node's bridge; name one, e.g. "
+                   "[plugins.net-bridge]");
+  }
+  co_return agent::NetworkDrivers{*local, overlay, resolver_.get(),
+                                  [this] { return drivers_->lb(); }};
+}
+
 asio::awaitable<Status> Node::start_agent() {
   SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
-  const std::vector<std::string> networks = drivers_->network_ids();
-  if (networks.empty()) {
-    co_return fail(ErrorKind::precondition,
-                   "no network driver is configured; name one, e.g. [plugins.net-bridge]");
-  }
-  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * network, drivers_->network(networks.front()));
+  SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, co_await network_drivers());
   agent::AgentOptions options;
   options.data_dir = config_.data_dir;
   options.run_dir = config_.run_dir;
   options.node_name = name_;
   options.hostname = hostname_;
   options.clock = base::wall_now;
+  options.description_changed = [this] { describe_again(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
     volumes.push_back({model::volume_driver_name(member.id), member.name, member.driver});
   }
   agent_ =
-      std::make_unique<agent::Agent>(loop_.get_executor(), *runtime, *network, std::move(volumes),
+      std::make_unique<agent::Agent>(loop_.get_executor(), *runtime, networks, std::move(volumes),
                                      options, [this](std::vector<agent::TaskReport> reports) {
                                        if (session_) session_->report(std::move(reports));
                                      });
@@ -240,6 +266,7 @@ asio::awaitable<void> Node::keep_probing() {
     boost::system::error_code rung;  // some driver has another state
     co_await probe_timer_.async_wait(asio::redirect_error(asio::use_awaitable, rung));
     if (!rung && !stopping_) co_await drivers_->probe();
+    describe_again();  // a balancer may have become ready, and routes change
   }
 }
 
@@ -311,6 +338,7 @@ asio::awaitable<Result<model::NodeId>> Node::found(manager::InitRequest request,
   if (!request.address_pools.empty()) cluster.address_pools = request.address_pools;
   if (request.subnet_size != 0) cluster.subnet_size = request.subnet_size;
   if (request.data_path_port != 0) cluster.data_path_port = request.data_path_port;
+  SKEP_CO_TRY(model::validate_cluster_networking(cluster));
 
   forget_membership();  // what an init that was cut short may have left
   if (cluster.spec.auto_lock_managers) {
@@ -323,6 +351,7 @@ asio::awaitable<Result<model::NodeId>> Node::found(manager::InitRequest request,
   node.id = order.node;
   node.role = node.spec.role = model::NodeRole::manager;
   node.spec.availability = request.availability;
+  node.description.routes = description().routes;  // the ingress network avoids them
   node.manager =
       model::ManagerStatus{1, addresses.advertise_address, model::Reachability::reachable};
   node.certificate_expires_at = credentials.identity.expires_at;
@@ -423,11 +452,15 @@ model::NodeDescription Node::description() const {
   std::vector<model::EnginePlugin> plugins;
   std::string trouble;
   bool has_runtime = false;
+  bool has_overlay = false;
+  std::string balancer;
   for (const drivers::DriverState& state : drivers_->states()) {
     if (state.unhealthy()) {
       trouble += (trouble.empty() ? "" : "; ") + state.run.reason;
       continue;
     }
+    if (state.id == overlay_driver_) has_overlay = true;
+    if (state.name == drivers_->lb_choice().name) balancer = state.id;
     for (const std::string& interface : state.interfaces) {
       if (interface == "skep.runtime/1") has_runtime = true;
       if (interface.starts_with("skep.network/")) plugins.push_back({"Network", state.id});
@@ -437,6 +470,13 @@ model::NodeDescription Node::description() const {
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
     }
   }
+  // Overlays and published ports each need both drivers.
+  if (has_overlay && !balancer.empty()) {
+    plugins.push_back({"Network", "overlay"});
+    plugins.push_back({"Balancer", balancer});
+  } else if (has_overlay && !drivers_->lb()) {
+    trouble += (trouble.empty() ? "" : "; ") + drivers_->lb().error().message;
+  }
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.trouble = std::move(trouble);
   description.takes_no_tasks = !has_runtime;
@@ -444,7 +484,7 @@ model::NodeDescription Node::description() const {
   return description;
 }
 
-// A driver has become unhealthy, or is well again.
+// The session tells the managers only if something has changed.
 void Node::describe_again() {
   if (session_ && !stopping_) session_->describe(description());
 }
@@ -477,6 +517,7 @@ void Node::start_session(transport::NodeCredentials credentials) {
 agent::SessionEvents Node::session_events() {
   agent::SessionEvents events;
   events.on_assignments = [this](const agent::AssignmentSet& wanted) { agent_->assign(wanted); };
+  events.on_networks = [this](const agent::NetworkNews& news) { agent_->take(news); };
   events.on_node = [this](const model::Node& row) {
     row_ = row;
     role_bell_.cancel();

@@ -86,6 +86,8 @@ class Node final : public manager::Control {
                                          model::ServiceSpec spec) override;
   asio::awaitable<Status> rollback_service(model::ServiceId id, uint64_t version) override;
   asio::awaitable<Status> remove_service(model::ServiceId id) override;
+  asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override;
+  asio::awaitable<Status> remove_network(model::NetworkId id) override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;
 
@@ -119,6 +121,7 @@ class Node final : public manager::Control {
   void close_cluster();
   agent::SessionEvents session_events();
   Status certificate_changed(const transport::NodeCredentials& fresh);
+  asio::awaitable<Result<agent::NetworkDrivers>> network_drivers();
   asio::awaitable<void> keep_probing();
   void tell(const ClusterEvent& event);
   asio::awaitable<Result<std::string>> ask(manager::Write write);
@@ -168,6 +171,8 @@ class Node final : public manager::Control {
   std::string hostname_;  // as people see it now
   std::string name_;      // by which drivers know this node, see node_name.hpp
   std::unique_ptr<drivers::DriverSet> drivers_;
+  std::unique_ptr<dns::Resolver> resolver_;  // null without an overlay driver
+  std::string overlay_driver_;               // its plugin's id
   std::unique_ptr<agent::Agent> agent_;
   std::unique_ptr<manager::Manager> manager_;
   std::unique_ptr<agent::AgentSession> session_;

@@ -46,7 +46,7 @@ asio::awaitable<Status> Node::come_back() {
   }
   if (!sealed && !plain) {
     // A leave that was cut short may have left tasks that nobody owns.
-    agent_->assign(agent::AssignmentSet{});
+    agent_->assign_nothing();
     co_return Status{};
   }
   if (plain && plain->identity.role == NodeRole::worker) {

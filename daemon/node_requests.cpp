@@ -152,6 +152,20 @@ asio::awaitable<Status> Node::remove_service(model::ServiceId id) {
   co_return Status{};
 }
 
+asio::awaitable<Result<model::NetworkId>> Node::create_network(model::NetworkSpec spec) {
+  manager::CreateNetwork write{std::move(spec)};
+  SKEP_CO_TRY_ASSIGN(const std::string made, co_await ask(std::move(write)));
+  const auto id = model::NetworkId::parse(made);
+  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is no network id");
+  co_return *id;
+}
+
+asio::awaitable<Status> Node::remove_network(model::NetworkId id) {
+  manager::RemoveNetwork write{id};
+  SKEP_CO_TRY(co_await ask(write));
+  co_return Status{};
+}
+
 uint64_t Node::subscribe(std::function<void(const ClusterEvent&)> sink) {
   sinks_[++last_sink_] = std::move(sink);
   return last_sink_;

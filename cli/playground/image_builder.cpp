@@ -3,7 +3,8 @@
 // Process 1 of the web server is a shell that only waits: `wait` is what a trap may interrupt, so a
 // SIGTERM ends the container in a millisecond or two. Were the server itself process 1 it would
 // ignore SIGTERM, as every PID 1 without a handler does, and each stop would take its whole grace
-// period.
+// period. Like a real server it first finishes the requests in flight, for two seconds at most.
+// /who tells the version and the replica's host name, /cgi-bin/client the client's address.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/image_builder.hpp"
 
@@ -29,9 +30,20 @@ constexpr const char* kItWorks = "<html><body><h1>It works!</h1></body></html>\n
 constexpr const char* kForeground =
     "#!/bin/sh\n"
     "echo \"$VERSION $(hostname)\" > /run/who\n"
-    "trap 'exit 0' TERM INT WINCH\n"
+    "finish() {\n"
+    "  kill $! && wait $!\n"
+    "  tries=100\n"
+    "  while [ $((tries -= 1)) -ge 0 ] && pidof httpd; do usleep 20000; done\n"
+    "  exit 0\n"
+    "}\n"
+    "trap 'finish >/dev/null 2>&1' TERM INT WINCH\n"
     "httpd -f -p 80 -h /usr/local/apache2/htdocs &\n"
     "wait $!\n";
+// The server's socket is IPv6, where an IPv4 client is "[::ffff:10.0.0.1]".
+constexpr const char* kClientScript =
+    "#!/bin/sh\n"
+    "address=${REMOTE_ADDR#[[]::ffff:}\n"
+    "printf 'Content-Type: text/plain\\r\\n\\r\\n%s\\n' \"${address%]}\"\n";
 
 struct Entry {
   enum class Kind { file, folder, link };
@@ -171,6 +183,8 @@ std::vector<Entry> httpd_entries() {
           {folder, "usr/local/apache2", "", 0755},
           {folder, "usr/local/apache2/htdocs", "", 0755},
           {file, "usr/local/apache2/htdocs/index.html", kItWorks, 0644},
+          {folder, "usr/local/apache2/htdocs/cgi-bin", "", 0755},
+          {file, "usr/local/apache2/htdocs/cgi-bin/client", kClientScript, 0755},
           {link, "usr/local/apache2/htdocs/who", "/run/who", 0777},
           {folder, "usr/local/bin", "", 0755},
           {file, "usr/local/bin/httpd-foreground", kForeground, 0755}};

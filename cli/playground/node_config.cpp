@@ -84,6 +84,14 @@ std::string skepd_toml(const Layout& layout, const Node& node) {
          "[plugins.net-bridge.config]\n"
          "subnet = \"172.30.0.0/16\"\n"
          "bridge = \"skep0\"\n"
+         "[plugins.net-vxlan]\n"
+         "path = " +
+         quoted(plugin_file(layout, "net-vxlan")) +
+         "\n"
+         "[plugins.lb-ebpf]\n"
+         "path = " +
+         quoted(plugin_file(layout, "lb-ebpf")) +
+         "\n"
          "[plugins.volume-local]\n"
          "path = " +
          quoted(plugin_file(layout, "volume-local")) + "\n";

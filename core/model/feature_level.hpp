@@ -21,10 +21,11 @@ namespace skep::model {
 enum class FeatureLevel : uint32_t {
   base = 0,             // everything released before there were levels
   rolling_updates = 1,  // template changes of services, and the update's status in a service's row
+  networks = 2,         // overlay networks, published ports, and what is allocated for them
 };
 
 // What this program reads, and what a new cluster begins with.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::rolling_updates;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::networks;
 
 struct FeatureLevelInfo {
   std::string_view what;   // "WHAT needs all managers to run ..."
@@ -37,6 +38,8 @@ constexpr FeatureLevelInfo info(FeatureLevel level) {
       return {"this", "0.1"};
     case FeatureLevel::rolling_updates:
       return {"changing a service's tasks", "0.2"};
+    case FeatureLevel::networks:
+      return {"using networks or published ports", "0.3"};
   }
   return {"this", "(a newer version than this one)"};
 }

@@ -41,6 +41,14 @@ std::optional<TaskState> parse_task_state(std::string_view name) {
   return std::nullopt;
 }
 
+std::string_view protocol_name(PortProtocol protocol) {
+  return protocol == PortProtocol::tcp ? "tcp" : "udp";
+}
+
+std::string port_text(Port port) {
+  return std::to_string(port.number) + "/" + std::string(protocol_name(port.protocol));
+}
+
 std::string task_name(const Task& task) {
   return task.service_name + "." + std::to_string(task.slot) + "." + task.id.str();
 }

@@ -9,7 +9,7 @@
 // point to one. Defaults are Docker's. They are filled in when a spec is made, so a stored spec is
 // complete.
 //
-// Not here yet, with their places kept: secrets, references to configs, endpoint ports, job modes.
+// Not here yet, with their places kept: secrets, references to configs, job modes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,6 +21,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/model/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/ids.hpp"
 #include "core/model/time.hpp"
@@ -43,6 +44,27 @@ struct Meta {
   bool has_spec_of(uint64_t read) const {
     return version != 0 && spec_since() <= read && read <= version;
   }
+};
+
+enum class PortProtocol : uint8_t { tcp, udp };
+
+// A port of the nodes. TCP and UDP ports of one number are different ports.
+struct Port {
+  uint16_t number = 0;
+  PortProtocol protocol = PortProtocol::tcp;
+  auto operator<=>(const Port&) const = default;
+};
+
+// "tcp" or "udp".
+std::string_view protocol_name(PortProtocol protocol);
+// "8080/tcp".
+std::string port_text(Port port);
+
+// An address that the allocator gave to a task or a service.
+struct NetworkAddress {
+  NetworkId network;
+  Cidr address;
+  bool operator==(const NetworkAddress&) const = default;
 };
 
 // --- cluster
@@ -98,7 +120,11 @@ struct Cluster {
   std::vector<std::string> address_pools = {"10.0.0.0/8"};
   uint32_t subnet_size = 24;
   uint64_t last_raft_id = 0;  // given to a manager; ids only grow, so none is ever used again
-  uint32_t data_path_port = 4789;
+  uint32_t data_path_port = 4789;  // UDP, of overlays; published ports are tunnelled on the next one
+  // What the allocator gave last. It goes on from there, so that numbers are reused late. 0: none.
+  Ipv4 last_subnet;
+  uint32_t last_vxlan_id = 0;
+  uint16_t last_published_port = 0;
   std::vector<BlockedNode> blocked_nodes;
   std::optional<RootRotation> root_rotation;
   // What the managers seal their disks with: secret. Empty exactly when they are not to be locked.
@@ -136,7 +162,7 @@ struct Platform {
 };
 
 struct EnginePlugin {
-  std::string type;  // "Network", "Volume", "Log"
+  std::string type;  // "Network", "Balancer", "Volume", "Log"
   std::string name;
   bool operator==(const EnginePlugin&) const = default;
 };
@@ -153,6 +179,8 @@ struct NodeDescription {
   // It can't start anything at the moment, and `trouble` says why. What runs goes on.
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // what its skepd can read of the rows
+  std::vector<Cidr> routes;  // of the machine, sorted, without the default: new subnets avoid them
+  std::vector<Port> ports_in_use;  // published ports that a process of the machine keeps, sorted
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -304,6 +332,13 @@ struct LogDriver {
   bool operator==(const LogDriver&) const = default;
 };
 
+// A network that a service's tasks join.
+struct NetworkAttachment {
+  std::string target;  // the network's id; in a request also its name or a prefix of its id
+  std::vector<std::string> aliases;  // further names of the service on this network
+  bool operator==(const NetworkAttachment&) const = default;
+};
+
 // What a task is to run. Docker calls it the task template.
 struct TaskSpec {
   ContainerSpec container;
@@ -312,6 +347,7 @@ struct TaskSpec {
   std::optional<RestartPolicy> restart;  // absent: defaults
   std::optional<Placement> placement;
   std::optional<LogDriver> log_driver;
+  std::vector<NetworkAttachment> networks;
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"
   std::string registry_auth;  // base64url JSON as the client sent it; never shown
@@ -333,8 +369,18 @@ struct UpdateConfig {
 
 enum class EndpointMode : uint8_t { vip, dnsrr };
 
+// A port that every node publishes for a service.
+struct PortConfig {
+  std::string name;
+  PortProtocol protocol = PortProtocol::tcp;
+  uint16_t target = 0;     // in the container
+  uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator chooses
+  bool operator==(const PortConfig&) const = default;
+};
+
 struct EndpointSpec {
   EndpointMode mode = EndpointMode::vip;
+  std::vector<PortConfig> ports;
   bool operator==(const EndpointSpec&) const = default;
 };
 
@@ -386,6 +432,10 @@ struct Service {
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
   // Absent when the last change of the spec replaced no task and found no update to go on with.
   std::optional<UpdateStatus> update_status;
+  // What the allocator made of the spec: its ports, each with a number, and a virtual IP on each of
+  // its networks unless the mode is dnsrr.
+  std::vector<PortConfig> ports;
+  std::vector<NetworkAddress> virtual_ips;
   bool operator==(const Service&) const = default;
 };
 
@@ -434,6 +484,11 @@ struct TaskStatus {
   std::string message;
   std::string error;
   std::optional<ContainerStatus> container;
+  // Its address on its node's own bridge, where published ports lead. None: they can't reach it.
+  Ipv4 local_address;
+  // Its node has, or may have, interfaces with Task::addresses. An ended task keeps its addresses
+  // until the node takes this back.
+  bool holds_addresses = false;
   bool operator==(const TaskStatus&) const = default;
 };
 
@@ -457,6 +512,8 @@ struct Task {
   // A rolling update stops this task as soon as its successor is prepared, or has stopped it for
   // that. It keeps its reservation until it has ended, but doesn't make its node look fuller.
   bool outgoing = false;
+  // One for each network of its spec, in that order, from before it is placed until they are freed.
+  std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;
 
   bool ended() const { return status.state > TaskState::running; }
@@ -467,18 +524,31 @@ std::string task_name(const Task& task);
 
 // --- network
 
-// A cluster-wide network. So far only `ingress`, which exists from the birth of the cluster on.
+// What a user asked of a network. It never changes.
+struct NetworkSpec {
+  std::string name;
+  std::string driver = "overlay";
+  Labels labels;
+  std::map<std::string, std::string> options;  // for the driver
+  bool attachable = false;
+  Cidr subnet;    // none: the next free one of the cluster's pools
+  Cidr ip_range;  // the part of the subnet that addresses come from; none: all of it
+  Ipv4 gateway;   // none: the subnet's first host
+  bool operator==(const NetworkSpec&) const = default;
+};
+
+// A cluster-wide network. `ingress` exists from the cluster's start and stands for the published
+// ports; no task has an interface or an address in it.
 struct Network {
   NetworkId id;
   Meta meta;
-  std::string name;
-  std::string driver;  // "overlay"
-  Labels labels;
+  NetworkSpec spec;
   bool ingress = false;
-  bool internal = false;
-  bool attachable = false;
-  std::string subnet;   // CIDR
-  std::string gateway;  // address
+  // Allocated when the network is created.
+  Cidr subnet;
+  Ipv4 gateway;
+  uint32_t vxlan_id = 0;  // 0 for ingress
+  Ipv4 last_address;      // given last; the allocator goes on from there
   bool operator==(const Network&) const = default;
 };
 

@@ -11,6 +11,7 @@
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/size.hpp"
 
@@ -20,7 +21,7 @@ namespace {
 constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Others in the reserved range are refused: a label
 // that would be stored and do nothing is worse than a refusal.
-constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel};
+constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -169,6 +170,7 @@ Status validate_task(const TaskSpec& task) {
   }
   SKEP_TRY(validate_container(task.container));
   SKEP_TRY(validate_task_resources(task));
+  SKEP_TRY(validate_attachments(task.networks));
   if (task.log_driver) SKEP_TRY(validate_log_driver(*task.log_driver));
   if (task.restart) SKEP_TRY(validate_restart(*task.restart));
   if (!task.placement) return {};
@@ -287,16 +289,42 @@ Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
                               "'; expected a duration above zero, at most 87600h, such as 15m");
 }
 
+Result<Nanoseconds> drain_time(const Labels& service_labels) {
+  const auto label = service_labels.find(std::string(kDrainLabel));
+  if (label == service_labels.end()) return kDrainDefault;
+  const Result<Nanoseconds> length = parse_duration(label->second);
+  if (length && validate_duration("Labels", *length)) return *length;
+  return refuse("Labels", "label '" + label->first + "' is '" + label->second +
+                              "'; expected a duration from 0s to 87600h, such as 2s");
+}
+
 Status validate_service_spec(const ServiceSpec& spec) {
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
   SKEP_TRY(progress_deadline(spec.labels));
+  SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(validate_task(spec.task));
   if (spec.replicas > kReplicasMax) {
     return refuse("Mode.Replicated.Replicas", "must be at most 1000000");
   }
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update, true));
   if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback, false));
+  if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));
+  return {};
+}
+
+Status validate_network_spec(const NetworkSpec& spec) {
+  SKEP_TRY(validate_name("Name", spec.name));
+  SKEP_TRY(validate_labels("Labels", spec.labels, false));
+  return validate_addressing(spec);
+}
+
+Status validate_cluster_networking(const Cluster& cluster) {
+  for (const std::string& pool : cluster.address_pools)
+    SKEP_TRY(parse_pool(pool, cluster.subnet_size));
+  if (cluster.data_path_port < 1024 || cluster.data_path_port > 49151) {
+    return refuse("DataPathPort", "must be between 1024 and 49151");
+  }
   return {};
 }
 

@@ -22,6 +22,9 @@ inline constexpr size_t kLabelsMax = 1024;
 // Label of a service: how long a new task of a rolling update may take until it runs.
 inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
 inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
+// Label of a service: how long before its stop signal a task gets no new connections.
+inline constexpr std::string_view kDrainLabel = "skep.drain";
+inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
 inline constexpr size_t kConfigNameLengthMax = 64;
 inline constexpr size_t kConfigDataBytesMax = 1000 * 1024;
 
@@ -35,6 +38,13 @@ Status validate_image_reference(std::string_view field, std::string_view referen
 Status validate_service_spec(const ServiceSpec& spec);
 // What the label says ("15m"), or the default. Anything but a duration above zero is `invalid`.
 Result<Nanoseconds> progress_deadline(const Labels& service_labels);
+// What the label says ("2s"), or the default. Anything but a duration from zero up is `invalid`.
+Result<Nanoseconds> drain_time(const Labels& service_labels);
+
+// Whether the driver exists is not checked here.
+Status validate_network_spec(const NetworkSpec& spec);
+// What `swarm init` fixes for good: the address pools, the subnet size and the data path port.
+Status validate_cluster_networking(const Cluster& cluster);
 
 Status validate_node_spec(const NodeSpec& spec);
 Status validate_cluster_spec(const ClusterSpec& spec);

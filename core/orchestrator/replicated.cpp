@@ -79,7 +79,7 @@ void remove_all(store::Draft& draft, model::ServiceId id) {
 }  // namespace
 
 void remove_task(store::Draft& draft, const Task& task) {
-  if (surely_over(draft, task)) {
+  if (may_erase(draft, task)) {
     draft.erase(task.id);
     return;
   }

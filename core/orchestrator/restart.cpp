@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/model/validate.hpp"
+
 namespace skep::orchestrator {
 namespace {
 
@@ -63,7 +65,10 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
   const model::Nanoseconds grace =
       spec ? spec->task.container.stop_grace_period.value_or(model::Nanoseconds(0))
            : model::Nanoseconds(0);
-  return std::max(kOldTaskWaitMax, grace + kOldTaskWaitMax / 2);
+  const model::Nanoseconds drain =
+      spec ? model::drain_time(spec->labels).value_or(model::kDrainDefault) : model::kDrainDefault;
+  // The margin covers the default drain time.
+  return std::max(kOldTaskWaitMax, drain - model::kDrainDefault + grace + kOldTaskWaitMax / 2);
 }
 
 }  // namespace
@@ -92,6 +97,11 @@ void wait_for(Task* next, const Task& before, model::WallTime now) {
 
 bool surely_over(const store::View& view, const Task& task) {
   return task.ended() || !task.node || node_gone(view, task);
+}
+
+bool may_erase(const store::View& view, const Task& task) {
+  const bool held = task.status.holds_addresses && !task.addresses.empty();
+  return held ? node_gone(view, task) : surely_over(view, task);
 }
 
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
@@ -204,7 +214,9 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) 
   std::sort(over.begin(), over.end(), [](const auto& a, const auto& b) {
     return std::tie(a->status.applied_at, a->id) < std::tie(b->status.applied_at, b->id);
   });
-  for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) draft.erase(over[i]->id);
+  for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) {
+    if (may_erase(draft, *over[i])) draft.erase(over[i]->id);
+  }
 }
 
 }  // namespace skep::orchestrator

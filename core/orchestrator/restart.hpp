@@ -61,5 +61,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot);
 
 // True when nothing of the task can be running any more, as far as the managers may assume.
 bool surely_over(const store::View& view, const model::Task& task);
+// Whether its row can go: it is surely over, and no live node still holds its addresses.
+bool may_erase(const store::View& view, const model::Task& task);
 
 }  // namespace skep::orchestrator

@@ -47,6 +47,11 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
   if (!counted) loads_.follow(view, change);
   if (task != nullptr) follow_task(*task);
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) follow_node(*node);
+  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+    // Without ports its tasks no longer need a node with a balancer.
+    const auto& [before, after] = *service;
+    if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
+  }
 }
 
 void Placement::follow_node(const store::Replaced<model::Node>& change) {
@@ -65,7 +70,10 @@ void Placement::follow_task(const store::Replaced<Task>& change) {
   }
   const bool waits = change.after && waits_for_a_node(*change.after);
   const bool waited = change.before && waits_for_a_node(*change.before);
-  if (waits && waited && change.before->spec_version == change.after->spec_version) return;
+  if (waits && waited && change.before->spec_version == change.after->spec_version &&
+      change.before->addresses == change.after->addresses) {
+    return;
+  }
   if (waited) forget(*change.before);
   if (!waits) return;
   const model::SpecKey key{change.after->service, change.after->spec_version};

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "core/planner/addresses.hpp"
 #include "core/planner/evictions.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/placement.hpp"
@@ -16,14 +17,15 @@
 
 namespace skep::planner {
 
-// Which tasks lost their place, which ended, how many there should be, and where they go. Only then
-// which are to be replaced: an update may stop what serves only if there is no place beside it now.
-// Where the next ones go is the next round's.
+// Which tasks lost their place, which ended, how many there should be, their addresses, and where
+// they go. Only then which are to be replaced: an update may stop what serves only if there is no
+// place beside it now. Where the next ones go is the next round's.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
   modules.push_back(std::make_unique<Evictions>(ids));
   modules.push_back(std::make_unique<Restarts>(ids));
   modules.push_back(std::make_unique<Services>(ids));
+  modules.push_back(std::make_unique<Addresses>());
   modules.push_back(std::make_unique<Placement>());
   modules.push_back(std::make_unique<Updates>(ids));
   modules.push_back(std::make_unique<RootRotation>());

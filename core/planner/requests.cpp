@@ -5,10 +5,13 @@
 #include <algorithm>
 #include <array>
 
+#include "core/allocator/networks.hpp"
+#include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/network_requests.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
@@ -100,17 +103,12 @@ void found_cluster(store::Draft& draft, model::Cluster cluster, model::Node firs
                    model::NetworkId ingress_id) {
   model::Network ingress;
   ingress.id = ingress_id;
-  ingress.name = "ingress";
-  ingress.driver = "overlay";
+  ingress.spec.name = "ingress";
   ingress.ingress = true;
-  // The first /24 of the first pool; the allocator takes over with overlays.
-  const std::string& pool = cluster.address_pools.front();
-  const std::string base = pool.substr(0, pool.find('/'));
-  ingress.subnet = base + "/" + std::to_string(cluster.subnet_size);
-  ingress.gateway = base.substr(0, base.rfind('.')) + ".1";
   cluster.feature_level = model::kNewestFeatureLevel;
   draft.put(std::move(cluster));
   draft.put(std::move(first_manager));
+  allocator::allocate_ingress(draft, ingress);
   draft.put(std::move(ingress));
 }
 
@@ -122,10 +120,13 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
     return fail(ErrorKind::conflict,
                 "name conflicts with an existing object: service " + spec.name + " already exists");
   }
+  SKEP_TRY(networking_is_readable(draft, spec));
+  SKEP_TRY(resolve_networks(draft, spec.task));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
   service.spec_version = 1;
+  SKEP_TRY_ASSIGN(service.ports, allocator::allocate_ports(draft, service.id, spec));
   draft.put_spec({service.id, service.spec_version}, std::move(spec));
   draft.put(service);
   return service.id;
@@ -152,7 +153,9 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
     return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
   SKEP_TRY(update_is_readable(draft, id, spec));
+  SKEP_TRY(resolve_networks(draft, spec.task));
   model::Service updated = *service;
+  SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
   // A spec that never ran is nothing to go back to: what was before it stays that (decisions/0017).
   const std::optional<model::UpdateStatus>& status = service->update_status;
   if (!status || status->reached) updated.previous_spec_version = service->spec_version;
@@ -171,6 +174,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 
 Status update_is_readable(const store::View& view, model::ServiceId id,
                           const model::ServiceSpec& spec) {
+  SKEP_TRY(networking_is_readable(view, spec));
   const store::Row<model::Service> service = view.service(id);
   if (!service || !update::replaces_tasks(view.spec_of(*service)->task, spec.task)) return {};
   return needs_level(view, model::FeatureLevel::rolling_updates);
@@ -333,11 +337,17 @@ void report_status(store::Draft& draft, model::NodeId node,
                    const std::vector<StatusReport>& reports, model::WallTime now) {
   for (const StatusReport& report : reports) {
     const store::Row<model::Task> task = draft.task(report.task);
-    if (!task || task->node != node || report.status.state < task->status.state) continue;
+    if (!task || task->node != node) continue;
     if (report.status.state < TaskState::assigned || report.status.state > TaskState::rejected) {
       continue;
     }
     model::TaskStatus status = report.status;
+    if (status.state < task->status.state) {
+      // The managers rejected it, and its node ended it another way. Only the release is news.
+      if (status.state <= TaskState::running || status.holds_addresses) continue;
+      status = task->status;
+      status.holds_addresses = false;
+    }
     status.message = cut(std::move(status.message));
     status.error = cut(std::move(status.error));
     if (status.container)

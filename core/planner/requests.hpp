@@ -29,10 +29,12 @@ struct StatusReport {
 };
 
 // The cluster's first transaction: the cluster itself, its first manager, the ingress network.
+// Requires: the cluster has a pool and passes model::validate_cluster_networking().
 void found_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
                    model::NetworkId ingress);
 
-// An empty name is replaced by one made up. Conflict if the name is taken.
+// An empty name is replaced by one made up. Conflict if the name is taken. Here and in an update,
+// networks are stored by id (resolve_networks) and ports get their numbers (allocate_ports).
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids);
 // Stores the new spec and keeps the present one as the previous, unless the update to it was never
@@ -44,7 +46,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 // Whether all managers can read what becomes of that update: its own part of needs_level().
 Status update_is_readable(const store::View& view, model::ServiceId id,
                           const model::ServiceSpec& spec);
-// Swaps the present and the previous spec. precondition: there is no previous one.
+// Swaps the present and the previous spec. Errors: those of update::roll_back().
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);
 Status remove_service(store::Draft& draft, model::ServiceId id);
 

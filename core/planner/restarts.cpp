@@ -54,7 +54,8 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
     waiting_.set(after->id, after->start_at, after->start_after);
   }
   const bool newly_ended = after->ended() && !(before && before->ended());
-  if (newly_ended || newly_unwanted) over_.insert(after->id);
+  const bool released = after->ended() && before && before->addresses != after->addresses;
+  if (newly_ended || newly_unwanted || released) over_.insert(after->id);
 }
 
 void Restarts::decide(store::Draft& draft, model::WallTime now) {
@@ -93,7 +94,7 @@ void Restarts::settle(store::Draft& draft, const Task& task, model::WallTime now
       orchestrator::restart(draft, task, orchestrator::RestartCause::ended, now, ids_);
     }
   } else if (task.desired == TaskState::remove) {
-    if (orchestrator::surely_over(draft, task)) draft.erase(task.id);
+    if (orchestrator::may_erase(draft, task)) draft.erase(task.id);
   } else if (!task.node) {
     draft.erase(task.id);  // never ran anywhere: not even history
   } else if (!draft.service(task.service)) {

@@ -12,6 +12,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/networks.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -20,8 +21,17 @@ using model::Task;
 using model::TaskState;
 
 // In the order in which the filters are asked.
-enum class Refusal : uint8_t { not_available, resources, plugin, constraints, platform, copies };
-constexpr size_t kRefusals = 6;
+enum class Refusal : uint8_t {
+  not_available,
+  resources,
+  plugin,
+  constraints,
+  platform,
+  copies,
+  overlay,
+  balancer
+};
+constexpr size_t kRefusals = 8;
 
 struct Demand {
   const model::ServiceSpec* spec = nullptr;
@@ -31,6 +41,7 @@ struct Demand {
   uint64_t copies_max = 0;
   std::vector<model::Platform> platforms;
   std::vector<std::string> volume_drivers;  // that a node may lack
+  bool publishes = false;                   // the service has ports now, whatever this spec says
 };
 
 // How many replicas of one service each node holds, for the limit on them. They count until they
@@ -111,6 +122,15 @@ std::optional<Refusal> refusal(const Demand& demand, const NodeLoad& load, size_
   if (!model::matches_all(demand.constraints, node)) return Refusal::constraints;
   if (!platform_fits(demand.platforms, node.description.platform)) return Refusal::platform;
   if (demand.copies_max > 0 && copies >= demand.copies_max) return Refusal::copies;
+  const std::vector<model::EnginePlugin>& plugins = node.description.plugins;
+  if (!demand.spec->task.networks.empty() &&
+      std::ranges::count(plugins, model::EnginePlugin{"Network", "overlay"}) == 0) {
+    return Refusal::overlay;
+  }
+  if (demand.publishes &&
+      std::ranges::count(plugins, "Balancer", &model::EnginePlugin::type) == 0) {
+    return Refusal::balancer;
+  }
   return std::nullopt;
 }
 
@@ -126,7 +146,9 @@ std::string explain(const std::array<size_t, kRefusals>& counts) {
       "missing plugin on " + nodes_text(counts[2]),
       "scheduling constraints not satisfied on " + nodes_text(counts[3]),
       "unsupported platform on " + nodes_text(counts[4]),
-      "max replicas per node limit exceed"};
+      "max replicas per node limit exceed",
+      "no overlay network driver on " + nodes_text(counts[6]),
+      "no load balancer for published ports on " + nodes_text(counts[7])};
   std::vector<size_t> order;
   for (size_t i = 0; i < kRefusals; ++i) {
     if (counts[i] > 0) order.push_back(i);
@@ -262,8 +284,11 @@ class Candidates {
   Branch* best_ = nullptr;
 };
 
-Demand demand_of(const model::ServiceSpec& spec, const model::SpecKey& key) {
+Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
+                 const model::SpecKey& key) {
   Demand demand{&spec, key};
+  const store::Row<model::Service> service = view.service(key.service);
+  demand.publishes = service && !service->ports.empty();
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
   if (!spec.task.placement) return demand;
@@ -298,7 +323,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   if (!first) return changed;
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*first);
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
-  const Demand demand = demand_of(*spec, {first->service, first->spec_version});
+  const Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   const auto settle = [&](const store::Row<Task>& before, model::NodeId node, std::string error) {
     Task task = at_node(*before, node, now);
     task.status.error = std::move(error);
@@ -311,7 +336,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   std::optional<std::string> reason;  // the same for all that come after the first refused
   for (const auto& [slot, id] : tasks) {
     const store::Row<Task> task = draft.task(id);
-    if (!task || task->node) continue;
+    if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
     if (!reason && !candidates.any()) reason = explain(candidates.refused());
     if (reason) {
       if (task->status.error != *reason) settle(task, {}, *reason);
@@ -326,13 +351,13 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = draft.spec_of(next);
   const store::Row<model::Node> node = draft.node(old.node);
-  if (!spec || !node) return false;
+  if (!spec || !node || !model::has_addresses_for(next, spec->task)) return false;
   NodeLoad load;
   load.node = node;
   draft.each_task_of_node(old.node, [&](const store::Row<Task>& task) {
     if (task->id != old.id) load.add(draft, *task);
   });
-  const Demand demand = demand_of(*spec, {next.service, next.spec_version});
+  const Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
   if (refusal(demand, load, Copies(draft, demand, old.id).on(old.node))) return false;
   Task placed = at_node(next, old.node, now);
   placed.desired = TaskState::ready;
@@ -364,7 +389,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
   for (const store::Row<Task>& row : tasks) {
     const store::Row<model::ServiceSpec> spec = draft.spec_of(*row);
     if (!spec) continue;
-    Demand demand = demand_of(*spec, {row->service, row->spec_version});
+    Demand demand = demand_of(draft, *spec, {row->service, row->spec_version});
     if (shares_place(draft, *row)) demand.reserved = {};
     left.nano_cpus -= demand.reserved.nano_cpus;
     left.memory_bytes -= demand.reserved.memory_bytes;

@@ -19,7 +19,8 @@ namespace skep::scheduler {
 
 // Places as many of `tasks` as fit, low slots first; the others get the reason into status.error.
 // All must be of one service and spec, and unplaced. `loads` follows the placements, since each
-// depends on the one before. Returns the rows that were changed.
+// depends on the one before. Tasks without their addresses are left as they are. Returns the rows
+// that were changed.
 std::vector<store::Row<model::Task>> place_group(store::Draft& draft, NodeLoads& loads,
                                                  const store::TasksBySlot& tasks,
                                                  model::WallTime now);

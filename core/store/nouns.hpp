@@ -71,8 +71,10 @@ template <>
 struct Noun<model::Network> {
   static constexpr Kind kind = Kind::network;
   using Message = proto::Network;
-  static size_t text_bytes(const model::Network& row) { return 64 * row.labels.size(); }
-  static const std::string& name(const model::Network& row) { return row.name; }
+  static size_t text_bytes(const model::Network& row) {
+    return 64 * (row.spec.labels.size() + row.spec.options.size());
+  }
+  static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
 template <>
@@ -102,7 +104,9 @@ template <>
 struct Noun<model::Service> {
   static constexpr Kind kind = Kind::service;
   using Message = proto::Service;
-  static size_t text_bytes(const model::Service& row) { return row.name.size(); }
+  static size_t text_bytes(const model::Service& row) {
+    return row.name.size() + 64 * (row.ports.size() + row.virtual_ips.size());
+  }
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
     return a.spec_version == b.spec_version;

@@ -4,6 +4,9 @@
 
 #include <utility>
 
+#include "core/allocator/ports.hpp"
+#include "core/model/networks.hpp"
+
 namespace skep::update {
 
 Status roll_back(store::Draft& draft, const model::Service& service, Afterwards afterwards,
@@ -15,7 +18,13 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
     return fail(ErrorKind::precondition,
                 "service " + service.name + " does not have a previous spec");
   }
+  for (const model::NetworkAttachment& attachment : previous->task.networks) {
+    if (draft.network(model::network_of(attachment))) continue;
+    return fail(ErrorKind::not_found,
+                "network " + attachment.target + " of the previous spec was removed");
+  }
   model::Service changed = service;
+  SKEP_TRY_ASSIGN(changed.ports, allocator::allocate_ports(draft, service.id, *previous));
   changed.spec_version = service.spec_version + 1;
   changed.previous_spec_version =
       afterwards == Afterwards::swapped ? service.spec_version : uint64_t{0};

@@ -18,7 +18,8 @@ enum class Afterwards : uint8_t { swapped, nothing };
 
 // Changes the service's row to "rollback started" with `message`; the rolling update does the rest,
 // and says when it began.
-// precondition: there is no previous spec.
+// Errors: precondition (there is no previous spec), not_found (one of its networks was removed),
+// invalid or exhausted (one of its ports is taken).
 Status roll_back(store::Draft& draft, const model::Service& service, Afterwards afterwards,
                  std::string message);
 

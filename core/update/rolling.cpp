@@ -355,12 +355,15 @@ bool Look::failed_too_often(const std::vector<Failure>& failures) {
 }
 
 void Look::give_up() {
-  const std::string cause = " due to failure or early termination of task " + last_failed_->str();
+  std::string cause = " due to failure or early termination of task " + last_failed_->str();
   const bool rolling_back = is_rollback(status_);
   if (!rolling_back && config_.failure_action == UpdateFailureAction::rollback) {
     model::Service service = *service_;
     service.update_status = status_;
-    if (roll_back(draft_, service, Afterwards::nothing, "update rolled back" + cause)) return;
+    const Status begun =
+        roll_back(draft_, service, Afterwards::nothing, "update rolled back" + cause);
+    if (begun) return;
+    if (service.previous_spec_version != 0) cause += "; can't roll back: " + begun.error().message;
   }
   status_->state = rolling_back ? UpdateState::rollback_paused : UpdateState::paused;
   status_->message = (rolling_back ? "rollback paused" : "update paused") + cause;

@@ -19,8 +19,7 @@
 #include "daemon/agent/container_table.hpp"
 #include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/local_network.hpp"
-#include "daemon/agent/network_namespace.hpp"
+#include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_containers.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/node_volumes.hpp"
@@ -52,15 +51,14 @@ VolumeHolders holders_of(const std::vector<StoredTask>& tasks) {
 
 class Agent::Core {
  public:
-  Core(asio::any_io_executor loop, drivers::RuntimeDriver& runtime, drivers::NetworkDriver& network,
+  Core(asio::any_io_executor loop, drivers::RuntimeDriver& runtime, NetworkDrivers networks,
        std::vector<NamedVolumeDriver> volume_drivers, AgentOptions options, Report report)
       : loop_(loop),
         runtime_(runtime),
-        network_driver_(network),
+        network_drivers_(std::move(networks)),
         volume_drivers_(std::move(volume_drivers)),
         options_(std::move(options)),
         report_(std::move(report)),
-        namespaces_(options_.run_dir + "/netns"),
         paths_(loop),
         table_(loop, options_.clock),
         runtime_back_(loop),
@@ -73,31 +71,28 @@ class Agent::Core {
   ~Core() {
     *alive_ = false;
     runtime_.forget_source();
-    network_driver_.forget_source();
   }
 
   asio::awaitable<Status> start();
   void assign(const AssignmentSet& wanted);
+  void assign_nothing();
   asio::awaitable<Status> remove_all(std::chrono::seconds limit);
   asio::awaitable<void> stop();
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
   Containers& containers() { return *containers_; }
   Volumes& volumes() { return *volumes_; }
+  TaskNetworks& networks() { return *networks_; }
 
  private:
   void know(StoredTask stored, bool adopted);
   void begin(StoredTask stored, bool adopted);
   void bring_about(const AssignmentSet& wanted);
   asio::awaitable<void> take_stock();
-  asio::awaitable<void> adopt_endpoints(std::vector<model::TaskId> tasks);
-  asio::awaitable<void> end_restore(std::vector<std::string> containers,
-                                    std::vector<std::string> endpoints);
   asio::awaitable<void> run(model::TaskId id);
   asio::awaitable<void> restore();
   asio::awaitable<void> restore_volumes(VolumeHolders holders);
   drivers::RestorePlan known_containers() const;
-  LocalNetwork::KnownEndpoints known_endpoints() const;
   asio::awaitable<void> follow_health();
   asio::awaitable<void> sweep_forever();
   asio::awaitable<void> sweep();
@@ -110,19 +105,18 @@ class Agent::Core {
 
   asio::any_io_executor loop_;
   drivers::RuntimeDriver& runtime_;
-  drivers::NetworkDriver& network_driver_;
+  NetworkDrivers network_drivers_;
   std::vector<NamedVolumeDriver> volume_drivers_;
   AgentOptions options_;
   Report report_;
   std::unique_ptr<AgentDb> db_;
-  NetworkNamespaces namespaces_;
   BlockingWork disk_;
   PathLooks paths_;
   ContainerTable table_;
   Signal runtime_back_;
   Signal tasks_changed_;
   Signal swept_;
-  std::optional<LocalNetwork> network_;
+  std::optional<TaskNetworks> networks_;
   std::unique_ptr<NodeVolumes> volumes_;
   std::optional<TaskSurroundings> around_;
   std::unique_ptr<NodeContainers> containers_;
@@ -132,8 +126,7 @@ class Agent::Core {
   // The database named no task: it may have been lost, so nothing is known of what is here until
   // the first assignment has come and stock was taken.
   bool unsure_ = false;
-  std::optional<AssignmentSet> first_wanted_;                // while unsure_
-  std::map<model::TaskId, StoredEndpoint> found_endpoints_;  // of tasks that begin next
+  std::optional<AssignmentSet> first_wanted_;  // while unsure_
   // Containers that no task wants and that could not be removed: they go on, with their volumes.
   // Nothing before the runtime was asked for the first time. What it was asked last is good enough:
   // all that comes later belongs to a task.
@@ -151,19 +144,20 @@ asio::awaitable<Status> Agent::Core::start() {
   std::filesystem::create_directories(options_.run_dir, error);
   SKEP_CO_TRY_ASSIGN(db_, AgentDb::open(database_path()));
   SKEP_CO_TRY_ASSIGN(std::vector<StoredTask> tasks, db_->tasks());
-  network_.emplace(loop_, network_driver_, *db_, options_);
+  networks_.emplace(loop_, options_, *db_, network_drivers_, group_);
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, table_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
-  around_.emplace(TaskSurroundings{loop_, options_, runtime_, *network_, *volumes_, namespaces_,
-                                   disk_, paths_, *db_, table_, group_, runtime_back_,
+  around_.emplace(TaskSurroundings{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
+                                   *db_, table_, group_, runtime_back_,
                                    [this] { return runtime_news_.trouble; },
                                    [this](TaskReport report) { collect(report); }});
-  containers_ = std::make_unique<NodeContainers>(loop_, runtime_, *network_, table_, options_,
+  containers_ = std::make_unique<NodeContainers>(loop_, runtime_, *networks_, table_, options_,
                                                  runtime_news_, group_);
   containers_->release_old_execs();
   unsure_ = tasks.empty();
   VolumeHolders holders = holders_of(tasks);
+  SKEP_CO_TRY(co_await networks_->start(tasks));
   for (StoredTask& task : tasks) know(std::move(task), /*adopted=*/true);
   co_await restore();
   group_.start(restore_volumes(std::move(holders)));
@@ -179,8 +173,6 @@ asio::awaitable<void> Agent::Core::restore() {
   drivers::RestoreSource containers = [this] { return known_containers(); };
   const Status back = co_await runtime_.restore_from(std::move(containers));
   if (!back) spdlog::warn("agent: containers are not restored yet: {}", back.error().message);
-  std::function<LocalNetwork::KnownEndpoints()> endpoints = [this] { return known_endpoints(); };
-  co_await network_->restore(std::move(endpoints));
 }
 
 // A container that is only intended is named as well: it may have been made.
@@ -200,15 +192,6 @@ drivers::RestorePlan Agent::Core::known_containers() const {
     if (!back) spdlog::info("agent: container {}: {}", id, back.error().message);
   };
   return plan;
-}
-
-LocalNetwork::KnownEndpoints Agent::Core::known_endpoints() const {
-  LocalNetwork::KnownEndpoints known;
-  known.all = !unsure_;
-  for (const auto& [id, task] : tasks_) {
-    if (task->stored().endpoint) known.endpoints.push_back(*task->stored().endpoint);
-  }
-  return known;
 }
 
 // Beside what the agent remembers stands what is: a container that exists has its volumes, though
@@ -231,16 +214,6 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
   volumes_->begin_restore(std::move(holders));
 }
 
-// From here on the drivers may clear away what was not named.
-asio::awaitable<void> Agent::Core::end_restore(std::vector<std::string> containers,
-                                               std::vector<std::string> endpoints) {
-  const Status done = co_await runtime_.restore_done(std::move(containers));
-  if (!done && done.error().kind != ErrorKind::unimplemented) {
-    spdlog::warn("agent: the runtime driver did not end its restore: {}", done.error().message);
-  }
-  co_await network_->end_restore(std::move(endpoints));
-}
-
 void Agent::Core::begin(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
   know(std::move(stored), adopted);
@@ -249,9 +222,6 @@ void Agent::Core::begin(StoredTask stored, bool adopted) {
 
 void Agent::Core::know(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  if (const auto found = found_endpoints_.find(id); found != found_endpoints_.end()) {
-    stored.endpoint = found->second;
-  }
   auto task = std::make_unique<TaskController>(*around_, std::move(stored), adopted);
   if (!adopted && task->stored().container_intended) {
     // Taken over on the managers' word: the next start shall know it again.
@@ -262,46 +232,25 @@ void Agent::Core::know(StoredTask stored, bool adopted) {
 }
 
 asio::awaitable<void> Agent::Core::take_stock() {
-  std::vector<model::TaskId> tasks;
+  const std::vector<AssignedTask> first = first_wanted_->tasks;
   std::vector<std::string> containers;
-  std::vector<std::string> endpoints;
-  for (const AssignedTask& task : first_wanted_->tasks) {
-    tasks.push_back(task.task.id);
-    containers.push_back(container_id_of(task.task.id));
-    endpoints.push_back(network_->planned(task.task.id).endpoint);
+  for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
+  // From here on the drivers may clear away what was not named.
+  const Status done = co_await runtime_.restore_done(std::move(containers));
+  if (!done && done.error().kind != ErrorKind::unimplemented) {
+    spdlog::warn("agent: the runtime driver did not end its restore: {}", done.error().message);
   }
-  // Before any task begins: a new one must not be given an address that is in use.
-  co_await adopt_endpoints(std::move(tasks));
-  co_await end_restore(std::move(containers), std::move(endpoints));
+  co_await networks_->take_stock(first);
   unsure_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();
+  // A task that was taken over needs a controller to remove it, also if it isn't listed any more.
+  for (const AssignedTask& task : first) {
+    if (networks_->knows(task.task.id)) begin({.assigned = task}, /*adopted=*/false);
+  }
   bring_about(wanted);
-  found_endpoints_.clear();
   tasks_changed_.notify();
   co_await sweep();
-}
-
-asio::awaitable<void> Agent::Core::adopt_endpoints(std::vector<model::TaskId> tasks) {
-  const std::vector<std::string> all = namespaces_.list();
-  const std::set<std::string> there(all.begin(), all.end());
-  const std::string interface = drivers::JoinRequest().interface;
-  for (const model::TaskId id : tasks) {
-    if (!there.contains(id.str())) continue;
-    Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), interface);
-    Result<StoredEndpoint> endpoint = fail(ErrorKind::not_found, "");
-    if (has) {
-      endpoint = co_await network_->adopt(network_->planned(id), std::move(has->cidr),
-                                          std::move(has->mac));
-    }
-    if (endpoint) {
-      found_endpoints_[id] = std::move(*endpoint);
-    } else {
-      // Not joined yet, or of another subnet: the task's own steps attach it anew.
-      spdlog::info("agent: the address of task {} is not taken over: {}", id.str(),
-                   has ? endpoint.error().message : has.error().message);
-    }
-  }
 }
 
 asio::awaitable<void> Agent::Core::run(model::TaskId id) {
@@ -348,9 +297,14 @@ void Agent::Core::bring_about(const AssignmentSet& wanted) {
   }
 }
 
+void Agent::Core::assign_nothing() {
+  networks_->take({.changes = {{.topic = endpoints::kDirectory, .full = true}}});
+  assign(AssignmentSet{});
+}
+
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
   const auto deadline = std::chrono::steady_clock::now() + limit;
-  assign(AssignmentSet{});
+  assign_nothing();
   while (unsure_ || !tasks_.empty()) {
     const auto left = deadline - std::chrono::steady_clock::now();
     if (left <= left.zero()) {
@@ -360,7 +314,7 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     }
     co_await tasks_changed_.changed_within(left);
   }
-  co_return Status();
+  co_return co_await networks_->cluster().all_removed(deadline - std::chrono::steady_clock::now());
 }
 
 asio::awaitable<void> Agent::Core::stop() {
@@ -439,13 +393,8 @@ asio::awaitable<void> Agent::Core::sweep() {
   if (unsure_) co_return;
   // Listed before the wanted set is taken: what a task makes meanwhile is in the set.
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
-  const std::vector<std::string> namespaces = namespaces_.list();
   std::set<std::string> containers;
-  std::set<std::string> names;
-  for (const auto& [id, task] : tasks_) {
-    containers.insert(task->container_id());
-    names.insert(id.str());
-  }
+  for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
   sweep_folders(options_.data_dir + "/containers", containers);
   if (all) {
     std::set<std::string> strays;
@@ -462,17 +411,7 @@ asio::awaitable<void> Agent::Core::sweep() {
     for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
     sweep_folders(options_.data_dir + "/logs", containers);
   }
-  for (const std::string& name : namespaces) {
-    if (names.contains(name)) continue;
-    const Status gone = co_await namespaces_.remove(name);
-    if (!gone) spdlog::warn("agent: {}", gone.error().message);
-  }
-  std::function<std::set<std::string>()> wanted = [this] {
-    std::set<std::string> endpoints;
-    for (const auto& [id, task] : tasks_) endpoints.insert(network_->planned(id).endpoint);
-    return endpoints;
-  };
-  co_await network_->sweep(std::move(wanted));
+  co_await networks_->sweep();
   swept_.notify();
 }
 
@@ -505,11 +444,11 @@ void Agent::Core::sweep_folders(const std::string& folder,
   }
 }
 
-Agent::Agent(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-             drivers::NetworkDriver& network, std::vector<NamedVolumeDriver> volume_drivers,
-             AgentOptions options, Report report)
-    : core_(std::make_unique<Core>(std::move(loop), runtime, network, std::move(volume_drivers),
-                                   std::move(options), std::move(report))) {}
+Agent::Agent(asio::any_io_executor loop, drivers::RuntimeDriver& runtime, NetworkDrivers networks,
+             std::vector<NamedVolumeDriver> volume_drivers, AgentOptions options, Report report)
+    : core_(std::make_unique<Core>(std::move(loop), runtime, std::move(networks),
+                                   std::move(volume_drivers), std::move(options),
+                                   std::move(report))) {}
 
 Agent::~Agent() = default;
 
@@ -519,6 +458,14 @@ asio::awaitable<Status> Agent::start() {
 
 void Agent::assign(const AssignmentSet& wanted) {
   core_->assign(wanted);
+}
+
+void Agent::assign_nothing() {
+  core_->assign_nothing();
+}
+
+void Agent::take(const NetworkNews& news) {
+  core_->networks().take(news);
 }
 
 std::vector<TaskReport> Agent::reports() const {
@@ -536,6 +483,8 @@ asio::awaitable<void> Agent::stop() {
 model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugins) const {
   model::NodeDescription node = describe_node(core_->options().hostname);
   node.plugins = std::move(plugins);
+  const std::set<model::Port>& in_use = core_->networks().cluster().ports_in_use();
+  node.ports_in_use.assign(in_use.begin(), in_use.end());
   return node;
 }
 

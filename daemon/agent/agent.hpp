@@ -27,9 +27,9 @@
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers.hpp"
+#include "daemon/agent/networks/network_drivers.hpp"
 #include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/options.hpp"
-#include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -40,9 +40,8 @@ class Agent {
 
   // The drivers must outlive the agent. `report` is called on the loop, never from within a call to
   // the agent.
-  Agent(boost::asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-        drivers::NetworkDriver& network, std::vector<NamedVolumeDriver> volume_drivers,
-        AgentOptions options, Report report);
+  Agent(boost::asio::any_io_executor loop, drivers::RuntimeDriver& runtime, NetworkDrivers networks,
+        std::vector<NamedVolumeDriver> volume_drivers, AgentOptions options, Report report);
   ~Agent();
   Agent(const Agent&) = delete;
   Agent& operator=(const Agent&) = delete;
@@ -53,10 +52,14 @@ class Agent {
 
   // The full wanted state. Requires: start() has succeeded.
   void assign(const AssignmentSet& wanted);
+  // What has changed in the networks. Requires: start() has succeeded.
+  void take(const NetworkNews& news);
 
   // What was last observed of every task here: to be told to a manager that is new to us.
   std::vector<TaskReport> reports() const;
 
+  // The node is in no cluster: begins to remove all tasks and cluster networks.
+  void assign_nothing();
   // Stops and removes everything (the node leaves the cluster). Returns when nothing is left, or
   // with unavailable after `limit`, when the runtime could not do it; it is then tried on.
   boost::asio::awaitable<Status> remove_all(std::chrono::seconds limit);

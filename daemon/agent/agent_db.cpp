@@ -4,10 +4,12 @@
 #include "daemon/agent/agent_db.hpp"
 
 #include <fcntl.h>
+#include <spdlog/spdlog.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <nlohmann/json.hpp>
@@ -34,8 +36,11 @@ constexpr const char* kSchema =
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS network(id TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
+    "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume_driver(name TEXT PRIMARY KEY) WITHOUT ROWID;";
+// Generations that one write reserves.
+constexpr int64_t kGenerationBlock = 1 << 20;
 
 // A prepared statement for one use.
 class Statement {
@@ -57,6 +62,11 @@ class Statement {
                       SQLITE_TRANSIENT);
     return *this;
   }
+  Statement& integer(int at, int64_t value) {
+    sqlite3_bind_int64(statement_, at, value);
+    return *this;
+  }
+  int64_t integer_column(int at) const { return sqlite3_column_int64(statement_, at); }
   // True: a row is there; false: the end.
   Result<bool> step() {
     const int code = sqlite3_step(statement_);
@@ -96,10 +106,13 @@ std::string more_of(const StoredTask& task) {
   json more = {{"container_intended", task.container_intended},
                {"container_handle", task.container_handle},
                {"service_labels", task.assigned.service_labels}};
-  if (task.endpoint) {
-    more["endpoint"] = {{"network", task.endpoint->network}, {"endpoint", task.endpoint->endpoint},
-                        {"handle", task.endpoint->handle},   {"address", task.endpoint->address},
-                        {"mac", task.endpoint->mac},         {"gateway", task.endpoint->gateway}};
+  for (const StoredEndpoint& one : task.endpoints) {
+    more["endpoints"].push_back({{"network", one.network},
+                                 {"endpoint", one.endpoint},
+                                 {"handle", one.handle},
+                                 {"address", one.address},
+                                 {"mac", one.mac},
+                                 {"gateway", one.gateway}});
   }
   return more.dump(-1, ' ', false, json::error_handler_t::replace);
 }
@@ -134,10 +147,13 @@ Status read_more(const std::string& text, StoredTask* task) {
   task->container_intended = more.value("container_intended", false);
   task->container_handle = member(more, "container_handle");
   task->assigned.service_labels = texts(more, "service_labels");
-  if (const auto at = more.find("endpoint"); at != more.end() && at->is_object()) {
-    task->endpoint =
-        StoredEndpoint{member(*at, "network"), member(*at, "endpoint"), member(*at, "handle"),
-                       member(*at, "address"), member(*at, "mac"),      member(*at, "gateway")};
+  // Up to version 0.2 a task had one endpoint.
+  const json endpoints = more.contains("endpoint") ? json::array({more.at("endpoint")})
+                                                   : more.value("endpoints", json::array());
+  for (const json& one : endpoints) {
+    task->endpoints.push_back({member(one, "network"), member(one, "endpoint"),
+                               member(one, "handle"), member(one, "address"), member(one, "mac"),
+                               member(one, "gateway")});
   }
   return {};
 }
@@ -305,6 +321,26 @@ Status AgentDb::remove_network(const std::string& id) {
   Statement write(connection_, "DELETE FROM network WHERE id = ?");
   SKEP_TRY(write.text(1, id).step());
   return {};
+}
+
+int64_t AgentDb::next_generation(int64_t above) {
+  generation_ = std::max(generation_, above);
+  if (generation_ < generation_reserved_) return ++generation_;
+  const Result<int64_t> reserved = reserve_generations();
+  if (!reserved) spdlog::warn("agent: {}", reserved.error().message);
+  generation_reserved_ = reserved.value_or(generation_ + kGenerationBlock);
+  generation_ = generation_reserved_ - kGenerationBlock;
+  return ++generation_;
+}
+
+Result<int64_t> AgentDb::reserve_generations() {
+  Statement reserve(connection_,
+                    "INSERT INTO counter VALUES('generation', ?1 + ?2) ON CONFLICT(name)"
+                    " DO UPDATE SET value = max(value, ?1) + ?2 RETURNING value");
+  SKEP_TRY(reserve.integer(1, generation_).integer(2, kGenerationBlock).step());
+  const int64_t reserved = reserve.integer_column(0);
+  SKEP_TRY(reserve.step());  // commits
+  return reserved;
 }
 
 Result<std::vector<StoredVolume>> AgentDb::volumes() {

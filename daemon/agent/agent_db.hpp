@@ -37,16 +37,16 @@ struct StoredEndpoint {
 };
 
 struct StoredTask {
-  AssignedTask assigned;     // as last handed over
-  model::TaskStatus status;  // as last observed here
-  std::optional<StoredEndpoint> endpoint;
+  AssignedTask assigned;                  // as last handed over
+  model::TaskStatus status;               // as last observed here
+  std::vector<StoredEndpoint> endpoints;  // the first one on the bridge; none once released
   // The runtime was, or was going to be, asked to make the container.
   bool container_intended = false;
   std::string container_handle;  // the driver's; empty until it answered
 };
 
 struct StoredNetwork {
-  std::string id;  // 64 hex
+  std::string id;  // 64 hex for the bridge, else the id of a network of the cluster
   std::string name;
   std::string handle;
   std::string subnet;
@@ -94,6 +94,10 @@ class AgentDb {
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
   Status remove_network(const std::string& id);
+  // A number for a state that is handed to a driver: higher than `above`, and than all that this
+  // file has given. Rarely writes. When that fails it is logged, and the count goes on in memory:
+  // traffic must not depend on the disk.
+  int64_t next_generation(int64_t above);
 
   Result<std::vector<StoredVolume>> volumes();
   Status put(const StoredVolume& volume);
@@ -105,8 +109,11 @@ class AgentDb {
 
  private:
   explicit AgentDb(sqlite3* connection) : connection_(connection) {}
+  Result<int64_t> reserve_generations();  // gives the last one
 
   sqlite3* connection_;
+  int64_t generation_ = 0;           // given last
+  int64_t generation_reserved_ = 0;  // the file has this one
 };
 
 }  // namespace skep::agent

@@ -1,4 +1,5 @@
-// Works on copies and swaps them in at the end; a node has tens of tasks, not thousands.
+// Tasks are changed in a copy that is swapped in at the end: a node has tens of them. Endpoints are
+// many more, and pass through as differences.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/assignment_state.hpp"
 
@@ -7,6 +8,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "daemon/transport/topic_pages.hpp"
 
 namespace skep::agent {
 
@@ -16,6 +18,50 @@ Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
                                          " came while generation " + std::to_string(generation_) +
                                          " is known");
   }
+  SKEP_TRY(apply_topics(item));
+  if (item.full() || item.upsert_size() > 0 || item.remove_size() > 0) SKEP_TRY(apply_tasks(item));
+  generation_ = item.generation();
+  has_full_ = true;
+  more_ = item.more();
+  return {};
+}
+
+Status AssignmentState::apply_topics(const rpc::AssignmentsItem& item) {
+  for (const std::string& id : item.closed_topics()) {
+    SKEP_TRY_ASSIGN(const auto topic, codec::decode_id<endpoints::Topic>(id, "closed topic"));
+    topics_.erase(topic);
+    topics_changed_ = true;
+  }
+  for (const std::string& bytes : item.topic_pages()) {
+    SKEP_TRY_ASSIGN(transport::TopicPage page, transport::decode_page(bytes));
+    const endpoints::Change& part = page.change;
+    uint64_t& known = topics_[part.topic];
+    if (!part.full && page.base != known) {
+      return fail(ErrorKind::conflict, "a gap in the endpoints of network " + part.topic.str());
+    }
+    if (!page.more) known = page.generation;
+    if (std::exchange(more_pages_, page.more)) {
+      endpoints::Change& whole = changes_.back();
+      whole.upsert.insert(whole.upsert.end(), part.upsert.begin(), part.upsert.end());
+      whole.remove.insert(whole.remove.end(), part.remove.begin(), part.remove.end());
+    } else {
+      changes_.push_back(std::move(page.change));
+    }
+    topics_changed_ = true;
+  }
+  if (more_pages_ && !item.more())
+    return fail(ErrorKind::invalid, "a page of endpoints is missing");
+  return {};
+}
+
+std::optional<NetworkNews> AssignmentState::take_network_news(model::NodeId self) {
+  if (!std::exchange(topics_changed_, false)) return std::nullopt;
+  NetworkNews news{self, {}, std::exchange(changes_, {})};
+  for (const auto& [topic, generation] : topics_) news.followed.insert(topic);
+  return news;
+}
+
+Status AssignmentState::apply_tasks(const rpc::AssignmentsItem& item) {
   Tasks tasks = item.full() ? Tasks() : tasks_;
   Specs specs = item.full() ? Specs() : specs_;
   for (const rpc::AssignedSpec& from : item.specs()) {
@@ -47,9 +93,7 @@ Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   std::erase_if(specs, [&](const auto& entry) { return !used.contains(entry.first); });
   tasks_ = std::move(tasks);
   specs_ = std::move(specs);
-  generation_ = item.generation();
-  has_full_ = true;
-  more_ = item.more();
+  tasks_changed_ = true;
   return {};
 }
 

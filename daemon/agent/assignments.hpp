@@ -1,4 +1,4 @@
-// What the managers want of this node, and what this node tells them: the two values that pass
+// What the managers want of this node, and what this node tells them: the values that pass
 // between the session with the managers and the part of the agent that runs tasks.
 //
 // An AssignmentSet is always the FULL state: a task that is not in it is not this node's any more
@@ -14,8 +14,10 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <vector>
 
+#include "core/endpoints/entries.hpp"
 #include "core/model/ids.hpp"
 #include "core/model/objects.hpp"
 
@@ -31,6 +33,13 @@ struct AssignedTask {
 struct AssignmentSet {
   uint64_t generation = 0;
   std::vector<AssignedTask> tasks;  // by task id, each id once
+};
+
+// What has changed in the networks. It is handed over before the tasks that depend on it.
+struct NetworkNews {
+  model::NodeId self;                      // this node
+  std::set<endpoints::Topic> followed;     // all topics that the managers keep up to date here
+  std::vector<endpoints::Change> changes;  // in order; a topic's first one is full
 };
 
 // What the node observed of one task. Of several reports of one task the last one counts.

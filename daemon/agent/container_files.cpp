@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/container_files.hpp"
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -103,6 +104,16 @@ std::string resolv_text(const model::ContainerSpec& spec, std::string_view node_
   return text;
 }
 
+std::string with_own_resolver(const model::ContainerSpec& spec, std::string_view text) {
+  std::string own = "nameserver 127.0.0.11\n";
+  each_line(text, [&](std::string_view line) {
+    if (!names_server(line)) own.append(line).append("\n");
+  });
+  const auto sets_ndots = [](const std::string& option) { return option.starts_with("ndots:"); };
+  if (!spec.dns || std::ranges::none_of(spec.dns->options, sets_ndots)) own += "options ndots:0\n";
+  return own;
+}
+
 std::string node_resolv_text() {
   std::string text = read_file(kNodeResolv);
   bool reachable = false;
@@ -122,14 +133,17 @@ Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& sp
   return write_file(files.hosts(), hosts_text(spec, hostname, address, gateway));
 }
 
-Status write_container_files(const ContainerFiles& files, const model::ContainerSpec& spec,
+Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname) {
   std::error_code error;
   std::filesystem::create_directories(files.folder, error);
   if (error)
     return fail(ErrorKind::internal, "can't make " + files.folder + ": " + error.message());
   SKEP_TRY(write_file(files.hostname(), std::string(hostname) + "\n"));
-  SKEP_TRY(write_file(files.resolv(), resolv_text(spec, node_resolv_text())));
+  const model::ContainerSpec& spec = task.container;
+  std::string resolv = resolv_text(spec, node_resolv_text());
+  if (!task.networks.empty()) resolv = with_own_resolver(spec, resolv);
+  SKEP_TRY(write_file(files.resolv(), resolv));
   return rewrite_hosts(files, spec, hostname, "", "");
 }
 

@@ -24,6 +24,10 @@ std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostna
 // that only the node itself can reach (127.0.0.0/8 and ::1). Pure.
 std::string resolv_text(const model::ContainerSpec& spec, std::string_view node_text);
 
+// The same for a task on an overlay: `text` with the node's resolver as its only name server, and
+// with ndots:0 unless the spec sets ndots, so that a service's name is tried first. Pure.
+std::string with_own_resolver(const model::ContainerSpec& spec, std::string_view text);
+
 // The node's resolv.conf; the one behind a local stub resolver when that is all the first names.
 std::string node_resolv_text();
 
@@ -35,7 +39,7 @@ struct ContainerFiles {
 };
 
 // Errors: internal, with path and reason.
-Status write_container_files(const ContainerFiles& files, const model::ContainerSpec& spec,
+Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname);
 // Once the container has an address.
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,

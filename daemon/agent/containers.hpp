@@ -222,6 +222,10 @@ class Containers {
     model::WallTime created_at;
   };
   virtual std::vector<LocalNetwork> networks() const = 0;
+  // The cluster's networks, as this node last heard of them; none outside of a cluster.
+  virtual std::vector<model::Network> cluster_networks() const = 0;
+  // Whether this node has the drivers that overlay networks need.
+  virtual bool supports_overlays() const = 0;
 
   // What the runtime says of itself: "" when it is well.
   virtual std::string runtime_trouble() const = 0;

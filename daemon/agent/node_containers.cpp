@@ -10,12 +10,12 @@
 namespace skep::agent {
 
 NodeContainers::NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-                               agent::LocalNetwork& network, ContainerTable& table,
+                               TaskNetworks& networks, ContainerTable& table,
                                const AgentOptions& options, const RuntimeNews& news,
                                CoroutineGroup& background)
     : loop_(std::move(loop)),
       runtime_(runtime),
-      network_(network),
+      networks_(networks),
       table_(table),
       options_(options),
       news_(news),
@@ -133,7 +133,7 @@ asio::awaitable<Status> NodeContainers::logs(
 
 std::vector<Containers::LocalNetwork> NodeContainers::networks() const {
   std::vector<LocalNetwork> all;
-  if (std::optional<LocalNetwork> bridge = network_.description()) {
+  if (std::optional<LocalNetwork> bridge = networks_.bridge().description()) {
     all.push_back(std::move(*bridge));
   }
   return all;

@@ -13,7 +13,7 @@
 #include "daemon/agent/containers.hpp"
 #include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/exec_streams.hpp"
-#include "daemon/agent/local_network.hpp"
+#include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
@@ -28,7 +28,7 @@ struct RuntimeNews {
 class NodeContainers final : public Containers {
  public:
   NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-                 agent::LocalNetwork& network, ContainerTable& table, const AgentOptions& options,
+                 TaskNetworks& networks, ContainerTable& table, const AgentOptions& options,
                  const RuntimeNews& news, CoroutineGroup& background);
   ~NodeContainers() override;
 
@@ -59,6 +59,12 @@ class NodeContainers final : public Containers {
                                       std::function<void(const PullProgress&)> progress) override;
   asio::awaitable<Result<ImageRemoval>> remove_image(std::string reference, bool force) override;
   std::vector<LocalNetwork> networks() const override;
+  bool supports_overlays() const override {
+    return networks_.cluster().plane().usable().has_value();
+  }
+  std::vector<model::Network> cluster_networks() const override {
+    return networks_.cluster().list();
+  }
   std::string runtime_trouble() const override { return news_.trouble; }
   std::string runtime_version() const override { return news_.version; }
   uint64_t subscribe(std::function<void(const NodeEvent&)> sink) override;
@@ -77,7 +83,7 @@ class NodeContainers final : public Containers {
 
   asio::any_io_executor loop_;
   drivers::RuntimeDriver& runtime_;
-  agent::LocalNetwork& network_;
+  TaskNetworks& networks_;
   ContainerTable& table_;
   const AgentOptions& options_;
   const RuntimeNews& news_;

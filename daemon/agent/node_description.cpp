@@ -5,6 +5,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/version.hpp"
 
 namespace skep::agent {
@@ -30,6 +31,7 @@ model::NodeDescription describe_node(const std::string& hostname) {
   if (pages > 0 && page_bytes > 0) node.resources.memory_bytes = int64_t{pages} * page_bytes;
   node.engine_version = kVersion;
   node.feature_level = model::kNewestFeatureLevel;
+  node.routes = machine_routes();
   return node;
 }
 

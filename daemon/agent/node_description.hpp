@@ -1,4 +1,4 @@
-// What this node says of itself to the managers: name, platform, size.
+// What this node says of itself to the managers: name, platform, size, routes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -21,11 +21,15 @@ struct AgentOptions {
   std::string hostname;       // what the node calls itself in the cluster
   std::string cgroup_parent;  // "/skep/NODENAME"; empty: that
   std::function<model::WallTime()> clock;
+  // Called on the loop when Agent::description() would give something else; may be empty.
+  std::function<void()> description_changed;
 
   // A failed step that may work later is tried again after this, doubling up to the maximum.
   std::chrono::milliseconds retry_first{1000};
   std::chrono::milliseconds retry_max{8000};
   std::chrono::milliseconds sweep_period{60'000};
+  // A task that doesn't listen on its published ports counts as running after this all the same.
+  std::chrono::milliseconds listen_wait_max{10'000};
   // A container's log when its spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;

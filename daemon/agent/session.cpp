@@ -444,7 +444,10 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
       Status applied = fail(ErrorKind::invalid, "a bad assignments message");
       if (item.ParseFromString(payload)) applied = state->apply(item);
       *again = !applied;
-      if (applied && state->complete() && events.on_assignments && !stopped) {
+      if (!applied || !state->complete()) return applied;
+      const auto news = state->take_network_news(options.credentials.identity.node);
+      if (news && events.on_networks && !stopped) events.on_networks(*news);
+      if (state->take_tasks_changed() && events.on_assignments && !stopped) {
         events.on_assignments(state->set());
       }
       return applied;

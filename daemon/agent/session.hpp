@@ -68,6 +68,7 @@ struct SessionOptions {
 
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
+  std::function<void(const NetworkNews&)> on_networks;
   // The node's own row, at the start of each session and when its role or availability changed.
   std::function<void(const model::Node&)> on_node;
   // All managers, to be kept across restarts. Only when the list has changed.

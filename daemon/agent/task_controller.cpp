@@ -11,6 +11,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/model/validate.hpp"
 #include "daemon/agent/container_files.hpp"
 #include "daemon/agent/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -26,6 +27,9 @@ namespace {
 
 // How long a stopped container's exit may take to be told after stop() has returned.
 constexpr std::chrono::seconds kExitNewsMax{2};
+// Between two looks at whether a task listens; the pause doubles.
+constexpr std::chrono::milliseconds kListenPauseFirst{5};
+constexpr std::chrono::milliseconds kListenPauseMax{200};
 
 std::string exit_error(const TaskExit& exit) {
   if (exit.vanished) return "container disappeared";
@@ -65,12 +69,19 @@ TaskController::TaskController(TaskSurroundings& surroundings, StoredTask stored
       stored_.container_intended = true;
       // Nobody knows how far it came: it may have run, so it is not taken for a half-made one.
       if (!was_prepared()) stored_.status.container = model::ContainerStatus{container_id_, 0, 0};
-      if (!stored_.endpoint) {
-        stored_.endpoint = around_.network.planned(stored_.assigned.task.id);
-      }
     }
+    if (adopted_ || stored_.status.holds_addresses || around_.networks.knows(id()))
+      reserve_endpoints();
   }
-  network_held_ = stored_.endpoint.has_value();
+  // Versions before 0.3 didn't report it.
+  if (!stored_.status.local_address) {
+    stored_.status.local_address = around_.networks.local_address(stored_.endpoints);
+  }
+}
+
+void TaskController::reserve_endpoints() {
+  stored_.endpoints = around_.networks.reserve(stored_.assigned);
+  stored_.status.holds_addresses = !stored_.assigned.task.addresses.empty();
 }
 
 void TaskController::assign(const AssignedTask& assigned) {
@@ -102,8 +113,8 @@ bool TaskController::unwanted() const {
 void TaskController::show_known_container() {
   if (!stored_.container_intended || !was_prepared()) return;
   Container row = shown_container();
-  if (stored_.endpoint && stored_.status.state <= TaskState::running) {
-    row.networks = {around_.network.container_network(*stored_.endpoint)};
+  if (stored_.status.state <= TaskState::running) {
+    row.networks = around_.networks.shown(stored_.endpoints);
   }
   around_.table.put(std::move(row));
   shown_ = true;
@@ -171,25 +182,26 @@ asio::awaitable<Status> TaskController::prepare() {
   const AssignedTask& assigned = stored_.assigned;
   // Refused before anything is made.
   SKEP_CO_TRY(normalize_image_name(assigned.spec->container.image));
-  if (!stored_.endpoint) stored_.endpoint = around_.network.planned(assigned.task.id);
+  reserve_endpoints();
   stored_.container_intended = true;
-  network_held_ = true;
   SKEP_CO_TRY(around_.db.put(stored_));
   const ContainerFiles files{container_files_folder(around_.options, container_id_)};
-  SKEP_CO_TRY(write_container_files(files, assigned.spec->container, container_hostname(assigned)));
-  SKEP_CO_TRY(co_await around_.namespaces.create(name_));
+  SKEP_CO_TRY(write_container_files(files, *assigned.spec, container_hostname(assigned)));
+  SKEP_CO_TRY(co_await around_.networks.open(id()));
   // The interface goes in while the runtime unpacks and sets up: neither needs the other.
   std::tuple<Status, Status> both = co_await (attach() && make_container());
   SKEP_CO_TRY(std::move(std::get<1>(both)));
   SKEP_CO_TRY(std::move(std::get<0>(both)));
-  const ContainerNetwork network = around_.network.container_network(*stored_.endpoint);
+  const std::vector<ContainerNetwork> networks = around_.networks.shown(stored_.endpoints);
+  // Programs announce the address of their hostname to their peers: the first overlay's, if any.
+  const std::string& address = networks[networks.size() > 1 ? 1 : 0].address;
   SKEP_CO_TRY(rewrite_hosts(files, stored_.assigned.spec->container,
-                            container_hostname(stored_.assigned), network.address,
-                            network.gateway));
+                            container_hostname(stored_.assigned), address,
+                            networks.front().gateway));
   SKEP_CO_TRY(around_.db.put(stored_));
   Container row = shown_container();
   row.created_at = around_.options.clock();
-  row.networks = {network};
+  row.networks = networks;
   if (!shown_) around_.table.publish(row, "create", {});
   around_.table.put(std::move(row));
   shown_ = true;
@@ -198,17 +210,15 @@ asio::awaitable<Status> TaskController::prepare() {
 }
 
 asio::awaitable<Status> TaskController::attach() {
-  SKEP_CO_TRY_ASSIGN(
-      StoredEndpoint endpoint,
-      co_await around_.network.attach(*stored_.endpoint, around_.namespaces.path(name_)));
-  stored_.endpoint = std::move(endpoint);
+  SKEP_CO_TRY_ASSIGN(stored_.endpoints, co_await around_.networks.attach(id()));
+  stored_.status.local_address = around_.networks.local_address(stored_.endpoints);
   co_return Status();
 }
 
 asio::awaitable<Status> TaskController::make_container() {
   SKEP_CO_TRY_ASSIGN(
       drivers::ContainerRequest request,
-      container_request(stored_.assigned, around_.options, around_.namespaces.path(name_)));
+      container_request(stored_.assigned, around_.options, around_.networks.namespace_path(id())));
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ContainerMount> wanted, co_await mounts());
   put_mounts(std::move(wanted), &request);
   Result<drivers::CreatedContainer> made = co_await create(request);
@@ -302,7 +312,6 @@ asio::awaitable<void> TaskController::start_step() {
   const Result<drivers::StartedContainer> started = co_await around_.runtime.start(container_id_);
   if (started) {
     stored_.status.container = model::ContainerStatus{container_id_, started->pid, 0};
-    advance(TaskState::running, "started", "");
     const model::WallTime at = parse_time_text(started->started_at);
     const int64_t pid = started->pid;
     const model::WallTime now = around_.options.clock();
@@ -313,6 +322,13 @@ asio::awaitable<void> TaskController::start_step() {
     });
     if (const auto row = around_.table.get(container_id_)) around_.table.publish(*row, "start", {});
     begin_watch();
+    co_await await_listening();
+    if (unwanted()) co_return;
+    if (exit_) {
+      end_by_exit();
+    } else {
+      advance(TaskState::running, "started", "");
+    }
   } else if (is_temporary(started.error().kind)) {
     trouble(started.error());
     co_await pause();
@@ -322,6 +338,31 @@ asio::awaitable<void> TaskController::start_step() {
     const std::string reason = "starting container failed: " + started.error().message;
     around_.table.change(container_id_, [&reason](Container& row) { row.error = reason; });
     advance(TaskState::failed, stored_.status.message, reason);
+  }
+}
+
+asio::awaitable<void> TaskController::await_listening() {
+  const auto limit = std::chrono::steady_clock::now() + around_.options.listen_wait_max;
+  std::chrono::milliseconds pause = kListenPauseFirst;
+  while (!exit_ && !unwanted() && std::chrono::steady_clock::now() < limit) {
+    const Result<bool> listens =
+        co_await around_.networks.listens(id(), stored_.assigned.task.service);
+    if (!listens) spdlog::warn("agent: task {}: {}", name_, listens.error().message);
+    if (listens.value_or(true)) co_return;
+    co_await changed_.changed_within(pause);
+    pause = std::min(pause * 2, kListenPauseMax);
+  }
+}
+
+// The transaction that stops a task also withdraws it. This is the time for all nodes to follow.
+asio::awaitable<void> TaskController::drain() {
+  if (std::exchange(drained_, true) || stored_.status.state != TaskState::running) co_return;
+  if (!around_.networks.is_backend(stored_.assigned.task)) co_return;
+  const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
+  if (!time) spdlog::warn("agent: task {}: {}", name_, time.error().message);
+  const auto end = std::chrono::steady_clock::now() + time.value_or(model::Nanoseconds(0));
+  while (!exit_ && std::chrono::steady_clock::now() < end) {
+    co_await changed_.changed_within(end - std::chrono::steady_clock::now());
   }
 }
 
@@ -415,7 +456,10 @@ asio::awaitable<void> TaskController::background_pause(std::chrono::milliseconds
 asio::awaitable<void> TaskController::running_step() {
   begin_watch();
   while (!exit_ && !unwanted()) co_await changed_.changed();
-  if (!exit_ || unwanted()) co_return;
+  if (!unwanted()) end_by_exit();
+}
+
+void TaskController::end_by_exit() {
   if (!stored_.status.container) stored_.status.container = model::ContainerStatus{container_id_};
   stored_.status.container->exit_code = exit_->exit_code;
   stored_.status.container->pid = 0;
@@ -429,6 +473,7 @@ asio::awaitable<void> TaskController::running_step() {
 
 asio::awaitable<Status> TaskController::stop_container() {
   if (!stored_.container_intended) co_return Status();
+  co_await drain();
   // A share of it, not a reference, as in pull().
   const std::shared_ptr<const model::TaskSpec> task = stored_.assigned.spec;
   const model::ContainerSpec& spec = task->container;
@@ -468,7 +513,7 @@ asio::awaitable<void> TaskController::shut_down_step() {
 }
 
 asio::awaitable<void> TaskController::ended_step() {
-  if (network_held_ && !erased_) {
+  if (!stored_.endpoints.empty() && !erased_) {
     const Status released = co_await release_network();
     if (!released) {
       spdlog::warn("agent: task {}: {}", name_, released.error().message);
@@ -506,12 +551,10 @@ asio::awaitable<Status> TaskController::drop_container() {
 }
 
 asio::awaitable<Status> TaskController::release_network() {
-  if (stored_.endpoint) {
-    SKEP_CO_TRY(co_await around_.network.detach(*stored_.endpoint, around_.namespaces.path(name_)));
-  }
-  SKEP_CO_TRY(co_await around_.namespaces.remove(name_));
-  stored_.endpoint.reset();
-  network_held_ = false;
+  SKEP_CO_TRY(co_await around_.networks.release(id()));
+  stored_.endpoints.clear();
+  // The managers may give its addresses to others now.
+  if (std::exchange(stored_.status.holds_addresses, false)) publish_status();
   co_return around_.db.put(stored_);
 }
 
@@ -532,7 +575,7 @@ asio::awaitable<Status> TaskController::erase_once() {
   }
   // Neither a network nor a volume whose driver is away keeps the other.
   Status detached;
-  if (network_held_) detached = co_await release_network();
+  if (!stored_.endpoints.empty()) detached = co_await release_network();
   SKEP_CO_TRY(co_await around_.volumes.release(container_id_));
   SKEP_CO_TRY(std::move(detached));
   const std::string files = container_files_folder(around_.options, container_id_);

@@ -9,6 +9,10 @@
 // the state as it is, says why in status.error, and is tried again with a growing delay, or at once
 // when the runtime is back. A running task is never touched because something is away.
 //
+// RUNNING means that the task takes connections. One with published TCP ports stays STARTING until
+// it listens, so balancers and rolling updates wait for that. Before its stop signal a task gets a
+// moment in which all nodes withdraw it.
+//
 // What it deliberately does not do: restart anything. An ended task stays, its container stopped
 // and readable, its network freed, until the managers don't list it any more or want it removed.
 //
@@ -31,8 +35,7 @@
 #include "daemon/agent/blocking_work.hpp"
 #include "daemon/agent/container_table.hpp"
 #include "daemon/agent/coroutine_group.hpp"
-#include "daemon/agent/local_network.hpp"
-#include "daemon/agent/network_namespace.hpp"
+#include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/path_looks.hpp"
@@ -46,9 +49,8 @@ struct TaskSurroundings {
   boost::asio::any_io_executor loop;
   const AgentOptions& options;
   drivers::RuntimeDriver& runtime;
-  LocalNetwork& network;
+  TaskNetworks& networks;
   NodeVolumes& volumes;
-  NetworkNamespaces& namespaces;
   BlockingWork& disk;  // of this node's own folders; users' paths are looked at by `paths`
   PathLooks& paths;
   AgentDb& db;
@@ -105,6 +107,8 @@ class TaskController {
   Container shown_container() const;
   boost::asio::awaitable<Status> pull();
   boost::asio::awaitable<void> stop_wanted();
+  boost::asio::awaitable<void> await_listening();
+  boost::asio::awaitable<void> drain();
   boost::asio::awaitable<Status> stop_container();
   boost::asio::awaitable<Status> release_network();
   // Of an ended task: its container was never whole, so nobody can look at it, and nobody would
@@ -120,6 +124,9 @@ class TaskController {
   void advance(model::TaskState state, std::string_view message, std::string error);
   void trouble(const Error& error);  // the state stays, the text is told
   void publish_status();
+  void reserve_endpoints();
+  void end_by_exit();
+  model::TaskId id() const { return stored_.assigned.task.id; }
   void note_exit(TaskExit exit);
   void begin_watch();
   bool unwanted() const;
@@ -133,13 +140,13 @@ class TaskController {
   TaskSurroundings& around_;
   StoredTask stored_;
   std::string container_id_;
-  std::string name_;  // of the namespace: the task's id
+  std::string name_;  // the task's id, for the log
   bool adopted_;
   bool listed_ = true;
   bool watching_ = false;
   bool describing_ = false;
   bool erased_ = false;  // nothing is left on the node
-  bool network_held_ = false;
+  bool drained_ = false;
   bool shown_ = false;  // the table has, or had, our row
   std::optional<TaskExit> exit_;
   std::chrono::milliseconds delay_{0};

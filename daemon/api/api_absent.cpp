@@ -62,8 +62,6 @@ std::span<const Route> absent_routes() {
       {"POST", "/configs/create", &not_yet},
       {"POST", "/configs/{name}/update", &not_yet},
       {"DELETE", "/configs/{name}", &not_yet},
-      {"POST", "/networks/create", &not_yet},
-      {"POST", "/networks/prune", &not_yet},
       {"POST", "/networks/{id}/connect", &not_yet},
       {"POST", "/networks/{id}/disconnect", &not_yet},
       {"GET", "/services/{id}/logs", &not_yet},

@@ -1,54 +1,74 @@
-// Networks: this node's own and the cluster's, in one list. Making them comes with overlays.
+// Networks: this node's own and the cluster's, in one list.
+//
+// Every node answers reads: a manager from its store, any other node from the list that its agent
+// was last sent. So `network ls` and `docker inspect` work without a quorum too. Only cluster
+// networks can be created and removed, and only on a manager; the leader decides whether a name or
+// a subnet is free and whether a network is in use. A network lists this node's containers only.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <set>
 
+#include "core/model/networks.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/lookup.hpp"
+#include "daemon/api/time_query.hpp"
 
 namespace skep::api {
 namespace {
 
 using docker_json::NetworkView;
 
+NetworkView network_view(const agent::Containers::LocalNetwork& network) {
+  NetworkView view;
+  view.id = network.id;
+  view.name = network.name;
+  view.created_at = network.created_at;
+  view.scope = "local";
+  view.driver = network.driver;
+  view.subnet = network.subnet;
+  view.gateway = network.gateway;
+  return view;
+}
+
 std::vector<NetworkView> all_networks(const Context& context) {
   std::vector<NetworkView> views;
-  for (const agent::Containers::LocalNetwork& network : context.containers.networks()) {
-    NetworkView view;
-    view.id = network.id;
-    view.name = network.name;
-    view.created_at = network.created_at;
-    view.scope = "local";
-    view.driver = network.driver;
-    view.subnet = network.subnet;
-    view.gateway = network.gateway;
-    for (const auto& container : context.containers.list()) {
-      for (const agent::ContainerNetwork& end : container->networks) {
-        if (end.network_id != network.id && end.name != network.name) continue;
-        view.containers[container->id] = {container->name, end.endpoint_id, end.mac,
-                                          end.address + "/" + std::to_string(end.prefix_length)};
-      }
-    }
-    views.push_back(std::move(view));
+  for (const auto& network : context.containers.networks()) views.push_back(network_view(network));
+  const auto add = [&](const model::Network& network) {
+    views.push_back(docker_json::cluster_network_view(network));
+  };
+  if (const Result<const store::View*> store = need_store(context)) {
+    (*store)->each_network([&](const store::Row<model::Network>& network) { add(*network); });
+  } else {
+    std::ranges::for_each(context.containers.cluster_networks(), add);
   }
-  const store::View* store = context.control.store();
-  if (!store) return views;
-  store->each_network([&](const store::Row<model::Network>& network) {
-    NetworkView view;
-    view.id = network->id.str();
-    view.name = network->name;
-    view.created_at = network->meta.created_at;
-    view.scope = "swarm";
-    view.driver = network->driver;
-    view.internal = network->internal;
-    view.attachable = network->attachable;
-    view.ingress = network->ingress;
-    view.subnet = network->subnet;
-    view.gateway = network->gateway;
-    view.labels = network->labels;
-    views.push_back(std::move(view));
-  });
+  for (const auto& container : context.containers.list()) {
+    for (const agent::ContainerNetwork& end : container->networks) {
+      // A cluster network's name may have passed to a new network while the container stops.
+      const auto view = std::ranges::find_if(views, [&](const NetworkView& network) {
+        return network.id == end.network_id ||
+               (network.scope == "local" && network.name == end.name);
+      });
+      if (view == views.end()) continue;
+      view->containers[container->id] = {container->name, end.endpoint_id, end.mac,
+                                         end.address + "/" + std::to_string(end.prefix_length)};
+    }
+  }
   return views;
+}
+
+// The ids of the networks that services ask for. Only a manager knows any.
+std::set<std::string> networks_of_services(const Context& context) {
+  std::set<std::string> ids;
+  const store::View* store = context.control.store();
+  if (!store) return ids;
+  store->each_service([&](const store::Row<model::Service>& service) {
+    const auto spec = store->spec_of(*service);
+    if (!spec) return;
+    for (const model::NetworkAttachment& network : spec->task.networks) ids.insert(network.target);
+  });
+  return ids;
 }
 
 bool predefined(const NetworkView& network) {
@@ -62,6 +82,11 @@ asio::awaitable<Result<Response>> list_networks(Context& context, const Request&
       Filters::parse(request, {"driver", "id", "label", "name", "scope", "type", "dangling"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
   const std::function<bool(std::string_view)> named = filters.pattern("name");
+  const auto used = dangling ? networks_of_services(context) : std::set<std::string>();
+  const auto unused = [&](const NetworkView& network) {
+    return !predefined(network) && !network.ingress && network.containers.empty() &&
+           !used.contains(network.id);
+  };
   std::vector<NetworkView> views = all_networks(context);
   std::erase_if(views, [&](const NetworkView& network) {
     return !filters.allows_equal("driver", network.driver) ||
@@ -72,13 +97,15 @@ asio::awaitable<Result<Response>> list_networks(Context& context, const Request&
                            [&](const std::string& wanted) {
                              return wanted == (predefined(network) ? "builtin" : "custom");
                            }) ||
-           (dangling && *dangling != (!predefined(network) && network.containers.empty()));
+           (dangling && *dangling != unused(network));
   });
   co_return Response::json(docker_json::networks_to_json(views));
 }
 
 Result<NetworkView> find_view(const Context& context, const std::string& reference,
                               std::string_view scope) {
+  // Docker's CLI resolves a service's --network this way, so this is where its user learns why not.
+  if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
   std::vector<NetworkView> views = all_networks(context);
   if (!scope.empty()) {
     std::erase_if(views, [&](const NetworkView& network) { return network.scope != scope; });
@@ -110,6 +137,20 @@ asio::awaitable<Result<Response>> inspect_network(Context& context, const Reques
   co_return Response::json(docker_json::network_to_json(view));
 }
 
+asio::awaitable<Result<Response>> create_network(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
+                     docker_json::parse_network_create(request.body));
+  SKEP_CO_TRY(need_store(context));
+  if (asked.ingress) {
+    co_return fail(ErrorKind::conflict,
+                   "the ingress network already exists and cannot be replaced");
+  }
+  SKEP_CO_TRY_ASSIGN(const model::NetworkId id,
+                     co_await context.control.create_network(std::move(asked.spec)));
+  co_return Response::json(docker_json::created_network_to_json(id), 201);
+}
+
 asio::awaitable<Result<Response>> remove_network(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const NetworkView view, find_view(context, request.parameter("id"), ""));
@@ -117,16 +158,69 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
     co_return fail(ErrorKind::denied,
                    view.name + " is a pre-defined network and cannot be removed");
   }
-  co_return fail(ErrorKind::unimplemented, "not implemented yet: removing a network");
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::Row<model::Network> network, find_network(*store, view.id));
+  SKEP_CO_TRY(co_await context.control.remove_network(network->id));
+  co_return Response::empty(204);
+}
+
+// The cluster networks that no service asks for and that the request's filters allow.
+Result<std::vector<model::Network>> prunable_networks(const Context& context,
+                                                      const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
+  const std::vector<std::string>& times = filters.values("until");
+  if (times.size() > 1) return fail(ErrorKind::invalid, "more than one until filter specified");
+  std::optional<model::WallTime> until;
+  if (!times.empty()) {
+    until = parse_moment(times.front(), context.options.now());
+    if (!until) return fail(ErrorKind::invalid, "invalid filter 'until=" + times.front() + "'");
+  }
+  std::vector<model::Network> networks;
+  if (context.control.membership().state == manager::LocalState::inactive) return networks;
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  const std::set<std::string> used = networks_of_services(context);
+  store->each_network([&](const store::Row<model::Network>& network) {
+    const model::Labels& labels = network->spec.labels;
+    if (network->ingress || used.contains(network->id.str())) return;
+    if (until && network->meta.created_at > *until) return;
+    if (filters.has("label!") && filters.allows_label("label!", labels)) return;
+    if (filters.allows_label("label", labels)) networks.push_back(*network);
+  });
+  return networks;
+}
+
+asio::awaitable<Result<Response>> prune_networks(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const std::vector<model::Network> networks,
+                     prunable_networks(context, request));
+  std::vector<std::string> names;
+  for (const model::Network& network : networks) {
+    const Status removed = co_await context.control.remove_network(network.id);
+    if (removed) {
+      names.push_back(network.spec.name);
+      continue;
+    }
+    // The leader may find it in use after all, or already removed.
+    const ErrorKind kind = removed.error().kind;
+    if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) {
+      co_return fail(removed.error());
+    }
+  }
+  model::Labels attributes;
+  attributes["reclaimed"] = "0";
+  context.events.tell("network", "prune", "", std::move(attributes));
+  co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 
 }  // namespace
 
 std::span<const Route> network_routes() {
   static const Route routes[] = {
-      {"GET", "/networks", &list_networks},
-      {"GET", "/networks/{id}", &inspect_network},
-      {"DELETE", "/networks/{id}", &remove_network},
+      {"GET", "/networks", &list_networks, Fresh::preferred},
+      {"GET", "/networks/{id}", &inspect_network, Fresh::preferred},
+      {"POST", "/networks/create", &create_network},
+      {"POST", "/networks/prune", &prune_networks, Fresh::required},
+      {"DELETE", "/networks/{id}", &remove_network, Fresh::required},
   };
   return routes;
 }

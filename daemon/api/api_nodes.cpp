@@ -67,10 +67,10 @@ asio::awaitable<Result<Response>> remove_node(Context& context, const Request& r
 
 std::span<const Route> node_routes() {
   static const Route routes[] = {
-      {"GET", "/nodes", &list_nodes},
-      {"GET", "/nodes/{id}", &inspect_node},
-      {"POST", "/nodes/{id}/update", &update_node},
-      {"DELETE", "/nodes/{id}", &remove_node},
+      {"GET", "/nodes", &list_nodes, Fresh::required},
+      {"GET", "/nodes/{id}", &inspect_node, Fresh::required},
+      {"POST", "/nodes/{id}/update", &update_node, Fresh::required},
+      {"DELETE", "/nodes/{id}", &remove_node, Fresh::required},
   };
   return routes;
 }

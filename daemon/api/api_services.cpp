@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <utility>
 
+#include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -22,11 +23,16 @@ Status login_is_usable(const Request& request) {
   return {};
 }
 
+Result<model::ServiceSpec> requested_spec(const Request& request) {
+  SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
+  SKEP_TRY(model::validate_service_spec(spec));
+  return spec;
+}
+
 asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY(need_store(context));
-  SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
-  SKEP_CO_TRY(model::validate_service_spec(spec));
+  SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request));
   spec.task.registry_auth = request.registry_auth.value_or("");
   SKEP_CO_TRY_ASSIGN(const model::ServiceId id,
@@ -114,14 +120,19 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
     co_return fail(ErrorKind::invalid,
                    "query rollback: '" + std::string(rollback) + "' is not 'previous'");
   }
-  SKEP_CO_TRY_ASSIGN(model::ServiceSpec after, docker_json::parse_service_spec(request.body));
-  SKEP_CO_TRY(model::validate_service_spec(after));
+  SKEP_CO_TRY_ASSIGN(model::ServiceSpec after, requested_spec(request));
   const auto before = store->spec_of(*service);
   if (!before) co_return fail(ErrorKind::internal, "the service's spec is missing");
   if (after.name != before->name) {
     co_return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
   SKEP_CO_TRY_ASSIGN(after.task.registry_auth, credentials(*store, *service, request));
+  // Stored specs hold ids: a network that is given by name must not look like a change.
+  for (model::NetworkAttachment& attachment : after.task.networks) {
+    SKEP_CO_TRY(model::refuse_local_network(attachment.target));
+    SKEP_CO_TRY_ASSIGN(const auto network, find_network(*store, attachment.target));
+    attachment.target = network->id.str();
+  }
   keep_template(before->task, after);
   SKEP_CO_TRY(co_await context.control.update_service(service->id, version, std::move(after)));
   co_return Response::json("{\"Warnings\":null}");
@@ -141,10 +152,10 @@ asio::awaitable<Result<Response>> remove_service(Context& context, const Request
 std::span<const Route> service_routes() {
   static const Route routes[] = {
       {"POST", "/services/create", &create_service},
-      {"GET", "/services", &list_services},
-      {"GET", "/services/{id}", &inspect_service},
-      {"POST", "/services/{id}/update", &update_service},
-      {"DELETE", "/services/{id}", &remove_service},
+      {"GET", "/services", &list_services, Fresh::required},
+      {"GET", "/services/{id}", &inspect_service, Fresh::required},
+      {"POST", "/services/{id}/update", &update_service, Fresh::required},
+      {"DELETE", "/services/{id}", &remove_service, Fresh::required},
   };
   return routes;
 }

@@ -126,9 +126,12 @@ Result<uint64_t> need_version(const Request& request) {
 
 std::span<const Route> swarm_routes() {
   static const Route routes[] = {
-      {"POST", "/swarm/init", &init},           {"POST", "/swarm/join", &join},
-      {"POST", "/swarm/leave", &leave},         {"GET", "/swarm", &inspect_swarm},
-      {"POST", "/swarm/update", &update_swarm}, {"GET", "/swarm/unlockkey", &unlock_key},
+      {"POST", "/swarm/init", &init},
+      {"POST", "/swarm/join", &join},
+      {"POST", "/swarm/leave", &leave},
+      {"GET", "/swarm", &inspect_swarm, Fresh::required},
+      {"POST", "/swarm/update", &update_swarm, Fresh::required},
+      {"GET", "/swarm/unlockkey", &unlock_key, Fresh::required},
       {"POST", "/swarm/unlock", &unlock},
   };
   return routes;

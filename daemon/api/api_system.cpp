@@ -136,9 +136,10 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["DriverStatus"] =
       Json::array({Json::array({"runtime", context.containers.runtime_version()})});
   json["Plugins"] = Json{{"Volume", context.volumes.drivers()},
-                         {"Network", Json::array({"bridge", "overlay"})},
+                         {"Network", Json::array({"bridge"})},
                          {"Authorization", nullptr},
                          {"Log", Json::array({"json-file"})}};
+  if (context.containers.supports_overlays()) json["Plugins"]["Network"].push_back("overlay");
   add_host(context, host, json);
   json["LoggingDriver"] = "json-file";
   json["Debug"] = false;

@@ -11,6 +11,7 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/lookup.hpp"
+#include "daemon/api/task_views.hpp"
 
 namespace skep::api {
 namespace {
@@ -72,11 +73,12 @@ asio::awaitable<Result<Response>> list_tasks(Context& context, const Request& re
   }
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> only_up_to_date, filters.truth("_up-to-date"));
   const Selection selection = select(*store, filters);
+  TaskViews task_views(*store);
   std::vector<docker_json::TaskView> views;
   const auto visit = [&](const store::Row<model::Task>& task) {
     if (!listed(*store, filters, selection, *task)) return;
     if (only_up_to_date.value_or(false) && !up_to_date(*store, *task)) return;
-    views.push_back(task_view(*store, *task));
+    views.push_back(task_views.of(*task));
   };
   if (filters.has("service")) {
     for (const model::ServiceId& id : selection.services) store->each_task_of_service(id, visit);
@@ -93,15 +95,15 @@ asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                      find_task(*store, request.parameter("id")));
-  co_return Response::json(docker_json::task_to_json(task_view(*store, *task)));
+  co_return Response::json(docker_json::task_to_json(TaskViews(*store).of(*task)));
 }
 
 }  // namespace
 
 std::span<const Route> task_routes() {
   static const Route routes[] = {
-      {"GET", "/tasks", &list_tasks},
-      {"GET", "/tasks/{id}", &inspect_task},
+      {"GET", "/tasks", &list_tasks, Fresh::required},
+      {"GET", "/tasks/{id}", &inspect_task, Fresh::required},
   };
   return routes;
 }

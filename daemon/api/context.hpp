@@ -36,12 +36,21 @@ struct Context {
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,
                                                       Exchange& exchange);
 
+// Whether a manager's store must hold everything that any manager has acknowledged before the
+// handler runs. Catching up costs a round trip to the leader, and a quorum.
+enum class Fresh : uint8_t {
+  no,         // the handler looks nothing up in the store, or accepts what this node has
+  required,   // without a leader the request fails
+  preferred,  // without a leader the handler answers from what this node has
+};
+
 // A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,
 // the earlier one wins.
 struct Route {
   std::string_view method;
   std::string_view pattern;
   Handler handler;
+  Fresh fresh = Fresh::no;
 };
 
 std::span<const Route> system_routes();

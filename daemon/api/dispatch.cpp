@@ -106,16 +106,16 @@ bool fits(const std::vector<std::string_view>& pattern, const std::vector<std::s
   return at == segments.size();
 }
 
-// What is told of the cluster, and what is looked up for a change of it, must be what any manager
-// acknowledged before. Creating looks nothing up here: the leader alone knows whether a name is
-// free. Entering and leaving a swarm need no leader.
-bool looks_at_cluster(const Route& route) {
-  if (route.method == "POST" && route.pattern.ends_with("/create")) return false;
-  for (const std::string_view prefix : {"/nodes", "/services", "/tasks"}) {
-    if (route.pattern.starts_with(prefix)) return true;
+bool waits_for_leader(const Route& route, const manager::Control& control) {
+  switch (route.fresh) {
+    case Fresh::no:
+      return false;
+    case Fresh::required:
+      return true;
+    case Fresh::preferred:
+      return control.store() && !control.leader().none();
   }
-  return route.pattern == "/swarm" || route.pattern == "/swarm/update" ||
-         route.pattern == "/swarm/unlockkey";
+  return true;
 }
 
 }  // namespace
@@ -171,9 +171,11 @@ asio::awaitable<Response> Dispatcher::answer(Context& context, Request request,
   const Pattern* pattern = match(bodiless ? "GET" : request.method, segments, request);
   if (!pattern) co_return error_response(Error{ErrorKind::not_found, "page not found"});
   try {
-    if (looks_at_cluster(pattern->route)) {
+    if (waits_for_leader(pattern->route, context.control)) {
       const Status fresh = co_await context.control.fresh();
-      if (!fresh) co_return error_response(fresh.error());
+      if (!fresh && pattern->route.fresh == Fresh::required) {
+        co_return error_response(fresh.error());
+      }
     }
     Result<Response> response = co_await pattern->route.handler(context, request, exchange);
     if (!response) co_return error_response(response.error());

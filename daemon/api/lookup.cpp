@@ -120,6 +120,8 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   view.id = service.id;
   view.meta = service.meta;
   view.update = service.update_status;
+  view.ports = service.ports;
+  view.virtual_ips = service.virtual_ips;
   if (const auto spec = store.spec_of(service)) view.spec = *spec;
   if (service.previous_spec_version != 0) {
     if (const auto previous = store.spec({service.id, service.previous_spec_version})) {
@@ -143,13 +145,6 @@ docker_json::ServiceCounts count_tasks(const store::View& store, const model::Se
     if (task->status.state == model::TaskState::complete) ++counts.completed;
   });
   return counts;
-}
-
-docker_json::TaskView task_view(const store::View& store, const model::Task& task) {
-  docker_json::TaskView view;
-  view.task = task;
-  if (const auto spec = store.spec_of(task)) view.spec = spec->task;
-  return view;
 }
 
 }  // namespace skep::api

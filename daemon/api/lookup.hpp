@@ -25,6 +25,5 @@ docker_json::TrustView trust_view(const Context& context);
 docker_json::NodeView node_view(const Context& context, const model::Node& node);
 docker_json::ServiceView service_view(const store::View& store, const model::Service& service);
 docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service);
-docker_json::TaskView task_view(const store::View& store, const model::Task& task);
 
 }  // namespace skep::api

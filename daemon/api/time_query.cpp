@@ -58,13 +58,19 @@ std::optional<int64_t> parse_duration(std::string_view text) {
 
 }  // namespace
 
+std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now) {
+  if (text.empty()) return std::nullopt;
+  if (const auto seconds = parse_seconds(text)) return model::WallTime{*seconds};
+  if (const auto time = docker_json::parse_time(text)) return *time;
+  if (const auto before = parse_duration(text)) return model::WallTime{now.unix_ns - *before};
+  return std::nullopt;
+}
+
 Result<model::WallTime> time_query(const Request& request, std::string_view name,
                                    model::WallTime now) {
   const std::string_view text = request.query_value(name);
   if (text.empty()) return model::WallTime{};
-  if (const auto seconds = parse_seconds(text)) return model::WallTime{*seconds};
-  if (const auto time = docker_json::parse_time(text)) return *time;
-  if (const auto before = parse_duration(text)) return model::WallTime{now.unix_ns - *before};
+  if (const auto time = parse_moment(text, now)) return *time;
   return fail(ErrorKind::invalid,
               "query " + std::string(name) + ": '" + std::string(text) + "' is not a time");
 }

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <optional>
 #include <string_view>
 
 #include "core/model/result.hpp"
@@ -10,6 +11,9 @@
 #include "daemon/api/http.hpp"
 
 namespace skep::api {
+
+// nullopt when `text` has none of these forms.
+std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now);
 
 // Zero when absent, empty or "0"; `invalid` for anything else that isn't a time.
 Result<model::WallTime> time_query(const Request& request, std::string_view name,

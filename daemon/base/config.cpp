@@ -264,6 +264,8 @@ Config default_config() {
       R"({"address": "/run/containerd/containerd.sock", "namespace": "k8s.io"})"};
   config.plugins["net-bridge"] = {"net-bridge", "net-bridge.so", "",
                                   R"({"bridge": "skep0", "subnet": "172.30.0.0/16"})"};
+  config.plugins["net-vxlan"] = {"net-vxlan", "net-vxlan.so", "", "{}"};
+  config.plugins["lb-ebpf"] = {"lb-ebpf", "lb-ebpf.so", "", "{}"};
   config.plugins["volume-local"] = {"volume-local", "volume-local.so", "", "{}"};
   return config;
 }
@@ -341,6 +343,12 @@ path = "net-bridge.so"
 [plugins.net-bridge.config]
 bridge = "skep0"
 subnet = "172.30.0.0/16"
+
+# Overlay networks and published ports need both of these.
+[plugins.net-vxlan]
+path = "net-vxlan.so"
+[plugins.lb-ebpf]
+path = "lb-ebpf.so"
 
 # Keeps volumes in folders of its own; the driver "local" of docker.
 [plugins.volume-local]

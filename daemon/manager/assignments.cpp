@@ -10,6 +10,10 @@
 
 namespace skep::manager {
 
+AssignmentFeed::Sent AssignmentFeed::sent_of(const model::Task& task) {
+  return {task.desired, {task.service, task.spec_version}, task.addresses};
+}
+
 bool AssignmentFeed::follow(const store::RowChange& change) {
   const auto* task = std::get_if<store::Replaced<model::Task>>(&change);
   if (!task) return false;
@@ -18,26 +22,20 @@ bool AssignmentFeed::follow(const store::RowChange& change) {
   if (!was_here && !is_here) return false;
   const model::TaskId id = is_here ? task->after->id : task->before->id;
   const auto known = sent_.find(id);
-  if (is_here && known != sent_.end() &&
-      known->second ==
-          Sent{task->after->desired, {task->after->service, task->after->spec_version}}) {
-    return false;
-  }
+  if (is_here && known != sent_.end() && known->second == sent_of(*task->after)) return false;
   dirty_.insert(id);
   return true;
 }
 
-std::optional<std::string> AssignmentFeed::next(const store::View& view) {
+std::optional<std::string> AssignmentFeed::next(const store::View& view, EndpointFeed& endpoints) {
   rpc::AssignmentsItem item;
   if (generation_ == 0) {
     item.set_full(true);
     view.each_task_of_node(node_,
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
-  } else if (dirty_.empty()) {
-    return std::nullopt;
   }
-  item.set_base(generation_);
-  item.set_generation(++generation_);
+  const bool tasks_changed = item.full() || !dirty_.empty();
+  topics_stale_ = topics_stale_ || tasks_changed;
   size_t bytes = 0;
   while (!dirty_.empty() && bytes < kItemBytes) {
     const model::TaskId id = *dirty_.begin();
@@ -50,9 +48,37 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view) {
       bytes += item.remove(item.remove_size() - 1).size();
     }
   }
-  item.set_more(!dirty_.empty());
   if (item.remove_size() > 0) forget_unused_specs();
+  // Topics are read when all tasks are out, and no page of a topic follows its closing.
+  if (dirty_.empty() && pages_.empty()) {
+    if (std::exchange(topics_stale_, false)) choose_topics(endpoints.ingress(), item);
+    for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
+  }
+  if (!tasks_changed && !more_ && pages_.empty()) return std::nullopt;
+  for (; !pages_.empty() && bytes < kItemBytes; pages_.pop_front()) {
+    item.add_topic_pages(*pages_.front());
+    bytes += pages_.front()->size();
+  }
+  more_ = topics_stale_ || !pages_.empty();
+  item.set_more(more_);
+  item.set_base(generation_);
+  item.set_generation(++generation_);
   return item.SerializeAsString();
+}
+
+void AssignmentFeed::choose_topics(endpoints::Topic ingress, rpc::AssignmentsItem& item) {
+  std::map<endpoints::Topic, uint64_t> wanted = {{endpoints::kDirectory, 0}, {ingress, 0}};
+  for (const auto& [id, sent] : sent_) {
+    for (const model::NetworkAddress& address : sent.addresses) wanted[address.network] = 0;
+  }
+  for (const auto& [topic, known] : topics_) {
+    if (wanted.contains(topic)) {
+      wanted[topic] = known;
+    } else {
+      item.add_closed_topics(codec::encode_id(topic));
+    }
+  }
+  topics_ = std::move(wanted);
 }
 
 // The bytes it added.
@@ -76,7 +102,7 @@ size_t AssignmentFeed::add_task(const store::View& view, const store::Row<model:
   }
   proto::Task* out = item.add_upsert();
   codec::encode(*task, out);
-  sent_[task->id] = Sent{task->desired, key};
+  sent_[task->id] = sent_of(*task);
   return bytes + out->ByteSizeLong();
 }
 

@@ -145,6 +145,10 @@ class Control {
   virtual asio::awaitable<Status> rollback_service(model::ServiceId id, uint64_t version) = 0;
   virtual asio::awaitable<Status> remove_service(model::ServiceId id) = 0;
 
+  // Errors: see core/planner/network_requests.hpp.
+  virtual asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) = 0;
+  virtual asio::awaitable<Status> remove_network(model::NetworkId id) = 0;
+
   // Called on the loop after each commit, with what it changed. Returns a number for unsubscribe.
   struct ClusterEvent {
     enum class Kind : uint8_t { node, service, network, task } kind;

@@ -340,8 +340,9 @@ asio::awaitable<Status> Manager::assignments(transport::Caller caller, std::stri
   SKEP_CO_TRY_ASSIGN(const auto request, parse<rpc::AssignmentsRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   session->feed = AssignmentFeed(session->node);  // a stream opened anew begins with the full state
+  if (!endpoints_) endpoints_.emplace(queue_->store());
   while (!session->ended && !sink.closed()) {
-    if (std::optional<std::string> item = session->feed.next(queue_->store())) {
+    if (std::optional<std::string> item = session->feed.next(queue_->store(), *endpoints_)) {
       SKEP_CO_TRY(co_await sink.send(std::move(*item)));
       continue;
     }

@@ -237,6 +237,7 @@ void Manager::on_following() {
   for (const auto& [node, session] : std::exchange(sessions_, {})) {
     session->end("this manager does not lead any more");
   }
+  endpoints_.reset();
   leases_ = dispatcher::Leases(model::ClusterSpec{}.heartbeat_period);
   lease_timer_.cancel();
   if (members_) members_->look();
@@ -374,6 +375,11 @@ void Manager::on_applied(const store::Applied& applied) {
     }
     tell(change, applied.time);
   }
+  if (endpoints_) {
+    for (const endpoints::Topic topic : endpoints_->follow(applied)) {
+      for (const auto& [node, session] : sessions_) session->topic_changed(topic);
+    }
+  }
   if (!members_changed) return;
   note_members();
   for (const auto& [node, session] : sessions_) session->managers_changed();
@@ -424,8 +430,9 @@ void Manager::tell(const store::RowChange& change, model::WallTime time) {
     }
     events_({Kind::service, action(*service), row.id.str(), row.name, std::move(attributes), time});
   } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
+    if (network->before && network->after) return;  // only the allocator's cursor changes
     const model::Network& row = network->after ? *network->after : *network->before;
-    events_({Kind::network, action(*network), row.id.str(), row.name, {}, time});
+    events_({Kind::network, action(*network), row.id.str(), row.spec.name, {}, time});
   }
 }
 

@@ -197,6 +197,7 @@ class Manager {
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
+  std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
   // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;

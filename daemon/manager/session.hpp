@@ -34,6 +34,9 @@ struct Manager::Session {
   void task_changed(const store::RowChange& change) {
     if (feed.follow(change)) task_bell.cancel();
   }
+  void topic_changed(endpoints::Topic topic) {
+    if (feed.follows(topic)) task_bell.cancel();
+  }
   void end(std::string why) {
     ended = std::move(why);
     row_bell.cancel();

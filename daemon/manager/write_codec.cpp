@@ -51,6 +51,12 @@ struct Encoder {
   void operator()(const RemoveService& from) {
     to->mutable_remove_service()->set_service(codec::encode_id(from.service));
   }
+  void operator()(const CreateNetwork& from) {
+    codec::encode(from.spec, to->mutable_create_network()->mutable_spec());
+  }
+  void operator()(const RemoveNetwork& from) {
+    to->mutable_remove_network()->set_network(codec::encode_id(from.network));
+  }
   void operator()(const CreateConfig& from) {
     codec::encode(from.spec, to->mutable_create_config()->mutable_spec());
   }
@@ -159,6 +165,15 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
       SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::ServiceId>(
                                          from.remove_service().service(), "forward: service"));
       return RemoveService{id};
+    }
+    case rpc::ForwardRequest::kCreateNetwork: {
+      SKEP_TRY_ASSIGN(model::NetworkSpec spec, codec::decode(from.create_network().spec()));
+      return CreateNetwork{std::move(spec)};
+    }
+    case rpc::ForwardRequest::kRemoveNetwork: {
+      SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NetworkId>(
+                                         from.remove_network().network(), "forward: network"));
+      return RemoveNetwork{id};
     }
     case rpc::ForwardRequest::kCreateConfig: {
       SKEP_TRY_ASSIGN(model::ConfigSpec spec, codec::decode(from.create_config().spec()));

@@ -6,6 +6,7 @@
 
 #include "core/planner/config_requests.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
 
 namespace skep::manager {
@@ -79,6 +80,13 @@ struct Performer {
   Result<std::string> operator()(const RemoveService& write) {
     return nothing(planner::remove_service(draft, write.service));
   }
+  Result<std::string> operator()(const CreateNetwork& write) {
+    SKEP_TRY_ASSIGN(const model::NetworkId made, planner::create_network(draft, write.spec, ids));
+    return made.str();
+  }
+  Result<std::string> operator()(const RemoveNetwork& write) {
+    return nothing(planner::remove_network(draft, write.network));
+  }
   Result<std::string> operator()(const CreateConfig& write) {
     SKEP_TRY_ASSIGN(const model::ConfigId made, planner::create_config(draft, write.spec, ids));
     return made.str();
@@ -149,6 +157,12 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 }
 
 Status readable_by_all(const Write& write, const store::View& view) {
+  if (std::holds_alternative<CreateNetwork>(write)) {
+    return planner::needs_level(view, model::FeatureLevel::networks);
+  }
+  if (const auto* create = std::get_if<CreateService>(&write)) {
+    return planner::networking_is_readable(view, create->spec);
+  }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
     return planner::update_is_readable(view, update->service, update->spec);
   }

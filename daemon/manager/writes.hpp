@@ -56,6 +56,12 @@ struct RollbackService {
 struct RemoveService {
   model::ServiceId service;
 };
+struct CreateNetwork {
+  model::NetworkSpec spec;
+};
+struct RemoveNetwork {
+  model::NetworkId network;
+};
 struct CreateConfig {
   model::ConfigSpec spec;
 };
@@ -88,7 +94,7 @@ struct LeaveGroup {
 
 using Write = std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService,
                            RemoveService, CreateConfig, UpdateConfig, RemoveConfig, AdmitNode,
-                           JoinGroup, LeaveGroup, RollbackService>;
+                           JoinGroup, LeaveGroup, RollbackService, CreateNetwork, RemoveNetwork>;
 
 // What the leader knows beside the rows.
 struct GroupFacts {
@@ -97,7 +103,7 @@ struct GroupFacts {
 };
 
 // Changes the draft, or returns an error and leaves it as it was. The text is what was made: the id
-// of a service or config or, of JoinGroup, the raft id; empty otherwise.
+// of a service, network or config or, of JoinGroup, the raft id; empty otherwise.
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 

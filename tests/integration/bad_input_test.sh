@@ -8,15 +8,17 @@ source "$(dirname "$0")/lib.sh"
 socket() { echo "$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX$1/skep.sock"; }
 folder() { echo "$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX$1"; }
 call() { curl -sS --max-time 40 --unix-socket "$(socket "$1")" -X "$2" "http://skep$3" "${@:4}"; }
-node_state() { call "$1" GET /info | jq -r .Swarm.LocalNodeState; }
-# Everything a mistake could have changed: services, tasks, nodes' specs, the cluster's, volumes, local states.
+# Everything a mistake could have changed: services, tasks, nodes' specs, the cluster's, networks, volumes, local states.
+# One jq reads it all: this runs twice for each mistake, and jq is slow to start.
 state() {
-  call 1 GET /services | jq -c 'sort_by(.ID) | map([.ID, .Version, .Spec])'
-  call 1 GET /tasks | jq -c 'sort_by(.ID) | map([.ID, .DesiredState])'
-  call 1 GET /nodes | jq -c 'sort_by(.ID) | map([.ID, .Spec, .Status.State])'
-  call 1 GET /swarm | jq -c '[.Spec, .JoinTokens]'
-  call 1 GET /volumes | jq -c '.Volumes | map(.Name)'
-  for node in 1 2 3; do node_state $node; done
+  { call 1 GET /services http://skep/{tasks,nodes,swarm,networks,volumes,info}; call 2 GET /info; call 3 GET /info; } |
+    jq -nc '(input | sort_by(.ID) | map([.ID, .Version, .Spec])),
+      (input | sort_by(.ID) | map([.ID, .DesiredState])),
+      (input | sort_by(.ID) | map([.ID, .Spec, .Status.State])),
+      (input | [.Spec, .JoinTokens]),
+      (input | map([.Id, .Name, .IPAM])),
+      (input | .Volumes | map(.Name)),
+      (inputs | .Swarm.LocalNodeState)'
 }
 bad() {
   local node=$1 status=$2 sentence=$3 method=$4 path=$5 body=${6-} before answer got
@@ -129,6 +131,43 @@ services() {
     fail "the daemon kept a body of 100 MB"
 }
 
+# publishing NAME PORTS [MODE]: a service without replicas on the network `front`; PORTS is a list for jq.
+publishing() {
+  service "$1" httpd ',"Networks":[{"Target":"front"}]' |
+    jq -c ".Mode.Replicated.Replicas = 0 | .EndpointSpec = {Mode: \"${3-vip}\", Ports: [$2] | map({TargetPort: 80} + .)}"
+}
+overlay() { printf '{"Name":"%s","Driver":"overlay","IPAM":{"Config":[{"Subnet":"%s"}]}%s}' "$1" "${2-}" "${3-}"; }
+
+ports_and_networks() {
+  local port version
+  call 1 POST /networks/create --data-binary "$(overlay front 10.9.0.0/24)" | jq -e .Id >/dev/null
+  create "$(publishing shop '{PublishedPort: 8080}')" >/dev/null
+  version=$(call 1 GET /services/web | jq .Version.Index)
+  bad 1 400 "8080.* already in use by service 'shop'" POST /services/create "$(publishing other '{PublishedPort: 8080}')"
+  bad 1 400 "8080.* already in use by service 'shop'" POST "/services/web/update?version=$version" "$(publishing web '{PublishedPort: 8080}')"
+  bad 1 400 '8081' POST /services/create "$(publishing other '{PublishedPort: 8081}, {PublishedPort: 8081, TargetPort: 81}')"
+  for port in 2377/tcp 4789/udp 4790/udp; do
+    bad 1 400 "$port" POST /services/create "$(publishing other "{PublishedPort: ${port%/*}, Protocol: \"${port#*/}\"}")"
+  done
+  bad 1 400 'dnsrr' POST /services/create "$(publishing other '{PublishedPort: 8081}' dnsrr)"
+  bad 1 501 'PublishMode host' POST /services/create "$(publishing other '{PublishMode: "host"}')"
+
+  bad 1 400 'overlaps.*front' POST /networks/create "$(overlay other 10.9.0.128/25)"
+  bad 1 400 'overlaps.*route' POST /networks/create "$(overlay other 10.77.0.0/25)"
+  bad 1 409 'front already exists' POST /networks/create "$(overlay front)"
+  bad 1 403 'pre-defined' POST /networks/create "$(overlay bridge)"
+  bad 2 503 'not a swarm manager' POST /networks/create "$(overlay other)"
+  bad 1 404 'network nobody not found' POST /services/create "$(service other httpd ',"Networks":[{"Target":"nobody"}]')"
+  bad 1 404 'network nobody not found' DELETE /networks/nobody
+  bad 1 409 'in use by service' DELETE /networks/front
+  bad 1 409 'ingress network already exists' POST /networks/create "$(overlay other '' ',"Ingress":true')"
+  bad 1 400 'ingress' POST /services/create "$(service other httpd ',"Networks":[{"Target":"ingress"}]')"
+  bad 1 501 'host network' POST /services/create "$(service other httpd ',"Networks":[{"Target":"host"}]')"
+  bad 1 403 'ingress' DELETE /networks/ingress
+  call 1 DELETE /services/shop
+  expect '' call 1 DELETE /networks/front
+}
+
 # Accepted, and then told by the tasks why it can't be.
 tasks_that_can_not_run() {
   local id
@@ -196,6 +235,7 @@ commands
 playground_up --no-cluster >/dev/null
 joining
 services
+ports_and_networks
 tasks_that_can_not_run
 containerd_away
 configuration

@@ -37,6 +37,26 @@ def empty_lists(client):
     expect(["manager"], [node.attrs["Spec"]["Role"] for node in client.nodes.list(filters={"role": "manager"})])
     assert "ingress" in [network.name for network in client.networks.list()]
     assert client.info()["Swarm"]["ControlAvailable"]
+    expect(["bridge", "overlay"], client.info()["Plugins"]["Network"])
+
+
+def create_network(client):
+    ipam = types.IPAMConfig(pool_configs=[types.IPAMPool(subnet="10.9.0.0/24")])
+    network = client.networks.create("back", driver="overlay", ipam=ipam, labels={"Team": "a"}, attachable=True)
+    expect([{"Subnet": "10.9.0.0/24", "Gateway": "10.9.0.1"}], network.attrs["IPAM"]["Config"])
+    expect([network], client.networks.list(filters={"label": "Team=a"}))
+    return network
+
+
+def endpoints(service, network):
+    """What create() asked for, after the updates that sent it back."""
+    expect([{"Target": network.id, "Aliases": ["www"]}], service.attrs["Spec"]["TaskTemplate"]["Networks"])
+    port = {"Protocol": "udp", "TargetPort": 53, "PublishMode": "ingress"}
+    expect([port], service.attrs["Spec"]["EndpointSpec"]["Ports"])
+    expect([dict(port, PublishedPort=30000)], service.attrs["Endpoint"]["Ports"])
+    expect([network.id], [address["NetworkID"] for address in service.attrs["Endpoint"]["VirtualIPs"]])
+    service.client.networks.create("idle", driver="overlay")
+    expect(["idle"], service.client.networks.prune()["NetworksDeleted"])
 
 
 def create(client):
@@ -47,6 +67,8 @@ def create(client):
         placement=types.Placement(preferences=[("spread", "node.hostname")]))
     made = client.api.create_service(
         template, name="web", labels={"Team": "a"}, mode=types.ServiceMode("replicated", replicas=2),
+        networks=[types.NetworkAttachmentConfig("back", aliases=["www"])],
+        endpoint_spec=types.EndpointSpec(ports=[{"Protocol": "udp", "TargetPort": 53}]),
         update_config=types.UpdateConfig(parallelism=1, delay=0, order="start-first"),
         rollback_config=types.RollbackConfig(parallelism=0, failure_action="continue", order="start-first"))
     service = client.services.get(made["ID"])
@@ -95,6 +117,7 @@ def wait_for_an_update(service):
 def look_inside(clients):
     found = [container for client in clients for container in client.containers.list(filters={"name": "web"})]
     expect(3, len(found))
+    expect(["bridge", "back"], list(found[0].attrs["NetworkSettings"]["Networks"]))
     expect((0, b"py\n"), tuple(found[0].exec_run(["sh", "-c", "echo $WHO"])))
     expect((3, b"a\n"), tuple(found[0].exec_run("sh -c 'echo a; exit 3'", tty=False)))
     expect(b"", found[0].logs(tail=5, since=1))
@@ -109,11 +132,14 @@ def main():
                for node in (1, 2, 3)]
     client = clients[0]
     empty_lists(client)
+    network = create_network(client)
     service = create(client)
     change(service)
     wait_for_an_update(service)
     look_inside(clients)
+    endpoints(service, network)
     service.remove()
+    network.remove()
     expect([], client.services.list())
     wait_until(30, "no container", lambda: names(clients))
     try:

@@ -1,4 +1,4 @@
-# A user's way through skep, as a person types it: form a cluster, run a service, change it, leave.
+# A user's way through skep, as a person types it: form a cluster, run a service, reach it, find it, change it, leave.
 #
 # Sourced by one script per command: `program` is docker or skep, `command_folder` has it. Nothing here
 # knows which one it is, so whatever holds for the stock command holds for ours. `type N WORDS...` types a
@@ -71,8 +71,8 @@ form_the_cluster() {
   says '^ *Swarm: inactive$' type 3 info
   says 'joined a swarm as a worker' paste 3 "$line"
   wait_until 5 node_shows "${prefix}3 +Ready +Active"
-  says '^[0-9a-z]{12} +ingress +overlay +swarm$' type 1 network ls
   for node in 1 2 3; do
+    wait_until 5 says '^[0-9a-z]{12} +ingress +overlay +swarm$' type $node network ls
     says '^[0-9a-f]{12} +bridge +bridge +local$' type $node network ls
   done
 }
@@ -159,6 +159,65 @@ survive_a_power_cut() {
   runs_off 3 2 || fail "replicas moved when the node came back: $(places | xargs)"
 }
 
+# The number of a node on which the service has a replica.
+node_of() { type 1 service ps -f desired-state=running --format '{{.Node}}' "$1" | sed -n "1s/^$prefix//p"; }
+
+reach_it() {
+  local node address before
+  expect web_server type 1 service rm web_server
+  says 'converged$' type 1 service create --name web_server --replicas=2 httpd
+  node=$(node_of web_server)
+  address=$(type "$node" inspect -f '{{.NetworkSettings.IPAddress}}' "$(type "$node" ps -q -f name=web_server | head -n1)")
+  says 'It works!' on "$node" curl -sS --max-time 3 "http://$address/"
+
+  before=$(type 1 service ps -q web_server)
+  says 'converged$' type 1 service update --publish-add 8080:80 web_server
+  expect "$before" type 1 service ps -q web_server
+  # Two replicas and three nodes: one node answers without a replica.
+  for node in 1 2 3; do
+    says 'It works!' web "10.77.0.1$node:8080"
+    says 'It works!' on $node curl -sS --max-time 3 http://127.0.0.1:8080
+    says ' ingress +overlay +swarm$' type $node network ls
+  done
+  says ' web_server .* \*:8080->80/tcp *$' type 1 service ls
+  says ' web_server\.1 .* \*:8080->80/tcp *$' type 1 service ps web_server
+  says '^ PublishedPort = 8080$' type 1 service inspect --pretty web_server
+}
+
+in_test() {
+  local node
+  node=$(node_of test)
+  type "$node" exec "$(type "$node" ps -aq -f name=test.1)" "$@"
+}
+# The addresses that a name has for the service `test`, sorted. The resolver's own comes before the first name.
+addresses_of() { in_test nslookup "$1" | sed -n '/^Name:/,$s/^Address[ 0-9]*:\s*\([0-9.]*\).*/\1/p' | sort; }
+replica_addresses() {
+  local task
+  for task in $(type 1 service ps -q -f desired-state=running my_web); do
+    type 1 inspect "$task" | jq -r '.[0].NetworksAttachments[0].Addresses[0]'
+  done | cut -d/ -f1 | sort
+}
+names_lead_to_my_web() {
+  expect "$virtual_ip" addresses_of my_web
+  expect "$(replica_addresses)" addresses_of tasks.my_web
+  says 'It works!' in_test timeout 3 wget -qO- http://my_web/
+}
+
+find_it() {
+  says '^Status: .* for busybox:1.28.3$' type 1 pull busybox:1.28.3
+  says '^[0-9a-z]{25}$' type 1 network create --driver overlay myapp_net
+  for node in 1 2 3; do wait_until 5 says ' myapp_net +overlay +swarm$' type $node network ls; done
+  says 'converged$' type 1 service create --name my_web --replicas=3 --network myapp_net httpd:2.4.34
+  says 'converged$' type 1 service create --name test --network myapp_net busybox:1.28.3 sleep 10000000
+  virtual_ip=$(type 1 service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}' my_web | cut -d/ -f1)
+  says "^64 bytes from $virtual_ip: seq=2 " in_test ping -c 3 my_web
+  expect 3 wc -l < <(addresses_of tasks.my_web)
+  names_lead_to_my_web
+  says '^Networks: myapp_net $' type 1 service inspect --pretty my_web
+  says '"Name": "test\.1\.' type "$(node_of test)" network inspect myapp_net
+  says ' network create .*name=myapp_net' type 1 events --since 10m --until "$(date +%s)"
+}
+
 # The images of the replicas of my_web that run and should, counted: "3 httpd:2.4.35".
 images_of_my_web() {
   type 1 service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' my_web |
@@ -166,7 +225,6 @@ images_of_my_web() {
 }
 
 change_it() {
-  says 'converged$' type 1 service create --name my_web --replicas=3 httpd:2.4.34
   says 'converged$' type 1 service update --image httpd:2.4.35 my_web
   expect '3 httpd:2.4.35' images_of_my_web
   says ' \\_ my_web\.1 +httpd:2\.4\.34 +.* Shutdown +Shutdown ' type 1 service ps my_web
@@ -191,7 +249,11 @@ change_it() {
   says 'State:\s+paused' type 1 service inspect --pretty my_web
   says 'converged$' type 1 service update --image httpd:2.4.34 --update-delay 0s --update-parallelism 0 my_web
   expect '6 httpd:2.4.34' images_of_my_web
+  wait_until 5 names_lead_to_my_web
   expect my_web type 1 service rm my_web
+  refuses 'in use by service' type 1 network rm myapp_net
+  expect test type 1 service rm test
+  expect myapp_net type 1 network rm myapp_net
 }
 
 leave_and_clear() {
@@ -223,6 +285,8 @@ watch_a_deployment
 run_a_service
 look_at_it
 survive_a_power_cut
+reach_it
+find_it
 change_it
 leave_and_clear
 rm -r "$scratch"

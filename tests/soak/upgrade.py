@@ -33,7 +33,7 @@ MIXED_S = 3  # users work so long with each mixture
 
 def install(programs):
     """Over the old ones, as a package does: what runs keeps its file until it is started again."""
-    for name in ("skepd", "skep-plugin-host"):
+    for name in ("skepd", "skep-dns", "skep-plugin-host"):
         target = os.path.join(DIR, "bin", name)
         shutil.copy(os.path.join(programs, name), target + ".new")
         os.replace(target + ".new", target)

@@ -65,6 +65,9 @@ void encode(const model::Cluster& from, proto::Cluster* to) {
   to->set_subnet_size(from.subnet_size);
   to->set_last_raft_id(from.last_raft_id);
   to->set_data_path_port(from.data_path_port);
+  to->set_last_subnet(from.last_subnet.bits);
+  to->set_last_vxlan_id(from.last_vxlan_id);
+  to->set_last_published_port(from.last_published_port);
   for (const model::BlockedNode& blocked : from.blocked_nodes) {
     proto::BlockedNode* out = to->add_blocked_nodes();
     out->set_node(encode_id(blocked.node));
@@ -88,6 +91,10 @@ Result<model::Cluster> decode(const proto::Cluster& from) {
   to.subnet_size = from.subnet_size();
   to.last_raft_id = from.last_raft_id();
   to.data_path_port = from.data_path_port();
+  to.last_subnet = {from.last_subnet()};
+  to.last_vxlan_id = from.last_vxlan_id();
+  SKEP_TRY_ASSIGN(to.last_published_port,
+                  decode_port_number(from.last_published_port(), "cluster: last_published_port"));
   for (const proto::BlockedNode& blocked : from.blocked_nodes()) {
     model::BlockedNode out;
     SKEP_TRY_ASSIGN(out.node,

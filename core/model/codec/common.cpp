@@ -5,6 +5,11 @@
 namespace skep::codec {
 namespace {
 
+constexpr EnumTable<model::PortProtocol, proto::PortProtocol, 2> kProtocols = {{
+    {model::PortProtocol::tcp, proto::PORT_PROTOCOL_TCP},
+    {model::PortProtocol::udp, proto::PORT_PROTOCOL_UDP},
+}};
+
 void append_word(uint64_t word, std::string* to) {
   for (int shift = 56; shift >= 0; shift -= 8) {
     to->push_back(static_cast<char>((word >> shift) & 0xff));
@@ -112,6 +117,45 @@ void encode(const model::Platform& from, proto::Platform* to) {
 
 model::Platform decode_platform(const proto::Platform& from) {
   return {from.architecture(), from.os()};
+}
+
+void encode(model::Cidr from, proto::Cidr* to) {
+  to->set_address(from.address.bits);
+  to->set_prefix(from.prefix);
+}
+
+Result<model::Cidr> decode(const proto::Cidr& from) {
+  if (from.prefix() > 32) return fail(ErrorKind::invalid, "prefix: more than 32 bits");
+  return model::Cidr{{from.address()}, static_cast<uint8_t>(from.prefix())};
+}
+
+void encode(const model::NetworkAddress& from, proto::NetworkAddress* to) {
+  to->set_network(encode_id(from.network));
+  encode(from.address, to->mutable_address());
+}
+
+Result<model::NetworkAddress> decode(const proto::NetworkAddress& from) {
+  model::NetworkAddress to;
+  SKEP_TRY_ASSIGN(to.network, decode_id<model::NetworkId>(from.network(), "network"));
+  SKEP_TRY_ASSIGN(to.address, decode(from.address()));
+  return to;
+}
+
+void encode(model::Port from, proto::Port* to) {
+  to->set_number(from.number);
+  to->set_protocol(encode_enum(kProtocols, from.protocol));
+}
+
+Result<model::Port> decode(const proto::Port& from) {
+  model::Port to;
+  SKEP_TRY_ASSIGN(to.number, decode_port_number(from.number(), "number"));
+  SKEP_TRY_ASSIGN(to.protocol, decode_enum(kProtocols, from.protocol(), "protocol"));
+  return to;
+}
+
+Result<uint16_t> decode_port_number(uint32_t from, std::string_view field) {
+  if (from <= UINT16_MAX) return static_cast<uint16_t>(from);
+  return fail(ErrorKind::invalid, std::string(field) + ": a port is at most 65535");
 }
 
 }  // namespace skep::codec

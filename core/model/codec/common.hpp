@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.pb.h"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
@@ -60,6 +61,14 @@ void encode(const model::Issuer& from, proto::Issuer* to);
 model::Issuer decode_issuer(const proto::Issuer& from);
 void encode(const model::Platform& from, proto::Platform* to);
 model::Platform decode_platform(const proto::Platform& from);
+void encode(model::Cidr from, proto::Cidr* to);
+Result<model::Cidr> decode(const proto::Cidr& from);
+void encode(const model::NetworkAddress& from, proto::NetworkAddress* to);
+Result<model::NetworkAddress> decode(const proto::NetworkAddress& from);
+void encode(model::Port from, proto::Port* to);
+Result<model::Port> decode(const proto::Port& from);
+// A number above 65535 is an error that names `field`.
+Result<uint16_t> decode_port_number(uint32_t from, std::string_view field);
 
 // An enum is converted by a table of pairs, so the numbers on disk never depend on the order of
 // the enumerators in C++.
@@ -89,6 +98,17 @@ template <class T>
 Result<T> within(Result<T> result, std::string_view where) {
   if (!result) return fail(result.error().within(where));
   return result;
+}
+
+// A list of anything that has a decode() here or in codec.hpp. An error names `field`.
+template <class Model, class Message>
+Status decode_list(const google::protobuf::RepeatedPtrField<Message>& from, std::string_view field,
+                   std::vector<Model>* to) {
+  for (const Message& message : from) {
+    SKEP_TRY_ASSIGN(Model value, within(decode(message), field));
+    to->push_back(std::move(value));
+  }
+  return {};
 }
 
 }  // namespace skep::codec

@@ -68,6 +68,8 @@ void encode(const model::NodeDescription& from, proto::NodeDescription* to) {
   to->set_trouble(from.trouble);
   to->set_takes_no_tasks(from.takes_no_tasks);
   to->set_feature_level(static_cast<uint32_t>(from.feature_level));
+  for (const model::Cidr route : from.routes) encode(route, to->add_routes());
+  for (const model::Port port : from.ports_in_use) encode(port, to->add_ports_in_use());
 }
 
 Result<model::NodeDescription> decode(const proto::NodeDescription& from) {
@@ -83,6 +85,8 @@ Result<model::NodeDescription> decode(const proto::NodeDescription& from) {
   to.trouble = from.trouble();
   to.takes_no_tasks = from.takes_no_tasks();
   to.feature_level = model::FeatureLevel{from.feature_level()};  // may be newer than this program's
+  SKEP_TRY(decode_list(from.routes(), "description: routes", &to.routes));
+  SKEP_TRY(decode_list(from.ports_in_use(), "description: ports_in_use", &to.ports_in_use));
   return to;
 }
 

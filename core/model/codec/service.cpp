@@ -240,6 +240,11 @@ void encode(const model::TaskSpec& from, proto::TaskSpec* to) {
   to->set_force_update(from.force_update);
   to->set_runtime(from.runtime);
   to->set_registry_auth(from.registry_auth);
+  for (const model::NetworkAttachment& network : from.networks) {
+    proto::NetworkAttachment* out = to->add_networks();
+    out->set_target(network.target);
+    encode(network.aliases, out->mutable_aliases());
+  }
 }
 
 Result<model::TaskSpec> decode(const proto::TaskSpec& from) {
@@ -261,7 +266,23 @@ Result<model::TaskSpec> decode(const proto::TaskSpec& from) {
   to.force_update = from.force_update();
   to.runtime = from.runtime();
   to.registry_auth = from.registry_auth();
+  for (const proto::NetworkAttachment& network : from.networks()) {
+    to.networks.push_back({network.target(), decode_texts(network.aliases())});
+  }
   return to;
+}
+
+void encode(const model::PortConfig& from, proto::PortConfig* to) {
+  to->Clear();
+  to->set_name(from.name);
+  to->set_target(from.target);
+  encode(model::Port{from.published, from.protocol}, to->mutable_published());
+}
+
+Result<model::PortConfig> decode(const proto::PortConfig& from) {
+  SKEP_TRY_ASSIGN(const uint16_t target, decode_port_number(from.target(), "target"));
+  SKEP_TRY_ASSIGN(const model::Port published, within(decode(from.published()), "published"));
+  return model::PortConfig{from.name(), published.protocol, target, published.number};
 }
 
 void encode(const model::ServiceSpec& from, proto::ServiceSpec* to) {
@@ -272,7 +293,11 @@ void encode(const model::ServiceSpec& from, proto::ServiceSpec* to) {
   to->set_replicas(from.replicas);
   if (from.update) encode_update(*from.update, to->mutable_update());
   if (from.rollback) encode_update(*from.rollback, to->mutable_rollback());
-  if (from.endpoint) to->mutable_endpoint()->set_mode(encode_enum(kModes, from.endpoint->mode));
+  if (from.endpoint) {
+    proto::EndpointSpec* out = to->mutable_endpoint();
+    out->set_mode(encode_enum(kModes, from.endpoint->mode));
+    for (const model::PortConfig& port : from.endpoint->ports) encode(port, out->add_ports());
+  }
   encode(from.as_given, to->mutable_as_given());
 }
 
@@ -292,6 +317,8 @@ Result<model::ServiceSpec> decode(const proto::ServiceSpec& from) {
     model::EndpointSpec endpoint;
     SKEP_TRY_ASSIGN(endpoint.mode,
                     decode_enum(kModes, from.endpoint().mode(), "service spec: endpoint: mode"));
+    SKEP_TRY(
+        decode_list(from.endpoint().ports(), "service spec: endpoint: ports", &endpoint.ports));
     to.endpoint = endpoint;
   }
   SKEP_TRY_ASSIGN(to.as_given, decode_map(from.as_given(), "service spec: as given"));
@@ -341,6 +368,8 @@ void encode(const model::Service& from, proto::Service* to) {
   to->set_spec_version(from.spec_version);
   to->set_previous_spec_version(from.previous_spec_version);
   if (from.update_status) encode(*from.update_status, to->mutable_update_status());
+  for (const model::PortConfig& port : from.ports) encode(port, to->add_ports());
+  for (const model::NetworkAddress& ip : from.virtual_ips) encode(ip, to->add_virtual_ips());
 }
 
 Result<model::Service> decode(const proto::Service& from) {
@@ -350,6 +379,8 @@ Result<model::Service> decode(const proto::Service& from) {
   to.name = from.name();
   to.spec_version = from.spec_version();
   to.previous_spec_version = from.previous_spec_version();
+  SKEP_TRY(decode_list(from.ports(), "service: ports", &to.ports));
+  SKEP_TRY(decode_list(from.virtual_ips(), "service: virtual_ips", &to.virtual_ips));
   if (from.has_update_status()) {
     SKEP_TRY_ASSIGN(to.update_status, within(decode(from.update_status()), "service"));
   }

@@ -36,6 +36,8 @@ void encode(const model::TaskStatus& from, proto::TaskStatus* to) {
   to->set_applied_at_unix_ns(from.applied_at.unix_ns);
   to->set_message(from.message);
   to->set_error(from.error);
+  to->set_local_address(from.local_address.bits);
+  to->set_holds_addresses(from.holds_addresses);
   if (from.container) {
     proto::ContainerStatus* out = to->mutable_container();
     out->set_container_id(from.container->container_id);
@@ -51,6 +53,8 @@ Result<model::TaskStatus> decode(const proto::TaskStatus& from) {
   to.applied_at = {from.applied_at_unix_ns()};
   to.message = from.message();
   to.error = from.error();
+  to.local_address = {from.local_address()};
+  to.holds_addresses = from.holds_addresses();
   if (from.has_container()) {
     to.container = model::ContainerStatus{from.container().container_id(), from.container().pid(),
                                           from.container().exit_code()};
@@ -73,6 +77,7 @@ void encode(const model::Task& from, proto::Task* to) {
   to->set_start_after(encode_id(from.start_after));
   to->set_by_update(from.by_update);
   to->set_outgoing(from.outgoing);
+  for (const model::NetworkAddress& address : from.addresses) encode(address, to->add_addresses());
 }
 
 Result<model::Task> decode(const proto::Task& from) {
@@ -91,6 +96,7 @@ Result<model::Task> decode(const proto::Task& from) {
                   decode_id_or_none<model::TaskId>(from.start_after(), "task: start_after"));
   to.by_update = from.by_update();
   to.outgoing = from.outgoing();
+  SKEP_TRY(decode_list(from.addresses(), "task: addresses", &to.addresses));
   return to;
 }
 

@@ -64,7 +64,9 @@ struct ServiceView {
   model::ServiceSpec spec;
   std::optional<model::ServiceSpec> previous;
   std::optional<model::UpdateStatus> update;
-  std::optional<ServiceCounts> counts;  // asked for with status=true
+  std::optional<ServiceCounts> counts;   // asked for with status=true
+  std::vector<model::PortConfig> ports;  // as allocated; the spec has them as asked for
+  std::vector<model::NetworkAddress> virtual_ips;
   bool operator==(const ServiceView&) const = default;
 };
 
@@ -92,8 +94,15 @@ void reorder_mounts(model::ServiceSpec& spec, const std::vector<model::Mount>& w
 // --- task
 
 struct TaskView {
+  struct Attachment {
+    model::Network network;
+    model::Cidr address;
+    bool operator==(const Attachment&) const = default;
+  };
   model::Task task;  // service_name is not part of the JSON: clients look it up by ServiceID
   model::TaskSpec spec;
+  std::vector<Attachment> attachments;   // printed only
+  std::vector<model::PortConfig> ports;  // the published ports that lead to it
   bool operator==(const TaskView&) const = default;
 };
 
@@ -175,20 +184,32 @@ struct NetworkView {
   model::WallTime created_at;
   std::string scope;  // "local" or "swarm"
   std::string driver;
-  bool internal = false;
   bool attachable = false;
   bool ingress = false;
   std::string subnet;
+  std::string ip_range;
   std::string gateway;
   std::map<std::string, Endpoint> containers;  // by container id
   model::Labels options;
   model::Labels labels;
   bool operator==(const NetworkView&) const = default;
 };
+// The view of a cluster network, without containers.
+NetworkView cluster_network_view(const model::Network& network);
 std::string network_to_json(const NetworkView& network);
 std::string networks_to_json(const std::vector<NetworkView>& networks);
 Result<NetworkView> parse_network(std::string_view json);
 Result<std::vector<NetworkView>> parse_networks(std::string_view json);
+
+// Body of POST /networks/create. A node-local network is `unimplemented`.
+struct NetworkCreate {
+  model::NetworkSpec spec;
+  bool ingress = false;
+};
+Result<NetworkCreate> parse_network_create(std::string_view json);
+// Answers of POST /networks/create and POST /networks/prune.
+std::string created_network_to_json(model::NetworkId id);
+std::string pruned_networks_to_json(const std::vector<std::string>& names);
 
 // --- volume
 

@@ -30,14 +30,6 @@ struct Words<model::UpdateState> {
   static constexpr auto& words = model::kUpdateStateNames;
 };
 
-template <>
-struct Words<model::EndpointMode> {
-  static constexpr std::pair<model::EndpointMode, std::string_view> words[] = {
-      {model::EndpointMode::vip, "vip"},
-      {model::EndpointMode::dnsrr, "dnsrr"},
-  };
-};
-
 namespace {
 
 Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) {
@@ -56,9 +48,26 @@ Json print_mode(const model::ServiceSpec& spec) {
   return Json{{"Replicated", Json{{"Replicas", spec.replicas}}}};
 }
 
-Json print_endpoint(const ServiceView& service) {
-  const model::EndpointSpec spec = service.spec.endpoint.value_or(model::EndpointSpec{});
-  return Json{{"Spec", Codec<model::EndpointSpec>::print(spec)}};
+// Older clients put the networks beside the template. They are moved into it, unless it has its own.
+Status parse_old_networks(const Json& json, model::ServiceSpec& spec, const Path& path) {
+  if (!spec.task.networks.empty()) return {};
+  SKEP_TRY(Codec<std::vector<model::NetworkAttachment>>::parse(json, spec.task.networks, path));
+  if (!spec.task.networks.empty()) spec.as_given.erase("/TaskTemplate/Networks");
+  return {};
+}
+
+Json print_endpoint_spec(const ServiceView& service) {
+  return Codec<model::EndpointSpec>::print(service.spec.endpoint.value_or(model::EndpointSpec{}));
+}
+
+std::span<const Field<ServiceView>> endpoint_rows() {
+  using T = ServiceView;
+  static const Field<T> rows[] = {
+      shown<T>("Spec", &print_endpoint_spec),
+      field<T, &T::ports>("Ports", Show::if_not_empty),
+      field<T, &T::virtual_ips>("VirtualIPs", Show::if_not_empty),
+  };
+  return rows;
 }
 
 }  // namespace
@@ -115,18 +124,13 @@ Json Codec<model::UpdateConfig>::print(const model::UpdateConfig& value) {
   return print_fields<model::UpdateConfig>(value, Table<model::UpdateConfig>::fields());
 }
 
-std::span<const Field<model::EndpointSpec>> Table<model::EndpointSpec>::fields() {
-  using T = model::EndpointSpec;
-  static const Field<T> rows[] = {field<T, &T::mode>("Mode")};
-  return rows;
-}
-
 std::span<const Field<model::ServiceSpec>> Table<model::ServiceSpec>::fields() {
   using T = model::ServiceSpec;
   static const Field<T> rows[] = {
       field<T, &T::name>("Name"),
       field<T, &T::labels>("Labels"),
       field<T, &T::task>("TaskTemplate"),
+      {"Networks", Show::if_not_empty, &parse_old_networks},  // must follow the template
       {"Mode", Show::always, &parse_mode, &print_mode},
       field<T, &T::update>("UpdateConfig", Show::if_not_null),
       field<T, &T::rollback>("RollbackConfig", Show::if_not_null),
@@ -167,7 +171,7 @@ std::span<const Field<ServiceView>> Table<ServiceView>::fields() {
       updated_row<T, &T::meta>(),
       field<T, &T::spec>("Spec"),
       field<T, &T::previous>("PreviousSpec", Show::if_not_null),
-      shown<T>("Endpoint", &print_endpoint),
+      group<T, &endpoint_rows>("Endpoint"),
       field<T, &T::update>("UpdateStatus", Show::if_not_null),
       field<T, &T::counts>("ServiceStatus", Show::if_not_null),
   };
@@ -178,6 +182,9 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY(refuse_unsupported("ServiceSpec", json));
   SKEP_TRY(refuse_unsupported_mounts(json));
+  SKEP_TRY(refuse_unsupported_in_list("Port", json, "EndpointSpec.Ports"));
+  SKEP_TRY(refuse_unsupported_in_list("NetworkAttachment", json, "TaskTemplate.Networks"));
+  SKEP_TRY(refuse_unsupported_in_list("NetworkAttachment", json, "Networks"));
   model::ServiceSpec spec;
   SKEP_TRY(Codec<model::ServiceSpec>::parse(json, spec, Path{}));
   return spec;

@@ -27,7 +27,10 @@ SKEP_TABLE(model::Platform);
 SKEP_TABLE(model::LogDriver);
 SKEP_TABLE(model::UpdateConfig);
 SKEP_TABLE(model::UpdateStatus);
+SKEP_TABLE(model::PortConfig);
 SKEP_TABLE(model::EndpointSpec);
+SKEP_TABLE(model::NetworkAttachment);
+SKEP_TABLE(model::NetworkAddress);
 SKEP_TABLE(model::ServiceSpec);
 SKEP_TABLE(ServiceCounts);
 SKEP_TABLE(ServiceView);
@@ -46,6 +49,27 @@ SKEP_TABLE(ExecStart);
 SKEP_TABLE(RegistryLogin);
 
 #undef SKEP_TABLE
+
+// Addresses and subnets are text; the empty text is none.
+template <class A>
+concept IsAddress = std::is_same_v<A, model::Ipv4> || std::is_same_v<A, model::Cidr>;
+
+template <IsAddress A>
+struct Codec<A> {
+  static Status parse(const Json& json, A& out, const Path& path) {
+    std::string text;
+    SKEP_TRY(Codec<std::string>::parse(json, text, path));
+    if (text.empty()) return {};
+    if (text.find(':') != std::string::npos) {
+      return fail(ErrorKind::unimplemented, "not implemented yet: " + path.text() + ": IPv6");
+    }
+    out = A::parse(text).value_or(A());
+    if (out) return {};
+    const char* noun = std::is_same_v<A, model::Cidr> ? "subnet" : "address";
+    return wrong_value(path, "'" + text + "' is not a valid " + noun);
+  }
+  static Json print(const A& value) { return value ? value.str() : ""; }
+};
 
 // By its table, but for the type of one that has none.
 template <>
@@ -117,6 +141,8 @@ Field<T> updated_row() {
 // Fails with `unimplemented` naming the first key of `json` that the table of unsupported.cpp knows
 // and that is set. `noun` is "ServiceSpec", "SwarmSpec", ...
 Status refuse_unsupported(std::string_view noun, const Json& json);
+// The same for each element of the list at `path` in `json`, if there is such a list.
+Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
 // The same for each of a service's mounts, whose types it judges too.
 Status refuse_unsupported_mounts(const Json& service_spec);
 

@@ -22,6 +22,41 @@ struct Codec<model::TaskState> {
 
 namespace {
 
+// Inside a task, a network has the shape of a cluster object and not that of /networks.
+Json print_attached_network(const model::Network& network) {
+  const NetworkView view = cluster_network_view(network);
+  Json block = {{"Subnet", view.subnet}, {"Gateway", view.gateway}};
+  if (!view.ip_range.empty()) block["Range"] = view.ip_range;
+  const Json spec = {
+      {"Name", view.name},
+      {"Labels", view.labels},
+      {"DriverConfiguration", {{"Name", view.driver}, {"Options", network.spec.options}}},
+      {"Attachable", view.attachable},
+      {"Scope", view.scope}};
+  return {{"ID", view.id},
+          {"Version", {{"Index", network.meta.version}}},
+          {"CreatedAt", time_text(network.meta.created_at)},
+          {"UpdatedAt", time_text(network.meta.updated_at)},
+          {"Spec", spec},
+          {"DriverState", {{"Name", view.driver}, {"Options", view.options}}},
+          {"IPAMOptions", {{"Driver", {{"Name", "default"}}}, {"Configs", Json::array({block})}}}};
+}
+
+Json print_attachments(const TaskView& task) {
+  Json list = Json::array();
+  for (const TaskView::Attachment& attachment : task.attachments) {
+    list.push_back(Json{{"Network", print_attached_network(attachment.network)},
+                        {"Addresses", Json::array({attachment.address.str()})}});
+  }
+  return list;
+}
+
+std::span<const Field<TaskView>> port_status_rows() {
+  using T = TaskView;
+  static const Field<T> rows[] = {field<T, &T::ports>("Ports", Show::if_not_empty)};
+  return rows;
+}
+
 std::span<const Field<TaskView>> task_status_rows() {
   using T = TaskView;
   // clang-format off
@@ -32,7 +67,7 @@ std::span<const Field<TaskView>> task_status_rows() {
       field<T, [](auto& t) -> auto& { return t.task.status.error; }>("Err", Show::if_not_empty),
       field<T, [](auto& t) -> auto& { return t.task.status.container; }>(
           "ContainerStatus", Show::if_not_null),
-      shown<T>("PortStatus", [](const T&) -> Json { return Json::object(); }),
+      group<T, &port_status_rows>("PortStatus"),
   };
 // clang-format on
 return rows;
@@ -68,6 +103,7 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       field<T, [](auto& t) -> auto& { return t.task.node; }>("NodeID", Show::if_not_empty),
       group<T, &task_status_rows>("Status"),
       field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),
+      shown<T>("NetworksAttachments", &print_attachments, Show::if_not_empty),
   };
 // clang-format on
 return rows;

@@ -166,6 +166,7 @@ std::span<const Field<model::TaskSpec>> Table<model::TaskSpec>::fields() {
       group<T, &task_resource_rows>("Resources", Show::if_not_empty),
       field<T, &T::restart>("RestartPolicy", Show::if_not_null),
       field<T, &T::placement>("Placement", Show::if_not_null),
+      field<T, &T::networks>("Networks", Show::if_not_empty),
       field<T, &T::log_driver>("LogDriver", Show::if_not_null),
       field<T, &T::force_update>("ForceUpdate"),
       field<T, &T::runtime>("Runtime", Show::if_not_empty),

@@ -13,13 +13,18 @@ namespace skep::docker_json {
 namespace {
 
 enum class Refuse : uint8_t {
-  when_set,      // anything but null, false, 0, "", [], {}
-  when_present,  // anything but null: an empty object means something
-  unless_ours,   // anything but the one log driver there is
-  templates,     // texts, or lists or values of texts, that hold a placeholder
-  propagation,   // propagations of mounts other than the one there is
-  log_options,   // those of logs that don't say when a file is full and how many are kept
-  unless_tty,    // input for a container without a terminal
+  when_set,         // anything but null, false, 0, "", [], {}
+  when_present,     // anything but null: an empty object means something
+  unless_ours,      // anything but the one log driver there is
+  templates,        // texts, or lists or values of texts, that hold a placeholder
+  propagation,      // propagations of mounts other than the one there is
+  log_options,      // those of logs that don't say when a file is full and how many are kept
+  unless_tty,       // input for a container without a terminal
+  host_mode,        // a port that only the task's node publishes
+  sctp,             // a port of that protocol
+  when_false,       // a switch that is on by default
+  unless_default,   // anything but the word "default"
+  several_subnets,  // a list of more than one
 };
 
 constexpr std::string_view kLogDriver = "json-file";
@@ -47,6 +52,19 @@ constexpr std::array kUnsupported = {
     Unsupported{"Mount", "TmpfsOptions.Options"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},
+    Unsupported{"Network", "EnableIPv4", Refuse::when_false},
+    Unsupported{"Network", "EnableIPv6"},
+    Unsupported{"Network", "Internal"},
+    Unsupported{"Network", "ConfigOnly"},
+    Unsupported{"Network", "ConfigFrom"},
+    Unsupported{"Network", "Options.encrypted", Refuse::when_present},
+    Unsupported{"Network", "IPAM.Driver", Refuse::unless_default},
+    Unsupported{"Network", "IPAM.Options"},
+    Unsupported{"Network", "IPAM.Config", Refuse::several_subnets},
+    Unsupported{"Subnet", "AuxiliaryAddresses"},
+    Unsupported{"NetworkAttachment", "DriverOpts"},
+    Unsupported{"Port", "PublishMode", Refuse::host_mode},
+    Unsupported{"Port", "Protocol", Refuse::sctp},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Secrets"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Configs"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Healthcheck"},
@@ -59,12 +77,9 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.OpenStdin", Refuse::unless_tty},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
-    Unsupported{"ServiceSpec", "TaskTemplate.Networks"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.Reservations.GenericResources"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.SwapBytes"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.MemorySwappiness"},
-    Unsupported{"ServiceSpec", "Networks"},
-    Unsupported{"ServiceSpec", "EndpointSpec.Ports"},
     Unsupported{"ServiceSpec", "Mode.Global", Refuse::when_present},
     Unsupported{"ServiceSpec", "Mode.ReplicatedJob", Refuse::when_present},
     Unsupported{"ServiceSpec", "Mode.GlobalJob", Refuse::when_present},
@@ -85,6 +100,10 @@ bool holds_placeholder(const Json& value) {
   return value.is_structured() && std::any_of(value.begin(), value.end(), holds_placeholder);
 }
 
+bool is_word(const Json& value, std::string_view word) {
+  return value.is_string() && same_word(value.get_ref<const std::string&>(), word);
+}
+
 bool has_terminal(const Json& service) {
   const Json* tty = find_path(service, "TaskTemplate.ContainerSpec.TTY");
   return tty && *tty == true;
@@ -102,15 +121,24 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
     case Refuse::templates:
       return holds_placeholder(value);
     case Refuse::propagation:
-      return value.is_string() && std::ranges::any_of(kPropagations, [&](std::string_view other) {
-               return same_word(value.get_ref<const std::string&>(), other);
-             });
+      return std::ranges::any_of(kPropagations,
+                                 [&](std::string_view other) { return is_word(value, other); });
     case Refuse::log_options:
       return value.is_object() && std::ranges::any_of(value.items(), [](const auto& option) {
                return std::ranges::find(kLogOptions, option.key()) == kLogOptions.end();
              });
     case Refuse::unless_tty:
       return !is_empty_value(value) && !has_terminal(whole);
+    case Refuse::host_mode:
+      return is_word(value, "host");
+    case Refuse::sctp:
+      return is_word(value, "sctp");
+    case Refuse::when_false:
+      return value == false;
+    case Refuse::unless_default:
+      return !is_empty_value(value) && value != "default";
+    case Refuse::several_subnets:
+      return value.is_array() && value.size() > 1;
   }
   return true;
 }
@@ -122,6 +150,11 @@ std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::unless_ours) return ": the only log driver is json-file";
   if (refuse == Refuse::log_options) return ": the only options are max-size and max-file";
   if (refuse == Refuse::unless_tty) return " without TTY";
+  if (refuse == Refuse::host_mode) return " host";
+  if (refuse == Refuse::sctp) return " sctp";
+  if (refuse == Refuse::when_false) return " false";
+  if (refuse == Refuse::unless_default) return " other than default";
+  if (refuse == Refuse::several_subnets) return ": several subnets";
   return "";
 }
 
@@ -136,6 +169,13 @@ Status refuse_unsupported(std::string_view noun, const Json& json) {
                                                 std::string(detail(entry.refuse)));
     }
   }
+  return {};
+}
+
+Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path) {
+  const Json* list = find_path(json, path);
+  if (!list || !list->is_array()) return {};
+  for (const Json& element : *list) SKEP_TRY(refuse_unsupported(noun, element));
   return {};
 }
 

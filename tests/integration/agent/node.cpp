@@ -121,7 +121,7 @@ void Node::start_agent() {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
   agent = std::make_unique<Agent>(
-      loop.get_executor(), *drivers->runtime().value(), *drivers->network("net-bridge").value(),
+      loop.get_executor(), *drivers->runtime().value(), NetworkDrivers{*drivers->network("net-bridge").value()},
       std::vector<NamedVolumeDriver>(), options, [this](std::vector<TaskReport> news) {
         for (TaskReport& report : news) reports.push_back(report);
       });

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <set>
 
-#include "daemon/agent/network_namespace.hpp"
+#include "daemon/agent/networks/network_namespace.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {

@@ -214,7 +214,8 @@ void FakeRuntime::set_away(bool is_away) {
   changed.notify();
 }
 
-Reply<drivers::CreatedNetwork> FakeNetwork::create(drivers::NetworkRequest) {
+Reply<drivers::CreatedNetwork> FakeNetwork::create(drivers::NetworkRequest request) {
+  networks.insert(request.network);
   drivers::CreatedNetwork made;
   made.handle = "{}";
   made.subnet = "172.20.0.0/16";
@@ -226,6 +227,7 @@ Reply<drivers::CreatedEndpoint> FakeNetwork::endpoint_create(drivers::EndpointRe
   endpoints[request.endpoint] = request.network;
   drivers::CreatedEndpoint made;
   made.handle = "{\"v\":1}";
+  made.mac = request.mac;
   made.address = request.address;
   if (made.address.empty()) made.address = "172.20.0." + std::to_string(next_address++) + "/16";
   made.gateway = "172.20.0.1";
@@ -251,6 +253,9 @@ Reply<void> FakeNetwork::leave(std::string, std::string, std::string) {
 
 Reply<drivers::NetworkListing> FakeNetwork::list() {
   drivers::NetworkListing listing;
+  for (const std::string& id : networks) {
+    listing.networks.push_back({id, "172.20.0.0/16", "172.20.0.1", "skep0"});
+  }
   for (const auto& [endpoint, of] : endpoints) listing.endpoints.push_back({of, endpoint, "", ""});
   co_return listing;
 }
@@ -259,7 +264,7 @@ Reply<void> FakeNetwork::restore_from(drivers::RestoreSource source) {
   drivers::RestorePlan plan = source();
   for (const drivers::RestorePlan::Object& object : plan.objects) {
     restored.insert(object.id);
-    plan.told(object.id, Status());
+    if (plan.told) plan.told(object.id, Status());
   }
   if (plan.ids) co_return co_await restore_done(std::move(*plan.ids));
   co_return Status();
@@ -297,11 +302,12 @@ void World::start_agent() {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
   options.sweep_period = sweep_period;
+  options.listen_wait_max = listen_wait_max;
   local.start_again();
   nfs.start_again();
   std::vector<NamedVolumeDriver> volumes = {{"local", "volume-local", &local}};
   if (nfs_configured) volumes.push_back({"vendor-nfs", "nfs", &nfs});
-  agent = std::make_unique<Agent>(loop.get_executor(), runtime, network, std::move(volumes),
+  agent = std::make_unique<Agent>(loop.get_executor(), runtime, network_drivers, std::move(volumes),
                                   options, [this](std::vector<TaskReport> news) {
                                     for (TaskReport& report : news) reports.push_back(report);
                                   });

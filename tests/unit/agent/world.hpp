@@ -92,7 +92,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Signal changed;
 };
 
-class FakeNetwork final : public drivers::NetworkDriver {
+class FakeNetwork : public drivers::NetworkDriver {
  public:
   FakeNetwork() = default;
   Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override;
@@ -106,6 +106,7 @@ class FakeNetwork final : public drivers::NetworkDriver {
   Reply<void> restore_done(std::vector<std::string> ids) override;
 
   std::map<std::string, std::string> endpoints;  // endpoint -> network
+  std::set<std::string> networks;
   std::set<std::string> restored;
   int next_address = 2;
   int busy_joins = 0;  // that come before one that works
@@ -139,6 +140,8 @@ class World {
   std::string folder;
   FakeRuntime runtime{loop};
   FakeNetwork network;
+  NetworkDrivers network_drivers{network};
+  std::chrono::milliseconds listen_wait_max{60'000};
   FakeVolumeDriver local{loop, "/volumes/local"};
   FakeVolumeDriver nfs{loop, "/volumes/nfs"};
   bool nfs_configured = true;

@@ -28,10 +28,14 @@ class FakeControl final : public manager::Control {
  public:
   using ServiceResult = Result<model::ServiceId>;
 
-  manager::Membership membership() const override { return {}; }
-  const store::View* store() const override { return nullptr; }
-  asio::awaitable<Status> fresh() override { co_return Status(); }
-  model::NodeId leader() const override { return {}; }
+  explicit FakeControl(FakeCluster& cluster) : cluster_(cluster) {}
+
+  manager::Membership membership() const override { return cluster_.membership; }
+  const store::View* store() const override {
+    return cluster_.membership.is_manager ? &cluster_.store : nullptr;
+  }
+  asio::awaitable<Status> fresh() override { co_return cluster_.catch_up(); }
+  model::NodeId leader() const override { return cluster_.leader; }
   manager::TrustInfo trust() const override { return {}; }
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest) override {
     co_return fail(not_here());
@@ -57,15 +61,27 @@ class FakeControl final : public manager::Control {
   asio::awaitable<ServiceResult> create_service(model::ServiceSpec) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Status> update_service(model::ServiceId, uint64_t, model::ServiceSpec) override {
-    co_return fail(not_here());
+  asio::awaitable<Status> update_service(model::ServiceId, uint64_t,
+                                         model::ServiceSpec spec) override {
+    cluster_.updated_service = std::move(spec);
+    co_return Status();
   }
   asio::awaitable<Status> rollback_service(model::ServiceId, uint64_t) override {
     co_return fail(not_here());
   }
   asio::awaitable<Status> remove_service(model::ServiceId) override { co_return fail(not_here()); }
+  asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override {
+    cluster_.created_network = std::move(spec);
+    co_return cluster_.next_network;
+  }
+  asio::awaitable<Status> remove_network(model::NetworkId) override {
+    co_return cluster_.network_removal;
+  }
   uint64_t subscribe(std::function<void(const ClusterEvent&)>) override { return 1; }
   void unsubscribe(uint64_t) override {}
+
+ private:
+  FakeCluster& cluster_;
 };
 
 class DeafExec final : public agent::ExecStreams {
@@ -136,6 +152,8 @@ class FakeContainers final : public agent::Containers {
     co_return fail(not_here());
   }
   std::vector<LocalNetwork> networks() const override { return world_.networks; }
+  std::vector<model::Network> cluster_networks() const override { return world_.cluster_networks; }
+  bool supports_overlays() const override { return false; }
   std::string runtime_trouble() const override { return ""; }
   std::string runtime_version() const override { return ""; }
   uint64_t subscribe(std::function<void(const agent::NodeEvent&)>) override { return 1; }
@@ -248,7 +266,8 @@ asio::awaitable<Result<int64_t>> FakeVolumes::usage(std::string name) {
 
 struct ApiWorld::Node {
   Node(boost::asio::io_context& loop, ApiWorld& world)
-      : containers(world),
+      : control(world.cluster),
+        containers(world),
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginPlace()))),
         log(loop, control, containers, options.now),
         context{loop, control, containers, world.volumes, *drivers, log, options} {}

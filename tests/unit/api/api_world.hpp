@@ -1,6 +1,6 @@
 // The whole Engine API in a test, from a request line to an answer, with no node below it.
 //
-// Behind it stand a node that is in no cluster and has no driver, containers and networks that can
+// Behind it stand a node without drivers, by default in no cluster, containers and networks that can
 // be listed, and volumes that only remember. A test that needs more of one of them writes it here.
 // What nobody asked for yet answers `internal`, so that a test can't pass by it.
 // SPDX-License-Identifier: Apache-2.0
@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "core/store/store.hpp"
 #include "daemon/api/dispatch.hpp"
 #include "daemon/drivers/driver_set.hpp"
 
@@ -43,6 +44,18 @@ class FakeVolumes final : public agent::Volumes {
   std::vector<agent::VolumeWish> wishes;  // that create got
 };
 
+// What the node knows of its cluster. Writes are noted and leave the store as it is.
+struct FakeCluster {
+  manager::Membership membership;
+  model::NodeId leader;
+  store::Store store;                                          // visible when the node is a manager
+  std::function<Status()> catch_up = [] { return Status(); };  // runs for each fresh read
+  model::NetworkId next_network;                               // the answer to creating a network
+  Status network_removal;                                      // the answer to removing one
+  model::NetworkSpec created_network;
+  model::ServiceSpec updated_service;
+};
+
 class ApiWorld {
  public:
   ApiWorld();
@@ -61,9 +74,11 @@ class ApiWorld {
   // "volume prune ID reclaimed=5", oldest first.
   std::vector<std::string> events() const;
 
+  FakeCluster cluster;
   FakeVolumes volumes;
   std::vector<std::shared_ptr<const agent::Container>> containers;
   std::vector<agent::Containers::LocalNetwork> networks;
+  std::vector<model::Network> cluster_networks;  // as the agent was told
   // Every exec says this and ends, and never reads its input.
   std::string exec_output;
   // ... unless its start is refused with this.

@@ -7,9 +7,10 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::docker_json {
-namespace {
 
 using Json = nlohmann::json;
+
+namespace {
 
 Json shown_after(const std::string& sent) {
   const Result<model::ServiceSpec> spec = parse_service_spec(sent);

@@ -14,7 +14,7 @@ namespace {
 using docker_json::parse_service_spec;
 using model::Mount;
 using model::MountType;
-using Json = nlohmann::ordered_json;
+using OrderedJson = nlohmann::ordered_json;
 
 Mount mount_of(MountType type, const std::string& source, const std::string& target) {
   Mount mount;
@@ -24,7 +24,7 @@ Mount mount_of(MountType type, const std::string& source, const std::string& tar
   return mount;
 }
 
-std::string refusal(const Mount& mount) {
+std::string mount_refusal(const Mount& mount) {
   const Status status = model::validate_mounts({mount});
   return status ? "accepted" : status.error().message;
 }
@@ -58,48 +58,49 @@ TEST_CASE("two mounts at one place are refused, however it is spelled") {
 }
 
 TEST_CASE("each kind of mount has a source of its kind and a place below the root") {
-  CHECK(refusal(mount_of(MountType::volume, "data", "data")) ==
+  CHECK(mount_refusal(mount_of(MountType::volume, "data", "data")) ==
         "invalid mount target, must be an absolute path: data");
-  CHECK(refusal(mount_of(MountType::volume, "data", "")) ==
+  CHECK(mount_refusal(mount_of(MountType::volume, "data", "")) ==
         "invalid mount config for type \"volume\": field Target must not be empty");
-  CHECK(refusal(mount_of(MountType::volume, "data", "/./a/..")) ==
+  CHECK(mount_refusal(mount_of(MountType::volume, "data", "/./a/..")) ==
         "invalid mount config for type \"volume\": invalid specification: destination can't be "
         "'/'");
-  CHECK(refusal(mount_of(MountType::bind, "data", "/data")) ==
+  CHECK(mount_refusal(mount_of(MountType::bind, "data", "/data")) ==
         "invalid bind mount source, must be an absolute path: data");
-  CHECK(refusal(mount_of(MountType::volume, "/data", "/data")) ==
+  CHECK(mount_refusal(mount_of(MountType::volume, "/data", "/data")) ==
         "invalid volume mount source, must not be an absolute path: /data");
-  CHECK(refusal(mount_of(MountType::tmpfs, "data", "/data")) ==
+  CHECK(mount_refusal(mount_of(MountType::tmpfs, "data", "/data")) ==
         "invalid tmpfs source, source must be empty");
-  CHECK(refusal(mount_of(MountType::bind, std::string("/a\0b", 4), "/data")) ==
+  CHECK(mount_refusal(mount_of(MountType::bind, std::string("/a\0b", 4), "/data")) ==
         "invalid mount config for type \"bind\": a path holds a zero byte");
 }
 
 TEST_CASE("options of another kind of mount, and values that mean nothing, are refused") {
   Mount bind = mount_of(MountType::bind, "/etc", "/e");
   bind.volume.emplace();
-  CHECK(refusal(bind) ==
+  CHECK(mount_refusal(bind) ==
         "invalid mount config for type \"bind\": field VolumeOptions must not be specified");
   bind.volume.reset();
   bind.tmpfs.emplace();
-  CHECK(refusal(bind) ==
+  CHECK(mount_refusal(bind) ==
         "invalid mount config for type \"bind\": field TmpfsOptions must not be specified");
   bind.tmpfs.reset();
   bind.bind = model::BindOptions{"upwards"};
-  CHECK(refusal(bind) ==
+  CHECK(mount_refusal(bind) ==
         "invalid mount config for type \"bind\": invalid propagation mode: upwards");
   Mount memory = mount_of(MountType::tmpfs, "", "/t");
   memory.bind.emplace();
-  CHECK(refusal(memory) ==
+  CHECK(mount_refusal(memory) ==
         "invalid mount config for type \"tmpfs\": field BindOptions must not be specified");
   memory.bind.reset();
   memory.tmpfs = model::TmpfsOptions{-1, 0};
-  CHECK(refusal(memory).ends_with("the size must not be negative"));
+  CHECK(mount_refusal(memory).ends_with("the size must not be negative"));
   memory.tmpfs = model::TmpfsOptions{0, 010000};
-  CHECK(refusal(memory).ends_with("the mode must be at most 7777"));
+  CHECK(mount_refusal(memory).ends_with("the mode must be at most 7777"));
   Mount anonymous = mount_of(MountType::volume, "", "/d");
   anonymous.read_only = true;
-  CHECK(refusal(anonymous).ends_with("must not set ReadOnly mode when using anonymous volumes"));
+  CHECK(mount_refusal(anonymous).ends_with(
+      "must not set ReadOnly mode when using anonymous volumes"));
 }
 
 TEST_CASE("a volume's name is Docker's") {
@@ -112,7 +113,7 @@ TEST_CASE("a volume's name is Docker's") {
         "absolute path");
   CHECK(model::validate_volume_name(std::string(128, 'a')));
   CHECK_FALSE(model::validate_volume_name(std::string(129, 'a')));
-  CHECK(refusal(mount_of(MountType::volume, "-x", "/d")).starts_with("\"-x\" includes"));
+  CHECK(mount_refusal(mount_of(MountType::volume, "-x", "/d")).starts_with("\"-x\" includes"));
 }
 
 TEST_CASE("the drivers that a node must have are those that not every node has") {
@@ -140,8 +141,8 @@ TEST_CASE("mounts go through Docker's JSON and back") {
   CHECK(spec->task.container.mounts[0].volume->driver->options.at("type") == "tmpfs");
   CHECK(spec->task.container.mounts[2].tmpfs->mode == 0700);
   CHECK(model::validate_service_spec(*spec));
-  const Json shown = Json::parse(docker_json::service_spec_to_json(*spec));
-  CHECK(shown["TaskTemplate"]["ContainerSpec"]["Mounts"] == Json::parse(mounts));
+  const OrderedJson shown = OrderedJson::parse(docker_json::service_spec_to_json(*spec));
+  CHECK(shown["TaskTemplate"]["ContainerSpec"]["Mounts"] == OrderedJson::parse(mounts));
   const auto again = parse_service_spec(shown.dump());
   REQUIRE(again);
   CHECK_FALSE(docker_json::first_template_difference(spec->task, again->task));
@@ -228,9 +229,9 @@ TEST_CASE("a volume is shown, listed and asked for as with Docker") {
   view.mountpoint = "/v/data";
   view.scope = "local";
   view.labels = {{"a", "b"}};
-  const Json shown = Json::parse(docker_json::volume_to_json(view));
+  const OrderedJson shown = OrderedJson::parse(docker_json::volume_to_json(view));
   CHECK(shown["Name"] == "data");
-  CHECK(shown["Options"] == Json::object());
+  CHECK(shown["Options"] == OrderedJson::object());
   CHECK(docker_json::parse_volume(shown.dump()) == view);
   docker_json::VolumeList list;
   list.volumes = {view};

@@ -6,9 +6,11 @@
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {
-namespace {
 
 using Json = nlohmann::json;
+
+namespace {
+
 using Names = std::vector<std::string>;
 
 const model::Labels kAnonymous = {{agent::kAnonymousVolumeLabel, ""}};

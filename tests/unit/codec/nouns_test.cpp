@@ -145,8 +145,37 @@ TEST_CASE("an enum value nobody knows is an error that names the field") {
 TEST_CASE("a map key that stands twice is an error that names the field") {
   proto::Network message;
   codec::encode(samples::network(), &message);
-  *message.add_labels() = message.labels(0);
+  *message.mutable_spec()->add_labels() = message.spec().labels(0);
   CHECK(codec::decode(message).error().message == "network: labels: the key \"a\" stands twice");
+}
+
+TEST_CASE("the ingress row of an older log is read, whatever its subnet") {
+  proto::Network message;
+  message.set_id(std::string(16, 'x'));
+  message.set_name("ingress");
+  message.set_driver("overlay");
+  message.set_ingress(true);
+  message.set_subnet("10.0.0.0/24");
+  message.set_gateway("10.0.0.1");
+  const model::Network read = codec::decode(message).value();
+  CHECK(read.spec.name == "ingress");
+  CHECK(read.subnet.str() == "10.0.0.0/24");
+  message.set_subnet("fd00::/24");
+  CHECK(codec::decode(message));
+  message.set_ingress(false);
+  CHECK_FALSE(codec::decode(message));
+}
+
+TEST_CASE("a port or a prefix out of range is an error") {
+  proto::Service message;
+  codec::encode(samples::service(), &message);
+  SECTION("port") {
+    message.mutable_ports(0)->set_target(65536);
+  }
+  SECTION("prefix") {
+    message.mutable_virtual_ips(0)->mutable_address()->set_prefix(33);
+  }
+  CHECK_FALSE(codec::decode(message));
 }
 
 TEST_CASE("truncated bytes are an error or a different value, never a crash") {

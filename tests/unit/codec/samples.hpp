@@ -8,6 +8,8 @@
 namespace skep::samples {
 
 inline const model::Meta kMeta{77, 70, {1'700'000'000'000'000'001}, {1'700'000'000'000'000'002}};
+inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
+inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53, 5353};
 
 inline model::Cluster cluster() {
   model::Cluster c;
@@ -31,6 +33,9 @@ inline model::Cluster cluster() {
   c.subnet_size = 26;
   c.last_raft_id = 43;
   c.data_path_port = 4790;
+  c.last_subnet = {0x0a010040};
+  c.last_vxlan_id = 4100;
+  c.last_published_port = 30002;
   c.blocked_nodes = {{{{3, 4}}, {99}}};
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
   c.unlock_key = "SWMKEY-1-k";
@@ -49,6 +54,8 @@ inline model::Node node() {
   n.description.trouble = "driver x is unhealthy";
   n.description.takes_no_tasks = true;
   n.description.feature_level = model::FeatureLevel{7};
+  n.description.routes = {{{0xc0a80100}, 24}};
+  n.description.ports_in_use = {{53, model::PortProtocol::udp}};
   n.status = {model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}};
   n.role = model::NodeRole::manager;
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
@@ -107,6 +114,7 @@ inline model::ServiceSpec service_spec() {
       model::Placement{{"node.role==worker"}, {"node.labels.zone"}, 2, {{"aarch64", "linux"}}};
   s.task.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}}};
   s.task.force_update = 3;
+  s.task.networks = {{kAddress.network.str(), {"www"}}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";
   s.replicas = 0;
@@ -122,7 +130,7 @@ inline model::ServiceSpec service_spec() {
                                    model::Nanoseconds(4),
                                    0.5,
                                    model::UpdateOrder::start_first};
-  s.endpoint = model::EndpointSpec{model::EndpointMode::dnsrr};
+  s.endpoint = model::EndpointSpec{model::EndpointMode::dnsrr, {kPort}};
   s.as_given = {{"/UpdateConfig/Delay", "0"}};
   return s;
 }
@@ -130,7 +138,7 @@ inline model::ServiceSpec service_spec() {
 inline model::Service service() {
   const model::UpdateStatus update{
       model::UpdateState::rollback_paused, {7}, {8}, "rollback paused", 9, 2, true};
-  return {{{6, 7}}, kMeta, "web", 4, 3, update};
+  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}};
 }
 
 inline model::Task task() {
@@ -153,12 +161,17 @@ inline model::Task task() {
   t.start_after = {{13, 14}};
   t.by_update = true;
   t.outgoing = true;
+  t.status.local_address = {0xac110002};
+  t.status.holds_addresses = true;
+  t.addresses = {kAddress};
   return t;
 }
 
 inline model::Network network() {
-  return {{{15, 16}}, kMeta, "ingress", "overlay",     {{"a", "b"}},
-          true,       true,  true,      "10.0.0.0/24", "10.0.0.1"};
+  const model::Cidr subnet{{0x0a000100}, 24};
+  const model::NetworkSpec spec{"backend", "other", {{"a", "b"}},       {{"c", "d"}},
+                                true,      subnet,  {{0x0a000180}, 25}, {0x0a000101}};
+  return {{{15, 16}}, kMeta, spec, true, subnet, spec.gateway, 4097, {0x0a000185}};
 }
 
 inline model::Config config() {

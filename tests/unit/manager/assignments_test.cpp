@@ -14,7 +14,7 @@ using namespace skep;
 
 namespace {
 
-struct World {
+struct FeedWorld {
   base::RandomIds ids;
   store::Store store;
   model::NodeId node{ids.next()};
@@ -50,9 +50,10 @@ struct World {
 };
 
 // Takes all items there are; returns how many. Each must be small, and only the last complete.
-size_t deliver(manager::AssignmentFeed& feed, const World& world, agent::AssignmentState& to) {
+size_t deliver(manager::AssignmentFeed& feed, const FeedWorld& world, agent::AssignmentState& to) {
   size_t items = 0;
-  while (const std::optional<std::string> bytes = feed.next(world.store)) {
+  manager::EndpointFeed no_endpoints(world.store);
+  while (const std::optional<std::string> bytes = feed.next(world.store, no_endpoints)) {
     CHECK(bytes->size() < size_t{4} << 20);
     rpc::AssignmentsItem item;
     REQUIRE(item.ParseFromString(*bytes));
@@ -67,7 +68,7 @@ size_t deliver(manager::AssignmentFeed& feed, const World& world, agent::Assignm
 }  // namespace
 
 TEST_CASE("a full state that is larger than a frame arrives in several items") {
-  World world;
+  FeedWorld world;
   std::vector<store::Change> tasks;
   for (int i = 0; i < 12; ++i) {
     const model::Service service = world.service(500'000);
@@ -83,7 +84,7 @@ TEST_CASE("a full state that is larger than a frame arrives in several items") {
 }
 
 TEST_CASE("a node with nothing to do is told so in one complete item") {
-  World world;
+  FeedWorld world;
   manager::AssignmentFeed feed(world.node);
   agent::AssignmentState state;
   CHECK(deliver(feed, world, state) == 1);
@@ -91,7 +92,7 @@ TEST_CASE("a node with nothing to do is told so in one complete item") {
 }
 
 TEST_CASE("a spec whose last task goes in one item comes again with the task that needs it next") {
-  World world;
+  FeedWorld world;
   const model::Service service = world.service(10);
   const model::Task first = world.task(service, 1);
   world.apply({store::upsert(first)});
@@ -112,7 +113,7 @@ TEST_CASE("a spec whose last task goes in one item comes again with the task tha
 }
 
 TEST_CASE("a difference for another generation than the known one is refused as a gap") {
-  World world;
+  FeedWorld world;
   agent::AssignmentState state;
   rpc::AssignmentsItem item;
   item.set_base(7);

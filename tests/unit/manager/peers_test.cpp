@@ -61,7 +61,7 @@ bool reaches(World& world, Condition holds, std::chrono::milliseconds within) {
   }
   return true;
 }
-constexpr std::chrono::milliseconds kLong{10'000};
+constexpr std::chrono::milliseconds kLongWait{10'000};
 
 }  // namespace
 
@@ -75,7 +75,7 @@ TEST_CASE("messages arrive, pieces of snapshots on a lane of their own") {
   peers.send(message(2, piece));
   REQUIRE(reaches(
       world, [&] { return far.arrived[Method::raft] == 20 && far.arrived[Method::snapshot] == 1; },
-      kLong));
+      kLongWait));
   CHECK(far.batches < 10);                     // what gathers goes together
   peers.send(message(3, raft::TimeoutNow{}));  // nobody knows where that is: lost
   CHECK_FALSE(peers.reachable(raft::RaftId{3}));
@@ -98,7 +98,7 @@ TEST_CASE(
   peers.set_places({{raft::RaftId{2}, far.place()}});
   peers.probe(raft::RaftId{2});
   CHECK(reaches(
-      world, [&] { return peers.reachable(raft::RaftId{2}) && told == 1; }, kLong));
+      world, [&] { return peers.reachable(raft::RaftId{2}) && told == 1; }, kLongWait));
   peers.stop();
   far.server.stop();
 }

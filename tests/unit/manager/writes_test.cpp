@@ -116,7 +116,9 @@ TEST_CASE("every write comes over the wire as it went in") {
       AdmitNode{id, NodeRole::manager, model::NodeAvailability::pause, {99}, {"subject", "key"}},
       JoinGroup{id, "10.0.0.9:2377", RaftId{3}, model::FeatureLevel{5}},
       LeaveGroup{id},
-      RollbackService{service_id, 44}};
+      RollbackService{service_id, 44},
+      CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}},
+      RemoveNetwork{{{11, 12}}}};
   REQUIRE(writes.size() == std::variant_size_v<Write>);
   for (size_t i = 0; i < writes.size(); ++i) {
     CHECK(writes[i].index() == i);

@@ -103,11 +103,11 @@ TEST_CASE("an old manager that is down holds the level back until it is demoted"
 TEST_CASE("the level never falls, and who reads less can't become a manager") {
   World world(2);
   runs(world, 0, kOld);
-  CHECK(level(world) == kNew);
-  CHECK(planner::can_manage(world.store(), kNew, "node b"));
+  CHECK(level(world) == model::kNewestFeatureLevel);
+  CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 0.2 or newer first");
+        "write; upgrade it to 0.3 or newer first");
 }
 
 TEST_CASE("a leader that begins anew counts the managers again") {

@@ -9,7 +9,7 @@ using skep::test::World;
 
 namespace {
 
-Status update(World& world, bool lock, std::optional<std::string> key) {
+Status update_lock(World& world, bool lock, std::optional<std::string> key) {
   return world.ask([&](store::Draft& draft) {
     const store::Row<model::Cluster> row = world.store().cluster();
     model::ClusterSpec spec = row->spec;
@@ -34,16 +34,16 @@ TEST_CASE("the unlock key comes with the lock, changes with a rotation, and goes
     draft.put(cluster);
     return Status{};
   });
-  REQUIRE(update(world, false, "of no meaning"));
+  REQUIRE(update_lock(world, false, "of no meaning"));
   CHECK(key_of(world).empty());
-  CHECK(update(world, true, std::nullopt).error().kind == ErrorKind::invalid);
+  CHECK(update_lock(world, true, std::nullopt).error().kind == ErrorKind::invalid);
   CHECK_FALSE(world.store().cluster()->spec.auto_lock_managers);
-  REQUIRE(update(world, true, "one"));
+  REQUIRE(update_lock(world, true, "one"));
   CHECK(key_of(world) == "one");
-  REQUIRE(update(world, true, std::nullopt));
+  REQUIRE(update_lock(world, true, std::nullopt));
   CHECK(key_of(world) == "one");
-  REQUIRE(update(world, true, "two"));
+  REQUIRE(update_lock(world, true, "two"));
   CHECK(key_of(world) == "two");
-  REQUIRE(update(world, false, std::nullopt));
+  REQUIRE(update_lock(world, false, std::nullopt));
   CHECK(key_of(world).empty());
 }

@@ -9,7 +9,7 @@ using skep::test::World;
 
 namespace {
 
-const model::Issuer kNew{"name", "new key"};
+const model::Issuer kNewIssuer{"name", "new key"};
 
 void add_cluster(World& world) {
   world.ask([&](store::Draft& draft) {
@@ -43,7 +43,7 @@ bool rotating(World& world) {
 }
 
 model::RootRotation rotation() {
-  return {"B.", "key", "crossed", kNew, "worker B", "manager B"};
+  return {"B.", "key", "crossed", kNewIssuer, "worker B", "manager B"};
 }
 
 }  // namespace
@@ -52,11 +52,11 @@ TEST_CASE("the new root takes over with the last node's certificate") {
   World world(3);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
-  trusts(world, 0, kNew);
-  trusts(world, 1, kNew);
+  trusts(world, 0, kNewIssuer);
+  trusts(world, 1, kNewIssuer);
   trusts(world, 2, {"name", "old key"});
   CHECK(rotating(world));
-  trusts(world, 2, kNew);
+  trusts(world, 2, kNewIssuer);
   CHECK_FALSE(rotating(world));
   CHECK(world.store().cluster()->ca_certificate_pem == "B.");
   CHECK(world.store().cluster()->worker_token == "worker B");
@@ -68,7 +68,7 @@ TEST_CASE("a change of the trust that was made ready before the root changed is 
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
   const store::Row<model::Cluster> seen = world.store().cluster();
-  trusts(world, 0, kNew);
+  trusts(world, 0, kNewIssuer);
   REQUIRE_FALSE(rotating(world));
   const Status late = world.ask([&](store::Draft& draft) {
     planner::TrustChange change;
@@ -83,7 +83,7 @@ TEST_CASE("a node that is down holds the rotation up until it is back or removed
   World world(2);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
-  trusts(world, 0, kNew);
+  trusts(world, 0, kNewIssuer);
   world.ask([&](store::Draft& draft) {
     planner::node_down(draft, world.node(1), "gone");
     return Status{};
@@ -103,7 +103,7 @@ TEST_CASE("a second rotation counts the nodes anew") {
   other.certificate_pem = "C.";
   other.issuer = {"name", "newest key"};
   REQUIRE(rotate(world, other));
-  trusts(world, 0, kNew);
+  trusts(world, 0, kNewIssuer);
   CHECK(rotating(world));
   trusts(world, 0, other.issuer);
   CHECK(world.store().cluster()->ca_certificate_pem == "C.");
@@ -115,10 +115,10 @@ TEST_CASE("a joiner whose certificate the new root signed doesn't hold the rotat
   REQUIRE(rotate(world, rotation()));
   world.ask([&](store::Draft& draft) {
     planner::admit_node(draft, {{9, 9}}, model::NodeRole::worker, model::NodeAvailability::active,
-                        {1}, kNew);
+                        {1}, kNewIssuer);
     return Status{};
   });
-  trusts(world, 0, kNew);
+  trusts(world, 0, kNewIssuer);
   CHECK_FALSE(rotating(world));
 }
 
@@ -140,7 +140,7 @@ TEST_CASE("more than a node has to say of its trust is refused") {
   World world(1);
   add_cluster(world);
   const Status refused = world.ask([&](store::Draft& draft) {
-    return planner::node_trusts(draft, world.node(0), {std::string(100'000, 'x'), kNew});
+    return planner::node_trusts(draft, world.node(0), {std::string(100'000, 'x'), kNewIssuer});
   });
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::too_large);

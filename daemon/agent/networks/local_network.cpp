@@ -1,20 +1,15 @@
 // The order is always network, endpoint, interface; and back.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/local_network.hpp"
+#include "daemon/agent/networks/local_network.hpp"
 
 #include <spdlog/spdlog.h>
 
-#include <charconv>
 #include <utility>
 
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/networks/endpoint_steps.hpp"
 
 namespace skep::agent {
-namespace {
-
-constexpr const char* kName = "bridge";
-
-}  // namespace
 
 LocalNetwork::LocalNetwork(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver,
                            AgentDb& db, const AgentOptions& options)
@@ -53,39 +48,26 @@ boost::asio::awaitable<Status> LocalNetwork::ensure() {
 }
 
 boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
-                                                                    std::string netns_path) {
+                                                                    drivers::JoinRequest join) {
   SKEP_CO_TRY(co_await ensure());
-  drivers::EndpointRequest request;
-  request.network = endpoint.network;
-  request.endpoint = endpoint.endpoint;
-  Result<drivers::CreatedEndpoint> made = co_await driver_.endpoint_create(request);
+  const StoredEndpoint any_address{endpoint.network, endpoint.endpoint};
+  Result<StoredEndpoint> made = co_await create_endpoint(driver_, any_address);
   if (!made && made.error().kind == ErrorKind::not_found) {
     // The network went away behind our back (a driver that was replaced): make it anew, once.
     network_.reset();
     SKEP_CO_TRY(co_await ensure());
-    made = co_await driver_.endpoint_create(request);
+    made = co_await create_endpoint(driver_, any_address);
   }
-  if (!made) co_return fail(std::move(made).error());
-  endpoint.handle = made->handle;
-  endpoint.address = made->address;
-  endpoint.mac = made->mac;
-  endpoint.gateway = made->gateway;
-  drivers::JoinRequest join;
+  if (!made) co_return made;
   join.network = endpoint.network;
   join.endpoint = endpoint.endpoint;
-  join.netns = std::move(netns_path);
   SKEP_CO_TRY(co_await driver_.join(join));
-  co_return endpoint;
+  co_return made;
 }
 
 boost::asio::awaitable<Status> LocalNetwork::detach(StoredEndpoint endpoint,
                                                     std::string netns_path) {
-  const Status left =
-      co_await driver_.leave(endpoint.network, endpoint.endpoint, std::move(netns_path));
-  if (!left && left.error().kind != ErrorKind::not_found) co_return left;
-  const Status removed = co_await driver_.endpoint_remove(endpoint.network, endpoint.endpoint);
-  if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
-  co_return Status();
+  return remove_endpoint(driver_, std::move(endpoint), std::move(netns_path));
 }
 
 // Ours is named whether it is there or not: it is made anew right after.
@@ -97,6 +79,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   if (!networks) spdlog::error("agent: {}", networks.error().message);
   if (networks) {
     for (StoredNetwork& network : *networks) {
+      if (network.name != kName) continue;  // of the cluster
       if (network.id != id_) ids.push_back(network.id);
       plan.objects.push_back({network.id, network.handle});
       if (network.id == id_) own = std::move(network);
@@ -140,18 +123,9 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoin
                                                                    std::string address,
                                                                    std::string mac) {
   SKEP_CO_TRY(co_await ensure());
-  drivers::EndpointRequest request;
-  request.network = endpoint.network;
-  request.endpoint = endpoint.endpoint;
-  request.address = std::move(address);
-  request.mac = std::move(mac);
-  SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made,
-                     co_await driver_.endpoint_create(request));
-  endpoint.handle = made.handle;
-  endpoint.address = made.address;
-  endpoint.mac = made.mac;
-  endpoint.gateway = made.gateway;
-  co_return endpoint;
+  endpoint.address = std::move(address);
+  endpoint.mac = std::move(mac);
+  co_return co_await create_endpoint(driver_, std::move(endpoint));
 }
 
 boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::string>()> wanted) {
@@ -175,20 +149,16 @@ std::optional<Containers::LocalNetwork> LocalNetwork::description() const {
                                   network_->subnet, network_->gateway, network_->created_at};
 }
 
-ContainerNetwork LocalNetwork::container_network(const StoredEndpoint& endpoint) const {
-  ContainerNetwork network;
-  network.name = kName;
-  network.network_id = endpoint.network;
-  network.endpoint_id = endpoint.endpoint;
-  const size_t slash = endpoint.address.find('/');
-  network.address = endpoint.address.substr(0, slash);
-  if (slash != std::string::npos) {
-    const char* end = endpoint.address.data() + endpoint.address.size();
-    std::from_chars(endpoint.address.data() + slash + 1, end, network.prefix_length);
+boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
+  SKEP_CO_TRY(co_await ensure());
+  SKEP_CO_TRY_ASSIGN(const drivers::NetworkListing all, co_await driver_.list());
+  for (const drivers::NetworkListing::Network& one : all.networks) {
+    const std::optional<model::Cidr> subnet = model::Cidr::parse(one.subnet);
+    if (one.network != id_ || !subnet) continue;
+    co_return Device{one.device, one.gateway + "/" + std::to_string(subnet->prefix)};
   }
-  network.gateway = endpoint.gateway;
-  network.mac = endpoint.mac;
-  return network;
+  network_.reset();
+  co_return fail(ErrorKind::unavailable, "the driver of the node's bridge doesn't list it");
 }
 
 }  // namespace skep::agent

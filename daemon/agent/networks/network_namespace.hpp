@@ -10,10 +10,12 @@
 #pragma once
 
 #include <boost/asio/awaitable.hpp>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/blocking_work.hpp"
 
@@ -37,6 +39,9 @@ class NetworkNamespaces {
   // The IPv4 address of an interface in there. Errors: not_found when there is no such namespace or
   // interface, or it has no address; denied, internal as above.
   boost::asio::awaitable<Result<InterfaceAddress>> address(std::string name, std::string interface);
+  // Those of `ports` on which something listens in there. Errors: as above.
+  boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
+                                                                  std::set<model::Port> ports);
   // Names of all that are there, also files whose mount is gone (after a reboot).
   std::vector<std::string> list() const;
 

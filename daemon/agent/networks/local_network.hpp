@@ -27,15 +27,18 @@ namespace skep::agent {
 
 class LocalNetwork {
  public:
+  static constexpr const char* kName = "bridge";
+
   LocalNetwork(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
                const AgentOptions& options);
+  ~LocalNetwork() { driver_.forget_source(); }
 
   // The endpoint a task is to have, before the driver was asked.
   StoredEndpoint planned(model::TaskId task) const;
-  // Makes network and endpoint if need be, and puts the interface into the namespace. The result
+  // Makes network and endpoint if need be, and puts the interface in as `join` says. The result
   // has the driver's handle and addresses.
   boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
-                                                        std::string netns_path);
+                                                        drivers::JoinRequest join);
   boost::asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
   struct KnownEndpoints {
@@ -57,7 +60,12 @@ class LocalNetwork {
   boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
 
   std::optional<Containers::LocalNetwork> description() const;
-  ContainerNetwork container_network(const StoredEndpoint& endpoint) const;
+  // The node's own interface on this network.
+  struct Device {
+    std::string name;
+    std::string address;  // CIDR
+  };
+  boost::asio::awaitable<Result<Device>> device();
 
  private:
   boost::asio::awaitable<Status> ensure();

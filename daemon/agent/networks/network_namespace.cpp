@@ -1,6 +1,6 @@
 // unshare + bind mount of /proc/thread-self/ns/net, as `ip netns add` does it, without the process.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/network_namespace.hpp"
+#include "daemon/agent/networks/network_namespace.hpp"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -25,6 +25,8 @@
 #include <system_error>
 #include <thread>
 #include <utility>
+
+#include "daemon/agent/networks/kernel_tables.hpp"
 
 namespace skep::agent {
 namespace {
@@ -111,7 +113,7 @@ std::string cidr_text(const sockaddr_in& address, const sockaddr_in& mask) {
 }
 
 // On the thread that ends right after this.
-Status look_here(const std::string& path, const std::string& interface, InterfaceAddress* found) {
+Status enter(const std::string& path) {
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0 && errno == ENOENT) return fail(ErrorKind::not_found, "there is no " + path);
   if (file < 0) return fail(system_error("can't open", path));
@@ -119,7 +121,11 @@ Status look_here(const std::string& path, const std::string& interface, Interfac
   Status outcome;
   if (entered != 0) outcome = fail(system_error("can't enter", path));
   close(file);
-  SKEP_TRY(outcome);
+  return outcome;
+}
+
+Status find_address(const std::string& path, const std::string& interface,
+                    InterfaceAddress* found) {
   ifaddrs* list = nullptr;
   if (getifaddrs(&list) != 0) return fail(system_error("can't list the interfaces in", path));
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, &freeifaddrs);
@@ -136,10 +142,10 @@ Status look_here(const std::string& path, const std::string& interface, Interfac
   return fail(ErrorKind::not_found, "no interface " + interface + " with an address in " + path);
 }
 
-Status look(const std::string& path, const std::string& interface, InterfaceAddress* found) {
+Status run_inside(const std::string& path, const std::function<Status()>& work) {
   if (!is_namespace(path)) return fail(ErrorKind::not_found, path + " is no network namespace");
   Status outcome;
-  std::thread visitor([&] { outcome = look_here(path, interface, found); });
+  std::thread visitor([&] { outcome = enter(path).and_then(work); });
   visitor.join();
   return outcome;
 }
@@ -169,10 +175,23 @@ boost::asio::awaitable<Result<InterfaceAddress>> NetworkNamespaces::address(std:
                                                                             std::string interface) {
   auto found = std::make_shared<InterfaceAddress>();
   std::function<Status()> work = [file = path(name), interface = std::move(interface), found] {
-    return look(file, interface, found.get());
+    return run_inside(file, [&] { return find_address(file, interface, found.get()); });
   };
   const Status looked = co_await work_.run(std::move(work));
   if (!looked) co_return fail(looked.error());
+  co_return *found;
+}
+
+boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listening(
+    std::string name, std::set<model::Port> ports) {
+  auto found = std::make_shared<std::set<model::Port>>();
+  std::function<Status()> work = [file = path(name), ports = std::move(ports), found] {
+    return run_inside(file, [&]() -> Status {
+      SKEP_TRY_ASSIGN(*found, listening_ports(ports));
+      return {};
+    });
+  };
+  SKEP_CO_TRY(co_await work_.run(std::move(work)));
   co_return *found;
 }
 

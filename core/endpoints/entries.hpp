@@ -1,0 +1,71 @@
+// What nodes are told about networks: the one source for overlays, balancers and names.
+//
+// Entries are grouped in topics. Each network is a topic that holds its services and tasks. The
+// directory is a topic too; it lists all networks and nodes. A node follows the directory, `ingress`,
+// and the networks of its own tasks, so it learns nothing of the others' endpoints.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::endpoints {
+
+using Topic = model::NetworkId;
+inline constexpr Topic kDirectory{};
+
+// The label that names a service's stack, as `docker stack deploy` sets it.
+inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
+
+struct NodeEntry {
+  model::NodeId id;
+  model::Ipv4 address;  // where its tunnels end
+  bool operator==(const NodeEntry&) const = default;
+};
+
+// A network's row, without the members that change.
+struct NetworkEntry : model::Network {
+  uint16_t tunnel_port = 0;  // UDP
+  bool operator==(const NetworkEntry&) const = default;
+};
+
+struct ServiceEntry {
+  model::ServiceId id;
+  std::vector<std::string> names;  // its name, then its aliases on this network
+  std::string stack;
+  model::Ipv4 virtual_ip;                // none: its names lead to its tasks
+  std::vector<model::PortConfig> ports;  // in `ingress` only
+  bool operator==(const ServiceEntry&) const = default;
+};
+
+// A task from its placement to its end, unless its node is down.
+struct TaskEntry {
+  model::TaskId id;
+  model::ServiceId service;  // may have no entry any more
+  std::string name;          // of its container
+  NodeEntry node;
+  model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
+  bool serves = false;  // it takes new connections
+  bool operator==(const TaskEntry&) const = default;
+};
+
+using Entry = std::variant<NodeEntry, NetworkEntry, ServiceEntry, TaskEntry>;
+
+// Ids are random, so they tell entries of different kinds apart too.
+inline model::IdBits key_of(const Entry& entry) {
+  return std::visit([](const auto& one) { return one.id.bits; }, entry);
+}
+
+// A change of one topic. No key occurs twice in it.
+struct Change {
+  Topic topic;
+  bool full = false;  // entries that aren't in `upsert` go
+  std::vector<Entry> upsert;
+  std::vector<model::IdBits> remove;
+};
+
+}  // namespace skep::endpoints

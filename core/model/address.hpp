@@ -1,0 +1,47 @@
+// IPv4 addresses and subnets as numbers, so that the allocator can count with them.
+//
+// Text is made and read at the edges. The address 0.0.0.0 means "none", as the all-zero id does.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace skep::model {
+
+struct Ipv4 {
+  uint32_t bits = 0;  // 10.0.0.1 is 0x0a000001
+
+  // nullopt unless `text` is four decimal numbers with dots and without leading zeros.
+  static std::optional<Ipv4> parse(std::string_view text);
+  std::string str() const;
+  explicit operator bool() const { return bits != 0; }
+  auto operator<=>(const Ipv4&) const = default;
+};
+
+// An address with the length of its network: a subnet (10.0.1.0/24) or a host in one (10.0.1.5/24).
+struct Cidr {
+  Ipv4 address;
+  uint8_t prefix = 0;  // bits, at most 32
+
+  // nullopt unless `text` is "ADDRESS/PREFIX".
+  static std::optional<Cidr> parse(std::string_view text);
+  std::string str() const;
+  explicit operator bool() const { return static_cast<bool>(address); }
+  auto operator<=>(const Cidr&) const = default;
+
+  // The network's addresses, with its own (the first) and the broadcast address (the last).
+  uint64_t size() const { return uint64_t{1} << (32 - prefix); }
+  Ipv4 first() const { return {address.bits & ~static_cast<uint32_t>(size() - 1)}; }
+  Ipv4 last() const { return {address.bits | static_cast<uint32_t>(size() - 1)}; }
+  bool contains(Ipv4 other) const { return first() <= other && other <= last(); }
+  bool overlaps(Cidr other) const { return first() <= other.last() && other.first() <= last(); }
+};
+
+// The MAC of the endpoint with this address: "02:42:" and its four bytes, as with Docker.
+std::string mac_of(Ipv4 address);
+
+}  // namespace skep::model

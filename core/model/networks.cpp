@@ -1,0 +1,158 @@
+// Subnets first, then what a service says of networks and ports.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/networks.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <charconv>
+#include <set>
+
+#include "core/model/validate.hpp"
+
+namespace skep::model {
+namespace {
+
+// "This network", loopback, and multicast with all above it.
+constexpr std::array<Cidr, 3> kSpecialRanges = {{{{0}, 8}, {{0x7f000000}, 8}, {{0xe0000000}, 3}}};
+constexpr uint32_t kPoolPrefixMax = 29;   // Docker's limit
+constexpr uint8_t kSubnetPrefixMax = 30;  // a gateway and one task
+constexpr uint32_t kMtuMin = 576;         // what every IPv4 host must accept
+constexpr uint32_t kMtuMax = 65485;       // the largest packet without VXLAN's 50 bytes
+constexpr size_t kDomainLengthMax = 253;
+
+Status validate_range(const std::string& field, Cidr range) {
+  if (range.address != range.first()) {
+    return fail(ErrorKind::invalid, field + ": " + range.str() +
+                                        " has host bits set; it should be " +
+                                        Cidr{range.first(), range.prefix}.str());
+  }
+  for (const Cidr special : kSpecialRanges) {
+    if (!special.overlaps(range)) continue;
+    return fail(ErrorKind::invalid,
+                field + ": " + range.str() + " overlaps the reserved range " + special.str());
+  }
+  return {};
+}
+
+Status validate_mtu(const std::string& text) {
+  uint32_t mtu = 0;
+  const char* const end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, mtu).ptr == end && mtu >= kMtuMin && mtu <= kMtuMax)
+    return {};
+  return fail(ErrorKind::invalid, "Options: " + std::string(kMtuOption) + " is '" + text +
+                                      "'; expected a number from 576 to 65485");
+}
+
+bool is_alias(std::string_view text) {
+  size_t label = 0;
+  for (const char c : text) {
+    const bool good =
+        c == '.' ? label > 0
+                 : std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_';
+    label = c == '.' ? 0 : label + 1;
+    if (!good || label > kNameLengthMax) return false;
+  }
+  return label > 0 && text.size() <= kDomainLengthMax;
+}
+
+}  // namespace
+
+Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size) {
+  const std::optional<Cidr> pool = Cidr::parse(text);
+  if (!pool)
+    return fail(ErrorKind::invalid, "DefaultAddrPool: '" + text + "' is not an IPv4 subnet");
+  SKEP_TRY(validate_range("DefaultAddrPool", *pool));
+  if (subnet_size > kPoolPrefixMax)
+    return fail(ErrorKind::invalid, "SubnetSize: must be at most 29");
+  if (subnet_size < pool->prefix) {
+    return fail(ErrorKind::invalid, "SubnetSize: a /" + std::to_string(subnet_size) +
+                                        " does not fit into the pool " + text);
+  }
+  return *pool;
+}
+
+Status validate_addressing(const NetworkSpec& spec) {
+  const auto mtu = spec.options.find(std::string(kMtuOption));
+  if (mtu != spec.options.end()) SKEP_TRY(validate_mtu(mtu->second));
+  const Cidr subnet = spec.subnet;
+  if (subnet == Cidr{}) {
+    if (!spec.ip_range && !spec.gateway) return {};
+    return fail(ErrorKind::invalid, "IPAM.Config: an IP range or a gateway needs a subnet");
+  }
+  SKEP_TRY(validate_range("IPAM.Config.Subnet", subnet));
+  if (subnet.prefix > kSubnetPrefixMax) {
+    return fail(ErrorKind::invalid,
+                "IPAM.Config.Subnet: " + subnet.str() + " is smaller than a /30");
+  }
+  if (spec.gateway && (spec.gateway <= subnet.first() || spec.gateway >= subnet.last())) {
+    return fail(ErrorKind::invalid, "IPAM.Config.Gateway: " + spec.gateway.str() +
+                                        " is not a host of the subnet " + subnet.str());
+  }
+  if (spec.ip_range == Cidr{}) return {};
+  if (!subnet.overlaps(spec.ip_range) || spec.ip_range.prefix < subnet.prefix) {
+    return fail(ErrorKind::invalid, "IPAM.Config.IPRange: " + spec.ip_range.str() +
+                                        " is not inside the subnet " + subnet.str());
+  }
+  return validate_range("IPAM.Config.IPRange", spec.ip_range);
+}
+
+Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
+  const auto wrong = [](const std::string& why) {
+    return fail(ErrorKind::invalid, "TaskTemplate.Networks: " + why);
+  };
+  if (networks.size() > kAttachmentsMax) return wrong("more than 256 networks");
+  for (const NetworkAttachment& network : networks) {
+    if (network.target.empty()) return wrong("a network has no Target");
+    if (network.aliases.size() > kAliasesMax) return wrong("more than 256 aliases on one network");
+    for (const std::string& alias : network.aliases) {
+      if (!is_alias(alias)) return wrong("alias '" + alias.substr(0, 200) + "' is not a DNS name");
+    }
+  }
+  return {};
+}
+
+Status validate_endpoint(const EndpointSpec& endpoint) {
+  const auto wrong = [](const std::string& why) {
+    return fail(ErrorKind::invalid, "EndpointSpec.Ports: " + why);
+  };
+  if (endpoint.ports.size() > kPortsMax) return wrong("more than 4096 ports");
+  if (endpoint.mode == EndpointMode::dnsrr && !endpoint.ports.empty()) {
+    return wrong("a port published with ingress mode can't be used with dnsrr mode");
+  }
+  std::set<Port> published;
+  for (const PortConfig& config : endpoint.ports) {
+    if (config.target == 0) return wrong("a port has no TargetPort");
+    if (config.name.size() > kNameLengthMax) return wrong("a name must be at most 63 characters");
+    const Port port{config.published, config.protocol};
+    if (port.number != 0 && !published.insert(port).second) {
+      return wrong("port " + port_text(port) + " is published twice");
+    }
+  }
+  return {};
+}
+
+Status refuse_local_network(std::string_view name) {
+  if (name == "host") {
+    return fail(ErrorKind::unimplemented, "not implemented yet: services on the host network");
+  }
+  if (name != "bridge" && name != "none") return {};
+  return fail(ErrorKind::denied, "network " + std::string(name) +
+                                     " cannot be used with services: it is local to a node");
+}
+
+NetworkId network_of(const NetworkAttachment& attachment) {
+  return NetworkId::parse(attachment.target).value_or(NetworkId{});
+}
+
+bool has_addresses_for(const Task& task, const TaskSpec& spec) {
+  return std::ranges::equal(task.addresses, spec.networks, {}, &NetworkAddress::network,
+                            network_of);
+}
+
+const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network) {
+  const auto found = std::ranges::find(addresses, network, &NetworkAddress::network);
+  return found == addresses.end() ? nullptr : &*found;
+}
+
+}  // namespace skep::model

@@ -1,0 +1,220 @@
+// First the index that follows the rows, then the decisions made from it.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/addresses.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/allocator/networks.hpp"
+#include "core/model/networks.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::NetworkAddress;
+using model::Task;
+using model::TaskState;
+
+bool needs_addresses(const store::View& view, const Task& task) {
+  if (task.node || task.ended() || task.desired > TaskState::running) return false;
+  return !model::has_addresses_for(task, view.spec_of(task)->task);
+}
+
+// A node that is only down may still run the task. One that was removed never reports again.
+bool returns_addresses(const store::View& view, const Task& task) {
+  if (task.addresses.empty() || !task.ended()) return false;
+  return !task.status.holds_addresses || !view.node(task.node);
+}
+
+std::string why_no_address(const store::View& view, model::NetworkId id) {
+  const store::Row<model::Network> network = view.network(id);
+  if (!network) return "network " + id.str() + " was removed";
+  const std::string all = std::to_string(allocator::host_addresses(*network).size());
+  return "no address left in network " + network->spec.name + " (" + all + " of " + all + ")";
+}
+
+}  // namespace
+
+void Addresses::reset(const store::View& view) {
+  *this = Addresses();
+  view.each_network([&](const store::Row<model::Network>& row) { follow_network({nullptr, row}); });
+  view.each_service([&](const store::Row<model::Service>& row) { follow_service({nullptr, row}); });
+  view.each_task([&](const store::Row<Task>& row) { follow_task(view, {nullptr, row}); });
+}
+
+void Addresses::follow(const store::View& view, const store::RowChange& change) {
+  if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
+    follow_task(view, *task);
+  } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+    follow_service(*service);
+  } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
+    follow_network(*network);
+  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    if (node->after) return;
+    view.each_task_of_node(node->before->id, [&](const store::Row<Task>& row) {
+      due_.insert({row->slot, row->id.bits});
+    });
+  }
+}
+
+void Addresses::follow_network(const store::Replaced<model::Network>& change) {
+  if (!change.before) {
+    Pool& pool = pools_[change.after->id];
+    pool.free = allocator::host_addresses(*change.after);
+    pool.last = change.after->last_address;
+  } else if (!change.after) {
+    Pool& pool = pools_[change.before->id];
+    for (const auto& [service, count] : pool.tasks) due_.insert({0, service.bits});
+    due_.merge(pool.waiting);
+    pools_.erase(change.before->id);
+  }
+}
+
+void Addresses::follow_service(const store::Replaced<model::Service>& change) {
+  const auto& [before, after] = change;
+  follow_holder(before ? before->virtual_ips : List(), after ? after->virtual_ips : List());
+  if (before && after && before->spec_version == after->spec_version) return;
+  due_.insert({0, (after ? after : before)->id.bits});
+}
+
+void Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
+  const Task& task = change.after ? *change.after : *change.before;
+  const Claim claim{task.slot, task.id.bits};
+  if (waits_for_.contains(claim) ||
+      (change.after && (needs_addresses(view, task) || returns_addresses(view, task)))) {
+    due_.insert(claim);
+  }
+  const List none;
+  const List& before = change.before ? change.before->addresses : none;
+  const List& after = change.after ? change.after->addresses : none;
+  if (before == after) return;
+  follow_holder(before, after);
+  for (const NetworkAddress& address : after) {
+    if (Pool* pool = pool_of(address.network)) ++pool->tasks[task.service];
+  }
+  for (const NetworkAddress& address : before) {
+    Pool* pool = pool_of(address.network);
+    if (pool == nullptr || --pool->tasks[task.service] > 0) continue;
+    pool->tasks.erase(task.service);
+    due_.insert({0, task.service.bits});
+  }
+}
+
+void Addresses::follow_holder(const List& before, const List& after) {
+  for (const NetworkAddress& held : before) {
+    if (std::ranges::find(after, held) == after.end()) freed_.push_back(held);
+  }
+  for (const NetworkAddress& held : after) {
+    if (Pool* pool = pool_of(held.network)) pool->free.remove(held.address.address.bits);
+  }
+}
+
+void Addresses::decide(store::Draft& draft, model::WallTime now) {
+  if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
+  reuse_freed(draft, now);
+  for (const Claim claim : std::exchange(due_, {})) serve(draft, claim);
+  for (const model::NetworkId id : std::exchange(moved_, {})) {
+    model::Network network = *draft.network(id);
+    network.last_address = pool_of(id)->last;
+    draft.put(std::move(network));
+  }
+}
+
+std::optional<model::WallTime> Addresses::next_deadline() const {
+  if (delayed_.empty() || waits_for_.empty()) return std::nullopt;
+  return delayed_.front().first;
+}
+
+void Addresses::reuse_freed(store::Draft& draft, model::WallTime now) {
+  std::set<model::NetworkId> refilled;
+  for (; !delayed_.empty() && delayed_.front().first <= now; delayed_.pop_front()) {
+    for (const NetworkAddress& freed : delayed_.front().second) {
+      Pool* pool = pool_of(freed.network);
+      if (pool == nullptr) continue;
+      pool->free.add(freed.address.address.bits);
+      refilled.insert(freed.network);
+    }
+  }
+  for (const model::NetworkId id : refilled) {
+    const Pool& pool = *pool_of(id);
+    while (!pool.free.empty() && !pool.waiting.empty()) serve(draft, *pool.waiting.begin());
+  }
+}
+
+void Addresses::serve(store::Draft& draft, Claim claim) {
+  if (const auto waited = waits_for_.extract(claim)) {
+    if (Pool* pool = pool_of(waited.mapped())) pool->waiting.erase(claim);
+  }
+  if (claim.slot == 0) {
+    if (const store::Row<model::Service> service = draft.service({claim.id}))
+      serve_service(draft, *service);
+  } else if (const store::Row<Task> task = draft.task({claim.id})) {
+    serve_task(draft, *task);
+  }
+}
+
+void Addresses::serve_service(store::Draft& draft, model::Service service) {
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(service);
+  const List held = std::exchange(service.virtual_ips, {});
+  if (!spec->endpoint || spec->endpoint->mode == model::EndpointMode::vip) {
+    for (const model::NetworkAttachment& attachment : spec->task.networks) {
+      const model::NetworkId network = model::network_of(attachment);
+      if (const NetworkAddress* kept = model::address_on(held, network)) {
+        service.virtual_ips.push_back(*kept);
+      } else if (available(network, {0, service.id.bits})) {
+        service.virtual_ips.push_back(take(draft, network));
+      }
+    }
+    for (const NetworkAddress& old : held) {
+      const Pool* pool = pool_of(old.network);
+      const bool left = model::address_on(service.virtual_ips, old.network) == nullptr;
+      if (left && pool != nullptr && pool->tasks.contains(service.id))
+        service.virtual_ips.push_back(old);
+    }
+  }
+  draft.put(std::move(service));
+}
+
+void Addresses::serve_task(store::Draft& draft, Task task) {
+  if (returns_addresses(draft, task)) {
+    task.addresses.clear();
+    return draft.put(std::move(task));
+  }
+  if (!needs_addresses(draft, task)) return;
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
+  task.addresses.clear();  // an update may have given it another spec while it had no node
+  for (const model::NetworkAttachment& attachment : spec->task.networks) {
+    const model::NetworkId network = model::network_of(attachment);
+    if (available(network, {task.slot, task.id.bits})) continue;
+    task.status.error = why_no_address(draft, network);
+    return draft.put(std::move(task));
+  }
+  for (const model::NetworkAttachment& attachment : spec->task.networks) {
+    task.addresses.push_back(take(draft, model::network_of(attachment)));
+  }
+  task.status.error.clear();
+  draft.put(std::move(task));
+}
+
+bool Addresses::available(model::NetworkId network, Claim claim) {
+  Pool* pool = pool_of(network);
+  if (pool == nullptr) return false;
+  if (!pool->free.empty()) return true;
+  if (waits_for_.emplace(claim, network).second) pool->waiting.insert(claim);
+  return false;
+}
+
+NetworkAddress Addresses::take(const store::View& view, model::NetworkId network) {
+  Pool& pool = *pool_of(network);
+  pool.last = {*pool.free.next_after(pool.last.bits)};
+  pool.free.remove(pool.last.bits);
+  moved_.insert(network);
+  return {network, {pool.last, view.network(network)->subnet.prefix}};
+}
+
+Addresses::Pool* Addresses::pool_of(model::NetworkId network) {
+  const auto found = pools_.find(network);
+  return found == pools_.end() ? nullptr : &found->second;
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,73 @@
+// Gives tasks their addresses and services their virtual IPs, and takes them back.
+//
+// An address is taken exactly while a row lists it; the pools here are only an index of that. A
+// task gets all its addresses or none, so tasks that wait for two networks don't block each other.
+// It keeps them until it has ended and its node has removed the interfaces. A service keeps its
+// virtual IP on a network that it leaves until its last task there is gone.
+//
+// What can't be served waits in the full network's queue, and costs nothing until an address of
+// that network is free. A freed address is not given again in the same decision: a large decision
+// is committed in parts, and a new leader might inherit only the part with the new holder.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <map>
+#include <set>
+
+#include "core/allocator/number_pool.hpp"
+#include "core/planner/module.hpp"
+
+namespace skep::planner {
+
+// Any time above zero separates two decisions. This one also lets the nodes hear of the first.
+inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
+
+class Addresses final : public Module {
+ public:
+  std::string_view name() const override { return "addresses"; }
+  void reset(const store::View& view) override;
+  void follow(const store::View& view, const store::RowChange& change) override;
+  void decide(store::Draft& draft, model::WallTime now) override;
+  std::optional<model::WallTime> next_deadline() const override;
+
+ private:
+  using List = std::vector<model::NetworkAddress>;
+  // A task, or with slot 0 a service. Virtual IPs are served first, then low slots.
+  struct Claim {
+    uint64_t slot = 0;
+    model::IdBits id;
+    auto operator<=>(const Claim&) const = default;
+  };
+  struct Pool {
+    allocator::NumberPool free;
+    model::Ipv4 last;
+    std::set<Claim> waiting;
+    std::map<model::ServiceId, size_t> tasks;  // how many of each service have an address here
+  };
+
+  void follow_network(const store::Replaced<model::Network>& change);
+  void follow_service(const store::Replaced<model::Service>& change);
+  void follow_task(const store::View& view, const store::Replaced<model::Task>& change);
+  void follow_holder(const List& before, const List& after);
+
+  void reuse_freed(store::Draft& draft, model::WallTime now);
+  void serve(store::Draft& draft, Claim claim);
+  void serve_service(store::Draft& draft, model::Service service);
+  void serve_task(store::Draft& draft, model::Task task);
+  // Whether the network has a free address. If not, the claim is queued for one.
+  bool available(model::NetworkId network, Claim claim);
+  // Requires: available().
+  model::NetworkAddress take(const store::View& view, model::NetworkId network);
+  // Null for a network that was removed.
+  Pool* pool_of(model::NetworkId network);
+
+  std::map<model::NetworkId, Pool> pools_;
+  std::set<Claim> due_;
+  std::map<Claim, model::NetworkId> waits_for_;
+  std::set<model::NetworkId> moved_;                      // whose cursor is still to be written
+  List freed_;                                            // since the last decide()
+  std::deque<std::pair<model::WallTime, List>> delayed_;  // with the time they may be reused
+};
+
+}  // namespace skep::planner

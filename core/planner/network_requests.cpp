@@ -1,0 +1,127 @@
+// Requests about networks, each checked in full before the first row is put.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/network_requests.hpp"
+
+#include "core/allocator/networks.hpp"
+#include "core/model/networks.hpp"
+#include "core/model/validate.hpp"
+#include "core/planner/feature_level.hpp"
+#include "core/store/transaction_codec.hpp"
+
+namespace skep::planner {
+namespace {
+
+// The row is sent to every node, and written again whenever an address is allocated.
+constexpr size_t kNetworkRowBytesMax = 64 * 1024;
+
+bool is_node_local(std::string_view name) {
+  return name == "bridge" || name == "host" || name == "none";
+}
+
+tl::unexpected<Error> no_network(const std::string& name) {
+  return fail(ErrorKind::not_found, "network " + name + " not found");
+}
+
+// By id, then by name, then by a prefix of the id.
+Result<store::Row<model::Network>> find_target(const store::View& view,
+                                               const model::NetworkAttachment& attachment) {
+  const std::string& target = attachment.target;
+  if (auto network = view.network(model::network_of(attachment))) return network;
+  if (auto network = view.network_by_name(target)) return network;
+  std::vector<store::Row<model::Network>> matches;
+  if (const std::optional<model::IdBits> first = model::first_with_prefix(target)) {
+    view.walk_networks({*first}, [&](const store::Row<model::Network>& network) {
+      if (!network->id.str().starts_with(target)) return false;
+      matches.push_back(network);
+      return matches.size() < 2;
+    });
+  }
+  if (matches.empty()) return no_network(target);
+  if (matches.size() > 1) return fail(ErrorKind::invalid, "network " + target + " is ambiguous");
+  return matches.front();
+}
+
+bool uses_network(const store::View& view, const model::Service& service, model::NetworkId id) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  for (const model::NetworkAttachment& attachment : spec->task.networks) {
+    if (model::network_of(attachment) == id) return true;
+  }
+  // Only an update leaves wanted tasks on a network that the spec doesn't name.
+  if (!service.update_status) return false;
+  bool used = false;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    const bool wanted = task->desired <= model::TaskState::running && !task->ended();
+    used = used || (wanted && model::address_on(task->addresses, id) != nullptr);
+  });
+  return used;
+}
+
+}  // namespace
+
+Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
+                                        model::IdSource& ids) {
+  SKEP_TRY(model::validate_network_spec(spec));
+  SKEP_TRY(needs_level(draft, model::FeatureLevel::networks));
+  if (const std::string name = store::lower_case(spec.name);
+      is_node_local(name) || name == "ingress") {
+    return fail(ErrorKind::denied, name + " is a pre-defined network and cannot be created");
+  }
+  if (spec.driver != "overlay") {
+    return fail(ErrorKind::not_found, "plugin \"" + spec.driver + "\" not found");
+  }
+  if (draft.network_by_name(spec.name)) {
+    return fail(ErrorKind::conflict, "network with name " + spec.name + " already exists");
+  }
+  model::Network network;
+  network.id = model::NetworkId{ids.next()};
+  network.spec = std::move(spec);
+  if (store::encoded_bytes(store::upsert(network)) > kNetworkRowBytesMax) {
+    return fail(ErrorKind::too_large, "a network's labels and options are over 64 KiB");
+  }
+  SKEP_TRY(allocator::allocate_network(draft, network));
+  draft.put(network);
+  return network.id;
+}
+
+Status remove_network(store::Draft& draft, model::NetworkId id) {
+  const store::Row<model::Network> network = draft.network(id);
+  if (!network) return no_network(id.str());
+  if (network->ingress) {
+    return fail(ErrorKind::denied, "ingress is a pre-defined network and cannot be removed");
+  }
+  store::Row<model::Service> user;
+  draft.walk_services({}, [&](const store::Row<model::Service>& service) {
+    if (uses_network(draft, *service, id)) user = service;
+    return !user;
+  });
+  if (user) {
+    return fail(ErrorKind::conflict,
+                "network " + network->spec.name + " is in use by service " + user->name);
+  }
+  draft.erase(id);
+  return {};
+}
+
+Status resolve_networks(const store::View& view, model::TaskSpec& task) {
+  std::set<model::NetworkId> seen;
+  for (model::NetworkAttachment& attachment : task.networks) {
+    SKEP_TRY(model::refuse_local_network(attachment.target));
+    SKEP_TRY_ASSIGN(const store::Row<model::Network> network, find_target(view, attachment));
+    if (network->ingress) {
+      return fail(ErrorKind::invalid,
+                  "a service cannot be attached to the ingress network; publish a port instead");
+    }
+    if (!seen.insert(network->id).second) {
+      return fail(ErrorKind::invalid, "network " + network->spec.name + " is given twice");
+    }
+    attachment.target = network->id.str();
+  }
+  return {};
+}
+
+Status networking_is_readable(const store::View& view, const model::ServiceSpec& spec) {
+  if (spec.task.networks.empty() && (!spec.endpoint || spec.endpoint->ports.empty())) return {};
+  return needs_level(view, model::FeatureLevel::networks);
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,30 @@
+// Requests about networks, and the part of a service's requests that concerns them.
+//
+// A network gets its subnet and its VXLAN id in the request that creates it, so every stored network
+// is usable. As in requests.hpp, a request that fails leaves the draft as it was.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/id_source.hpp"
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+// Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
+// predefined name), conflict (the name is taken), not_found (the driver), exhausted (the pools).
+Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
+                                        model::IdSource& ids);
+
+// Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
+// gone. Errors: not_found, denied (ingress), conflict (a service or a wanted task uses it).
+Status remove_network(store::Draft& draft, model::NetworkId id);
+
+// Replaces each network's name or id prefix in `task` with the id. Errors: not_found, denied (a
+// node-local network), invalid (ingress, an ambiguous prefix, a network given twice).
+Status resolve_networks(const store::View& view, model::TaskSpec& task);
+
+// Whether all managers can read the spec's networks and ports. Errors: those of needs_level().
+Status networking_is_readable(const store::View& view, const model::ServiceSpec& spec);
+
+}  // namespace skep::planner

@@ -1,0 +1,230 @@
+// The row in agent.db is written before a driver creates anything, and removed last.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/cluster_network.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "daemon/agent/networks/translate.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+ClusterNetwork::ClusterNetwork(const NetworkSurroundings& surroundings, model::NetworkId id)
+    : around_(surroundings),
+      stored_{.id = id.str()},
+      peers_(
+          table_, around_.db,
+          [this](const auto& task) { return peer_of(task, around_.plane.self()); },
+          [this](auto change) {
+            return around_.plane.overlay().peers_apply(stored_.id, std::move(change));
+          }),
+      virtual_ips_(table_, around_.db, &virtual_ip_of,
+                   [this](auto change) {
+                     return around_.plane.overlay().vips_apply(stored_.id, std::move(change));
+                   }),
+      services_(
+          table_, around_.db,
+          [this](const auto& service) {
+            return balanced_service(service, table_, around_.ports_in_use);
+          },
+          [this](auto change) {
+            return around_.plane.balancer()->apply(scope(), std::move(change));
+          }),
+      woken_(around_.loop),
+      served_(around_.loop) {}
+
+// No other network may have this name.
+bool ClusterNetwork::is_ingress() const {
+  return stored_.name == drivers::kIngressScope;
+}
+
+std::string ClusterNetwork::scope() const {
+  return is_ingress() ? drivers::kIngressScope : stored_.id;
+}
+
+bool ClusterNetwork::wanted() const {
+  if (!is_ingress()) return !holders_.empty();
+  return feed_ == Feed::awaited || (feed_ == Feed::open && !table_.empty());
+}
+
+void ClusterNetwork::adopt(StoredNetwork stored) {
+  stored_ = std::move(stored);
+  present_ = true;
+}
+
+void ClusterNetwork::take(const endpoints::Change& change) {
+  const auto* entry = around_.plane.directory().find<endpoints::NetworkEntry>(change.topic.bits);
+  if (entry && !entry_) {
+    entry_ = *entry;
+    stored_.name = entry->spec.name;
+  }
+  feed_ = Feed::open;
+  const bool was_empty = table_.empty();
+  const std::vector<endpoints::Entry> touched = table_.apply(change);
+  for (const endpoints::Entry& one : touched) mark(one);
+  if (!is_ingress()) {
+    dns::ZoneChange names = zone_change(table_, touched);
+    names.zone = stored_.id;
+    names.name = stored_.name;
+    names.full = was_empty;
+    around_.plane.resolver().change(std::move(names));
+  }
+  wake();
+}
+
+void ClusterNetwork::mark(const endpoints::Entry& entry) {
+  const model::IdBits key = endpoints::key_of(entry);
+  const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
+  if (!task) {
+    virtual_ips_.mark(key);
+    services_.mark(key);
+    return;
+  }
+  peers_.mark(key);
+  services_.mark(task->service.bits);
+  if (table_.find<endpoints::TaskEntry>(key)) {
+    gone_.erase(task->id);
+  } else if (present_) {
+    gone_.insert(task->id);
+  }
+}
+
+void ClusterNetwork::close() {
+  if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
+}
+
+// Without agent.db, a task that holds a network is the only sign that the drivers may have it.
+void ClusterNetwork::hold(model::TaskId task) {
+  holders_.insert(task);
+  present_ = true;
+  wake();
+}
+
+void ClusterNetwork::release(model::TaskId task) {
+  holders_.erase(task);
+  wake();
+}
+
+void ClusterNetwork::wake() {
+  ++wakes_;
+  woken_.notify();
+}
+
+void ClusterNetwork::resend() {
+  created_ = false;
+  wake();
+}
+
+asio::awaitable<Status> ClusterNetwork::ready() {
+  if (!entry_) {
+    co_return fail(ErrorKind::unavailable,
+                   "waiting for the managers to describe network " + stored_.id);
+  }
+  if (!outcome_) wake();
+  const uint64_t wakes = wakes_;
+  while (wakes_served_ < wakes) co_await served_.changed();
+  if (outcome_) co_return Status();
+  co_return fail(ErrorKind::unavailable,
+                 "network " + stored_.name + ": " + outcome_.error().message);
+}
+
+asio::awaitable<void> ClusterNetwork::run() {
+  std::chrono::milliseconds delay = around_.options.retry_first;
+  while (true) {
+    const uint64_t wakes = wakes_;
+    Status outcome = co_await reconcile();
+    if (!outcome && (outcome_ || outcome_.error().message != outcome.error().message)) {
+      spdlog::warn("agent: network {}: {}", stored_.name, outcome.error().message);
+    }
+    outcome_ = std::move(outcome);
+    wakes_served_ = wakes;
+    served_.notify();
+    if (!outcome_) created_ = false;
+    if (wakes != wakes_) continue;
+    if (feed_ == Feed::closed && holders_.empty() && !present_) break;
+    if (outcome_) {
+      delay = around_.options.retry_first;
+      co_await woken_.changed();
+    } else {
+      co_await woken_.changed_within(delay);
+      delay = std::min(delay * 2, around_.options.retry_max);
+    }
+  }
+  around_.plane.resolver().remove_zone(stored_.id);
+}
+
+asio::awaitable<Status> ClusterNetwork::reconcile() {
+  if (!wanted()) {
+    if (present_) SKEP_CO_TRY(co_await remove());
+    co_return Status();
+  }
+  if (!entry_ || around_.plane.directory().empty()) co_return Status();
+  SKEP_CO_TRY(co_await around_.plane.prepare());
+  if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
+  co_return co_await send();
+}
+
+asio::awaitable<Status> ClusterNetwork::create() {
+  const model::Ipv4 local = around_.plane.own_address();
+  if (!local) {
+    co_return fail(ErrorKind::unimplemented,
+                   "not implemented yet: tunnels of a node that has joined by an IPv6 address");
+  }
+  peers_.mark_all();
+  virtual_ips_.mark_all();
+  services_.mark_all();
+  present_ = true;
+  // A network that is stored already writes nothing, so it goes on when the disk is full.
+  if (stored_.handle.empty()) SKEP_CO_TRY(around_.db.put(stored_));
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
+                     co_await around_.plane.overlay().create(network_request(*entry_, local)));
+  if (std::exchange(stored_.handle, made.handle) != made.handle) {
+    SKEP_CO_TRY(around_.db.put(stored_));
+  }
+  SKEP_CO_TRY_ASSIGN(std::string fabric, co_await around_.plane.overlay().fabric(stored_.id));
+  SKEP_CO_TRY(co_await around_.plane.balancer()->fabric_set(scope(), std::move(fabric)));
+  if (!is_ingress()) co_return Status();
+  // Published ports lead through the bridge to this node's tasks.
+  SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await around_.bridge.device());
+  drivers::BalancerEndpoint node{
+      .scope = scope(), .endpoint = "node", .interface = bridge.name, .address = bridge.address};
+  co_return co_await around_.plane.balancer()->endpoint_attach(std::move(node));
+}
+
+asio::awaitable<Status> ClusterNetwork::send() {
+  const uint64_t wakes = wakes_;
+  // Tasks that go while we send are still backends afterwards: the next round cuts them.
+  const std::set<model::TaskId> gone = gone_;
+  if (!is_ingress()) {
+    SKEP_CO_TRY(co_await peers_.send());
+    SKEP_CO_TRY(co_await virtual_ips_.send());
+  }
+  const Status balanced = co_await services_.send();
+  // Internal: the balancer refused some services, and the others are in force.
+  if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
+  for (const model::TaskId task : gone) {
+    if (!gone_.contains(task)) continue;
+    SKEP_CO_TRY(co_await around_.plane.balancer()->cut(scope(), task.str()));
+    gone_.erase(task);
+    if (wakes != wakes_) break;  // withdrawing a backend is more urgent
+  }
+  co_return balanced;
+}
+
+asio::awaitable<Status> ClusterNetwork::remove() {
+  created_ = false;
+  gone_.clear();
+  if (drivers::BalancerDriver* balancer = around_.plane.balancer()) {
+    SKEP_CO_TRY(co_await balancer->release(scope()));
+  }
+  SKEP_CO_TRY(co_await around_.plane.overlay().remove(stored_.id));
+  SKEP_CO_TRY(around_.db.remove_network(stored_.id));
+  stored_.handle.clear();
+  present_ = false;
+  co_return Status();
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,95 @@
+// One network of the cluster on this node: a coroutine that reconciles the drivers with its topic.
+//
+// An overlay exists here while a task holds it; `ingress` exists while any port is published. Each
+// round creates what is missing and sends what has changed, peers before backends. A round that
+// fails is repeated with a growing delay.
+//
+// After a restart of skepd the topic is unknown until the managers answer. Until then nothing is
+// sent, so the kernel and the resolver go on with what they have. All on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+
+#include "daemon/agent/networks/data_plane.hpp"
+#include "daemon/agent/networks/local_network.hpp"
+
+namespace skep::agent {
+
+// Owned by ClusterNetworks, which outlives its networks.
+struct NetworkSurroundings {
+  boost::asio::any_io_executor loop;
+  const AgentOptions& options;
+  AgentDb& db;
+  DataPlane& plane;
+  LocalNetwork& bridge;
+  const std::set<model::Port>& ports_in_use;
+};
+
+class ClusterNetwork {
+ public:
+  ClusterNetwork(const NetworkSurroundings& surroundings, model::NetworkId id);
+  ClusterNetwork(const ClusterNetwork&) = delete;
+  ClusterNetwork& operator=(const ClusterNetwork&) = delete;
+
+  // Ends when the topic is closed, no task holds the network, and nothing of it is left here.
+  boost::asio::awaitable<void> run();
+
+  // An earlier skepd left this row.
+  void adopt(StoredNetwork stored);
+  // A change of its topic. The directory must be up to date.
+  void take(const endpoints::Change& change);
+  // The managers send no more of it. Tasks that still hold it keep the last state.
+  void close();
+  void hold(model::TaskId task);
+  void release(model::TaskId task);
+  // Starts a round, because something that all networks share has changed.
+  void wake();
+  // The next round assumes nothing about the drivers.
+  void resend();
+
+  // Returns when the drivers have all that was taken so far. Requires: the caller's task holds the
+  // network. Errors: unavailable, with the reason.
+  boost::asio::awaitable<Status> ready();
+
+  bool is_ingress() const;
+  // Whether it is to exist on this node.
+  bool wanted() const;
+  // Whether the drivers may have something of it.
+  bool present() const { return present_; }
+  // The balancer's name for it.
+  std::string scope() const;
+  const StoredNetwork& stored() const { return stored_; }
+  const endpoints::Table& table() const { return table_; }
+
+ private:
+  enum class Feed : uint8_t { awaited, open, closed };
+
+  boost::asio::awaitable<Status> reconcile();
+  boost::asio::awaitable<Status> create();
+  boost::asio::awaitable<Status> send();
+  boost::asio::awaitable<Status> remove();
+  void mark(const endpoints::Entry& entry);
+
+  const NetworkSurroundings& around_;
+  StoredNetwork stored_;
+  std::optional<endpoints::NetworkEntry> entry_;  // kept when the directory drops it
+  Feed feed_ = Feed::awaited;
+  endpoints::Table table_;
+  std::set<model::TaskId> holders_;
+  NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
+  NumberedSet<endpoints::ServiceEntry, drivers::NamedAddress> virtual_ips_;
+  NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
+  std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
+  bool present_ = false;
+  bool created_ = false;  // by this skepd, in the drivers as they run now
+  uint64_t wakes_ = 0;
+  uint64_t wakes_served_ = 0;  // those that came before the last finished round began
+  Status outcome_;             // of that round
+  Signal woken_;
+  Signal served_;
+};
+
+}  // namespace skep::agent

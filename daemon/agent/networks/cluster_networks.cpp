@@ -1,0 +1,182 @@
+// A driver asks for its restore plan whenever it was started: that is how its restart is noticed.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/cluster_networks.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+namespace {
+
+void warn_of_restore(const Status& done) {
+  if (done || done.error().kind == ErrorKind::unimplemented) return;
+  spdlog::warn("agent: cluster networks are not restored yet: {}", done.error().message);
+}
+
+}  // namespace
+
+ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions& options,
+                                 AgentDb& db, NetworkDrivers drivers, LocalNetwork& bridge,
+                                 CoroutineGroup& background, Callbacks callbacks)
+    : background_(background),
+      callbacks_(std::move(callbacks)),
+      plane_(loop, std::move(drivers), db, [this] { return balancer_plan(); }),
+      around_{loop, options, db, plane_, bridge, in_use_.ports()},
+      removed_(loop) {}
+
+asio::awaitable<Status> ClusterNetworks::start() {
+  if (!plane_.configured()) co_return Status();
+  SKEP_CO_TRY_ASSIGN(std::vector<StoredNetwork> rows, around_.db.networks());
+  for (StoredNetwork& row : rows) {
+    if (const auto id = model::NetworkId::parse(row.id)) network(*id).adopt(std::move(row));
+  }
+  drivers::RestoreSource source = [this] { return overlay_plan(); };
+  warn_of_restore(co_await plane_.overlay().restore_from(std::move(source)));
+  warn_of_restore(co_await plane_.prepare());
+  started_ = true;
+  for (const auto& [id, network] : networks_) background_.start(run(id));
+  background_.start(watch_ports());
+  co_return Status();
+}
+
+drivers::RestorePlan ClusterNetworks::overlay_plan() {
+  resend();
+  drivers::RestorePlan plan{.ids = std::vector<std::string>()};
+  const auto add = [&plan](const std::string& id, const std::string& handle) {
+    plan.ids->push_back(id);
+    if (!handle.empty()) plan.objects.push_back({id, handle});
+  };
+  for (const auto& [id, network] : networks_) {
+    if (network.present() || network.wanted()) add(id.str(), network.stored().handle);
+  }
+  const LocalNetwork::KnownEndpoints known = callbacks_.endpoints();
+  for (const StoredEndpoint& endpoint : known.endpoints) add(endpoint.endpoint, endpoint.handle);
+  if (!known.all) plan.ids.reset();
+  return plan;
+}
+
+drivers::RestorePlan ClusterNetworks::balancer_plan() {
+  resend();
+  drivers::RestorePlan plan{.ids = std::vector<std::string>()};
+  for (const auto& [id, network] : networks_) {
+    if (!network.present() && !network.wanted()) continue;
+    plan.objects.push_back({network.scope(), "null"});
+    plan.ids->push_back(network.scope());
+  }
+  if (!callbacks_.endpoints().all) plan.ids.reset();
+  return plan;
+}
+
+asio::awaitable<void> ClusterNetworks::end_restore() {
+  if (!plane_.configured()) co_return;
+  if (drivers::BalancerDriver* balancer = plane_.balancer()) {
+    warn_of_restore(co_await balancer->restore_done(balancer_plan().ids.value()));
+  }
+  warn_of_restore(co_await plane_.overlay().restore_done(overlay_plan().ids.value()));
+  resend();  // what was created meanwhile wasn't named
+}
+
+void ClusterNetworks::resend() {
+  plane_.resend_nodes();
+  for (auto& [id, network] : networks_) network.resend();
+  callbacks_.driver_started();
+}
+
+void ClusterNetworks::take(const NetworkNews& news) {
+  informed_ = true;
+  for (const endpoints::Change& change : news.changes) {
+    if (change.topic != endpoints::kDirectory) continue;
+    const model::Ipv4 before = plane_.own_address();
+    plane_.take(change, news.self);
+    if (plane_.own_address() != before) resend();
+    for (auto& [id, network] : networks_) network.wake();
+  }
+  if (!plane_.configured()) return;
+  for (const endpoints::Change& change : news.changes) {
+    if (change.topic == endpoints::kDirectory) continue;
+    ClusterNetwork& changed = network(change.topic);
+    changed.take(change);
+    if (changed.is_ingress()) ingress_ = change.topic;
+  }
+  for (auto& [id, network] : networks_) {
+    if (!news.followed.contains(id)) network.close();
+  }
+}
+
+ClusterNetwork& ClusterNetworks::network(model::NetworkId id) {
+  const auto [at, is_new] = networks_.try_emplace(id, around_, id);
+  if (is_new && started_) background_.start(run(id));
+  return at->second;
+}
+
+asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
+  co_await networks_.at(id).run();
+  const bool was_ingress = networks_.at(id).is_ingress();
+  networks_.erase(id);
+  if (ingress_ == id) ingress_ = {};
+  // That of an earlier cluster had the same scope in the balancer as the present one.
+  if (was_ingress && ingress_) networks_.at(ingress_).resend();
+  removed_.notify();
+}
+
+asio::awaitable<void> ClusterNetworks::watch_ports() {
+  Signal never(around_.loop);
+  bool warned = false;
+  while (true) {
+    co_await never.changed_within(PortsInUse::kLookPeriod);
+    std::set<model::Port> published;
+    if (ingress_) {
+      for (const auto* service : networks_.at(ingress_).table().all<endpoints::ServiceEntry>()) {
+        for (const auto& port : service->ports) published.insert({port.published, port.protocol});
+      }
+    }
+    const Result<bool> changed = co_await in_use_.look(std::move(published));
+    if (!changed && !warned) spdlog::warn("agent: {}", changed.error().message);
+    warned = !changed;
+    if (!changed.value_or(false)) continue;
+    if (ingress_) networks_.at(ingress_).resend();
+    if (around_.options.description_changed) around_.options.description_changed();
+  }
+}
+
+std::vector<model::Network> ClusterNetworks::list() const {
+  std::vector<model::Network> all;
+  for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) all.push_back(*entry);
+  return all;
+}
+
+std::string ClusterNetworks::name_of(model::NetworkId id) const {
+  const auto found = networks_.find(id);
+  const bool named = found != networks_.end() && !found->second.stored().name.empty();
+  return named ? found->second.stored().name : id.str();
+}
+
+std::vector<model::PortConfig> ClusterNetworks::ports_of(model::ServiceId service) const {
+  if (!ingress_) return {};
+  const auto* entry = networks_.at(ingress_).table().find<endpoints::ServiceEntry>(service.bits);
+  return entry ? entry->ports : std::vector<model::PortConfig>();
+}
+
+bool ClusterNetworks::awaits_ports() const {
+  return !informed_ &&
+         std::ranges::any_of(networks_, [](const auto& one) { return one.second.is_ingress(); });
+}
+
+asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds limit) {
+  const auto deadline = std::chrono::steady_clock::now() + limit;
+  while (!networks_.empty()) {
+    const auto left = deadline - std::chrono::steady_clock::now();
+    if (left <= left.zero()) {
+      co_return fail(ErrorKind::unavailable,
+                     "network " + name_of(networks_.begin()->first) + " could not be removed yet");
+    }
+    co_await removed_.changed_within(left);
+  }
+  co_return Status();
+}
+
+}  // namespace skep::agent

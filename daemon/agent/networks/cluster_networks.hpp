@@ -1,0 +1,77 @@
+// The cluster's networks on this node: hands each its part of the feed, and restores their drivers.
+//
+// A network has an object here while the managers send its topic, a task holds it, or something of
+// it is left in a driver. A node without an overlay driver keeps the directory only. On the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <map>
+#include <set>
+#include <vector>
+
+#include "daemon/agent/coroutine_group.hpp"
+#include "daemon/agent/networks/cluster_network.hpp"
+#include "daemon/agent/networks/ports_in_use.hpp"
+
+namespace skep::agent {
+
+class ClusterNetworks {
+ public:
+  struct Callbacks {
+    // The overlay endpoints of this node's tasks.
+    std::function<LocalNetwork::KnownEndpoints()> endpoints;
+    // A driver was started, and may not know the tasks that are attached.
+    std::function<void()> driver_started;
+  };
+
+  // All references must outlive this object, and it must outlive the coroutines of `background`.
+  ClusterNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
+                  NetworkDrivers drivers, LocalNetwork& bridge, CoroutineGroup& background,
+                  Callbacks callbacks);
+
+  // Hands the drivers what agent.db remembers, and starts reconciling. Once, after the stored
+  // tasks have taken hold of their networks. Errors: the database's.
+  boost::asio::awaitable<Status> start();
+  // Lets the drivers remove what isn't known, if the endpoints weren't all known at start().
+  boost::asio::awaitable<void> end_restore();
+
+  void take(const NetworkNews& news);
+  // Whether take() was called since the start.
+  bool informed() const { return informed_; }
+
+  // Creates the object if need be. Valid while a task holds it. Requires: plane().configured().
+  ClusterNetwork& network(model::NetworkId id);
+  DataPlane& plane() { return plane_; }
+
+  // All networks of the cluster, as last heard.
+  std::vector<model::Network> list() const;
+  // A network's name, or its id while that isn't known.
+  std::string name_of(model::NetworkId id) const;
+  std::vector<model::PortConfig> ports_of(model::ServiceId service) const;
+  // Ports were published before this start, and the managers haven't said yet which.
+  bool awaits_ports() const;
+  const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }
+  // Waits until no network is left here. Errors: unavailable after `limit`.
+  boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit);
+
+ private:
+  boost::asio::awaitable<void> run(model::NetworkId id);
+  boost::asio::awaitable<void> watch_ports();
+  drivers::RestorePlan overlay_plan();
+  drivers::RestorePlan balancer_plan();
+  void resend();
+
+  CoroutineGroup& background_;
+  Callbacks callbacks_;
+  PortsInUse in_use_;
+  DataPlane plane_;
+  NetworkSurroundings around_;
+  std::map<model::NetworkId, ClusterNetwork> networks_;
+  model::NetworkId ingress_;  // of the present cluster; none before its topic has come
+  bool started_ = false;
+  bool informed_ = false;
+  Signal removed_;
+};
+
+}  // namespace skep::agent

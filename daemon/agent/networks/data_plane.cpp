@@ -1,0 +1,60 @@
+// Networks reconcile side by side, so prepare() takes a lock.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/data_plane.hpp"
+
+#include <spdlog/spdlog.h>
+
+namespace skep::agent {
+
+DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
+                     drivers::RestoreSource scopes)
+    : drivers_(std::move(drivers)),
+      scopes_(std::move(scopes)),
+      nodes_(
+          directory_, db,
+          [](const auto& node) {
+            return drivers::NamedAddress{node.id.str(), node.address.str()};
+          },
+          [this](auto change) { return overlay().nodes_apply(std::move(change)); }),
+      locks_(std::move(loop)) {}
+
+DataPlane::~DataPlane() {
+  if (drivers_.overlay) drivers_.overlay->forget_source();
+  if (balancer_) balancer_->forget_source();
+}
+
+Status DataPlane::usable() const {
+  if (!configured()) {
+    return fail(ErrorKind::unavailable,
+                "this node has no overlay driver; add [plugins.net-vxlan] to its configuration");
+  }
+  SKEP_TRY(drivers_.balancer());
+  return {};
+}
+
+boost::asio::awaitable<Status> DataPlane::prepare() {
+  SKEP_CO_TRY(usable());
+  const NameLocks::Held lock = co_await locks_.hold("prepare");
+  if (!balancer_) {
+    SKEP_CO_TRY_ASSIGN(balancer_, drivers_.balancer());
+    const Status back = co_await balancer_->restore_from(scopes_);
+    if (!back) spdlog::warn("agent: the balancer is not restored yet: {}", back.error().message);
+  }
+  // Until the managers have answered after a start, the nodes in the kernel are the best we have.
+  if (directory_.empty()) co_return Status();
+  co_return co_await nodes_.send();
+}
+
+void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
+  self_ = self;
+  for (const endpoints::Entry& entry : directory_.apply(change)) {
+    if (const auto* node = std::get_if<endpoints::NodeEntry>(&entry)) nodes_.mark(node->id.bits);
+  }
+}
+
+model::Ipv4 DataPlane::own_address() const {
+  const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
+  return node ? node->address : model::Ipv4();
+}
+
+}  // namespace skep::agent

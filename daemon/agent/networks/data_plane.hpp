@@ -1,0 +1,56 @@
+// What all cluster networks of this node share: the drivers, and the directory of networks and nodes.
+//
+// prepare() comes before every use of a driver. It takes up a balancer that became ready late, and
+// opens the tunnels to the cluster's nodes. All on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <set>
+
+#include "daemon/agent/name_locks.hpp"
+#include "daemon/agent/networks/network_drivers.hpp"
+#include "daemon/agent/networks/numbered_set.hpp"
+
+namespace skep::agent {
+
+class DataPlane {
+ public:
+  // `scopes` names the balancer's objects, at its first use and whenever it was restarted.
+  DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
+            drivers::RestoreSource scopes);
+  ~DataPlane();
+
+  // Whether an overlay driver is configured. Without one the node has no cluster networks.
+  bool configured() const { return drivers_.overlay != nullptr; }
+  // Whether both drivers are there. Errors: unavailable, saying which one is missing.
+  Status usable() const;
+  // Errors: those of usable(), and the overlay driver's.
+  boost::asio::awaitable<Status> prepare();
+
+  // Require: configured().
+  drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
+  dns::Resolver& resolver() const { return *drivers_.resolver; }
+  // Null until prepare() has found one.
+  drivers::BalancerDriver* balancer() const { return balancer_; }
+
+  // Takes a change of the directory; `self` is this node.
+  void take(const endpoints::Change& change, model::NodeId self);
+  // The overlay driver may have forgotten the nodes.
+  void resend_nodes() { nodes_.mark_all(); }
+  const endpoints::Table& directory() const { return directory_; }
+  model::NodeId self() const { return self_; }
+  // Where this node's tunnels end; none if the directory doesn't say.
+  model::Ipv4 own_address() const;
+
+ private:
+  NetworkDrivers drivers_;
+  drivers::RestoreSource scopes_;
+  drivers::BalancerDriver* balancer_ = nullptr;
+  endpoints::Table directory_;
+  model::NodeId self_;
+  NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
+  NameLocks locks_;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,77 @@
+// The kernel prints an address as 32-bit words of network order, read in the machine's order.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/kernel_tables.hpp"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include <algorithm>
+#include <bit>
+#include <cstdio>
+#include <fstream>
+#include <string>
+
+namespace skep::agent {
+namespace {
+
+// Routes are part of the node's row. A router's full table must not go there.
+constexpr size_t kRoutesMax = 256;
+
+bool is_loopback(const char* hex) {
+  in6_addr address{};
+  uint32_t* words = address.s6_addr32;
+  const int count = std::sscanf(hex, "%8x%8x%8x%8x", words, words + 1, words + 2, words + 3);
+  if (count == 4 && !IN6_IS_ADDR_V4MAPPED(&address)) return IN6_IS_ADDR_LOOPBACK(&address);
+  return ntohl(words[count == 4 ? 3 : 0]) >> 24 == IN_LOOPBACKNET;
+}
+
+void add_listeners(std::istream& table, model::PortProtocol protocol,
+                   std::set<model::Port>& found) {
+  const bool tcp = protocol == model::PortProtocol::tcp;
+  for (std::string line; std::getline(table, line);) {
+    char address[33];
+    uint16_t port = 0;
+    unsigned state = 0;
+    if (std::sscanf(line.c_str(), "%*u: %32[0-9A-F]:%hx %*s %x", address, &port, &state) != 3) {
+      continue;  // the heading
+    }
+    // TCP's listeners come first, before any number of connections. UDP's are "closed".
+    if (tcp && state != TCP_LISTEN) return;
+    if ((tcp || state == TCP_CLOSE) && !is_loopback(address)) found.insert({port, protocol});
+  }
+}
+
+}  // namespace
+
+Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports) {
+  std::set<model::Port> found;
+  for (const model::PortProtocol protocol : {model::PortProtocol::tcp, model::PortProtocol::udp}) {
+    const auto of_protocol = [&](model::Port port) { return port.protocol == protocol; };
+    if (std::ranges::none_of(ports, of_protocol)) continue;
+    const std::string path = "/proc/thread-self/net/" + std::string(protocol_name(protocol));
+    std::ifstream ipv4(path);
+    if (!ipv4) return fail(ErrorKind::internal, "can't read " + path);
+    add_listeners(ipv4, protocol, found);
+    std::ifstream ipv6(path + "6");  // missing when IPv6 is switched off
+    add_listeners(ipv6, protocol, found);
+  }
+  std::erase_if(found, [&](model::Port port) { return !ports.contains(port); });
+  return found;
+}
+
+std::vector<model::Cidr> machine_routes() {
+  std::set<model::Cidr> routes;
+  std::ifstream table("/proc/thread-self/net/route");
+  for (std::string line; routes.size() < kRoutesMax && std::getline(table, line);) {
+    uint32_t destination = 0;
+    uint32_t mask = 0;
+    if (std::sscanf(line.c_str(), "%*s %x %*x %*x %*d %*d %*d %x", &destination, &mask) != 2)
+      continue;
+    // VPNs replace the default route by its two halves.
+    const auto prefix = static_cast<uint8_t>(std::popcount(mask));
+    if (destination != 0 && prefix > 1) routes.insert({{ntohl(destination)}, prefix});
+  }
+  return {routes.begin(), routes.end()};
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,23 @@
+// The listening sockets and the routes of the calling thread's network namespace, read from /proc.
+//
+// /proc is used because every kernel has it; sock_diag needs modules that may be missing.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <set>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::agent {
+
+// Those of `ports` on which a socket takes clients from other machines; a socket on a loopback
+// address doesn't count. Blocks for milliseconds. Errors: internal when /proc can't be read.
+Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
+
+// The first 256 IPv4 routes of the main table, sorted, without the default route. None when /proc
+// can't be read. Doesn't block.
+std::vector<model::Cidr> machine_routes();
+
+}  // namespace skep::agent

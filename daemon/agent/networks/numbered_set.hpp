@@ -1,0 +1,91 @@
+// Keeps one numbered set of a driver (peers, virtual IPs, services, nodes) up to date.
+//
+// The owner marks the keys that changed; send() looks their entries up and hands the driver one
+// difference, however many changes came meanwhile. After any failure nothing is assumed about the
+// driver, and the next send() is the full set. Numbers come from agent.db, never from a manager:
+// a driver ignores a number that isn't higher than its own. On the loop; one send() at a time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <functional>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "core/endpoints/table.hpp"
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/drivers/numbered_change.hpp"
+
+namespace skep::agent {
+
+// `Source` is a kind of entry of the feed, `Entry` what the driver is given for it.
+template <class Source, class Entry>
+class NumberedSet {
+ public:
+  using Change = drivers::NumberedChange<Entry>;
+  // nullopt: the driver is not to have an entry for this source.
+  using Translate = std::function<std::optional<Entry>(const Source&)>;
+  using Apply = std::function<boost::asio::awaitable<Result<int64_t>>(Change)>;
+
+  // `table` and `db` must outlive the set.
+  NumberedSet(const endpoints::Table& table, AgentDb& db, Translate translate, Apply apply)
+      : table_(table), db_(db), translate_(std::move(translate)), apply_(std::move(apply)) {}
+
+  void mark(model::IdBits key) {
+    if (!all_marked_) marked_.insert(key);
+  }
+  void mark_all() { all_marked_ = true; }
+
+  // Does nothing when nothing is marked. Errors: the driver's.
+  boost::asio::awaitable<Status> send() {
+    if (!all_marked_ && marked_.empty()) co_return Status();
+    Status sent = co_await send_marked();
+    if (!sent && sent.error().kind == ErrorKind::precondition) {
+      mark_all();
+      sent = co_await send_marked();
+    }
+    if (!sent) mark_all();
+    co_return sent;
+  }
+
+ private:
+  boost::asio::awaitable<Status> send_marked() {
+    const int64_t generation = db_.next_generation(in_force_);
+    Change change = take_marked();
+    change.generation = generation;
+    SKEP_CO_TRY_ASSIGN(in_force_, co_await apply_(std::move(change)));
+    if (in_force_ == generation) co_return Status();
+    // agent.db was lost, and the driver remembers its numbers.
+    co_return fail(ErrorKind::precondition, "the driver stays at another generation");
+  }
+
+  Change take_marked() {
+    Change change;
+    const auto add = [&](const Source* source) {
+      std::optional<Entry> entry = source ? translate_(*source) : std::nullopt;
+      if (entry) change.upsert.push_back(std::move(*entry));
+      return entry.has_value();
+    };
+    const std::set<model::IdBits> keys = std::exchange(marked_, {});
+    if (std::exchange(all_marked_, false)) {
+      for (const Source* source : table_.all<Source>()) add(source);
+      return change;
+    }
+    change.base_generation = in_force_;
+    for (const model::IdBits key : keys) {
+      if (!add(table_.find<Source>(key))) change.remove.push_back(model::id_text(key));
+    }
+    return change;
+  }
+
+  const endpoints::Table& table_;
+  AgentDb& db_;
+  Translate translate_;
+  Apply apply_;
+  int64_t in_force_ = 0;
+  bool all_marked_ = true;
+  std::set<model::IdBits> marked_;
+};
+
+}  // namespace skep::agent

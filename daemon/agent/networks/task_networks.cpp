@@ -1,0 +1,275 @@
+// The order is network, endpoint, interface, balancer, names; and back.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/task_networks.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/networks/endpoint_steps.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+namespace {
+
+// nullopt for an endpoint on the bridge, whose id has another form.
+std::optional<model::NetworkId> overlay_of(const StoredEndpoint& endpoint) {
+  return model::NetworkId::parse(endpoint.network);
+}
+
+bool has_interfaces(model::TaskState state) {
+  return state >= model::TaskState::ready && state <= model::TaskState::running;
+}
+
+}  // namespace
+
+TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
+                           NetworkDrivers drivers, CoroutineGroup& background)
+    : options_(options),
+      background_(background),
+      namespaces_(options.run_dir + "/netns"),
+      bridge_(loop, drivers.local, db, options),
+      cluster_(loop, options, db, std::move(drivers), bridge_, background,
+               {[this] { return overlay_endpoints(); }, [this] { driver_started(); }}),
+      locks_(loop),
+      changed_(loop) {}
+
+asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks) {
+  all_known_ = !tasks.empty();
+  for (const StoredTask& task : tasks) {
+    if (task.endpoints.empty()) continue;
+    book(task.assigned, task.endpoints).attached = has_interfaces(task.status.state);
+  }
+  std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
+  co_await bridge_.restore(std::move(known));
+  SKEP_CO_TRY(co_await cluster_.start());
+  if (cluster_.plane().configured()) background_.start(keep_attached());
+  co_return Status();
+}
+
+// Before any task begins: a new one must not be given an address that is in use.
+asio::awaitable<void> TaskNetworks::take_stock(std::vector<AssignedTask> tasks) {
+  std::vector<std::string> kept;
+  for (const AssignedTask& task : tasks) {
+    const model::TaskId id = task.task.id;
+    Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), "eth0");
+    if (!has && has.error().kind == ErrorKind::not_found) continue;
+    const StoredEndpoint planned = reserve(task).front();
+    kept.push_back(planned.endpoint);
+    tasks_.at(id).attached = has_interfaces(task.task.status.state);
+    Result<StoredEndpoint> adopted = has.map([&](const auto&) { return planned; });
+    if (has) adopted = co_await bridge_.adopt(planned, std::move(has->cidr), std::move(has->mac));
+    if (adopted) {
+      tasks_.at(id).endpoints.front() = std::move(*adopted);
+    } else {
+      spdlog::info("agent: the address of task {} is not taken over: {}", id.str(),
+                   adopted.error().message);
+    }
+  }
+  all_known_ = true;
+  co_await bridge_.end_restore(std::move(kept));
+  co_await cluster_.end_restore();
+}
+
+void TaskNetworks::take(const NetworkNews& news) {
+  if (!cluster_.informed()) changed_.notify();
+  cluster_.take(news);
+}
+
+TaskNetworks::Endpoints TaskNetworks::reserve(const AssignedTask& task) {
+  const model::TaskId id = task.task.id;
+  if (knows(id)) return tasks_.at(id).endpoints;
+  Endpoints endpoints = {bridge_.planned(id)};
+  for (const model::NetworkAddress& one : task.task.addresses) {
+    endpoints.push_back(
+        {.network = one.network.str(),
+         .endpoint = sha256_hex("endpoint " + one.network.str() + " of " + id.str()),
+         .address = one.address.str(),
+         .mac = mac_of(one.address.address)});
+  }
+  return book(task, std::move(endpoints)).endpoints;
+}
+
+TaskNetworks::Booking& TaskNetworks::book(const AssignedTask& task, Endpoints endpoints) {
+  const model::TaskId id = task.task.id;
+  dns::Client client{id.str(), namespace_path(id)};
+  const auto stack = task.service_labels.find(endpoints::kStackLabel);
+  if (stack != task.service_labels.end()) client.stack = stack->second;
+  if (task.spec->container.dns) client.upstreams = task.spec->container.dns->nameservers;
+  for (const StoredEndpoint& endpoint : endpoints) {
+    const std::optional<model::NetworkId> overlay = overlay_of(endpoint);
+    if (!overlay || !cluster_.plane().configured()) continue;
+    client.zones.push_back(endpoint.network);
+    cluster_.network(*overlay).hold(id);
+  }
+  return tasks_[id] = {std::move(endpoints), std::move(client)};
+}
+
+asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
+  const NameLocks::Held lock = co_await locks_.hold(task.str());
+  co_return co_await namespaces_.create(task.str());
+}
+
+asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
+  const NameLocks::Held lock = co_await locks_.hold(id.str());
+  Booking& task = tasks_.at(id);
+  // Tasks of different overlays must not meet on the bridge instead.
+  const drivers::JoinRequest join{.netns = task.client.netns,
+                                  .isolated = task.endpoints.size() > 1};
+  SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
+  SKEP_CO_TRY(co_await attach_overlays(task));
+  task.attached = true;
+  co_return task.endpoints;
+}
+
+asio::awaitable<Status> TaskNetworks::attach_overlays(Booking& task) {
+  if (task.endpoints.size() == 1) co_return Status();
+  DataPlane& plane = cluster_.plane();
+  SKEP_CO_TRY(co_await plane.prepare());
+  for (size_t number = 1; number < task.endpoints.size(); ++number) {
+    StoredEndpoint& endpoint = task.endpoints[number];
+    SKEP_CO_TRY(co_await cluster_.network(overlay_of(endpoint).value()).ready());
+    SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
+    const drivers::JoinRequest join{.network = endpoint.network,
+                                    .endpoint = endpoint.endpoint,
+                                    .netns = task.client.netns,
+                                    .interface = "eth" + std::to_string(number),
+                                    .default_route = false};
+    SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
+    const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
+                                             interface,        endpoint.address,  endpoint.mac};
+    SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));
+  }
+  co_return co_await plane.resolver().attach(task.client);
+}
+
+asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
+  const NameLocks::Held lock = co_await locks_.hold(id.str());
+  if (!knows(id)) co_return Status();
+  Booking& task = tasks_.at(id);
+  task.attached = false;
+  if (!task.client.zones.empty()) cluster_.plane().resolver().detach(task.client.task);
+  while (task.endpoints.size() > 1) {
+    if (cluster_.plane().configured()) {
+      SKEP_CO_TRY(co_await detach_overlay(task.endpoints.back(), task.client.netns));
+      cluster_.network(overlay_of(task.endpoints.back()).value()).release(id);
+    }
+    task.endpoints.pop_back();
+  }
+  SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
+  SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
+  tasks_.erase(id);
+  co_return Status();
+}
+
+asio::awaitable<Status> TaskNetworks::detach_overlay(StoredEndpoint endpoint, std::string netns) {
+  if (drivers::BalancerDriver* balancer = cluster_.plane().balancer()) {
+    SKEP_CO_TRY(co_await balancer->endpoint_detach(endpoint.network, endpoint.endpoint));
+  }
+  co_return co_await remove_endpoint(cluster_.plane().overlay(), endpoint, std::move(netns));
+}
+
+void TaskNetworks::driver_started() {
+  attach_again_ = true;
+  changed_.notify();
+}
+
+asio::awaitable<void> TaskNetworks::keep_attached() {
+  std::chrono::milliseconds delay = options_.retry_first;
+  while (true) {
+    while (!attach_again_ || !all_known_ || !cluster_.informed()) co_await changed_.changed();
+    attach_again_ = false;
+    const Status attached = co_await attach_all_again();
+    if (attached) {
+      cluster_.plane().resolver().drop_unknown();
+      delay = options_.retry_first;
+      continue;
+    }
+    spdlog::warn("agent: {}", attached.error().message);
+    attach_again_ = true;
+    co_await changed_.changed_within(delay);
+    delay = std::min(delay * 2, options_.retry_max);
+  }
+}
+
+// Goes on after a failure, and gives the last one.
+asio::awaitable<Status> TaskNetworks::attach_all_again() {
+  std::vector<model::TaskId> ids;
+  for (const auto& [id, task] : tasks_) ids.push_back(id);
+  Status outcome;
+  for (const model::TaskId id : ids) {
+    const NameLocks::Held lock = co_await locks_.hold(id.str());
+    if (!knows(id) || !tasks_.at(id).attached) continue;
+    const Status attached = co_await attach_overlays(tasks_.at(id));
+    if (!attached) outcome = fail(attached.error().within("task " + id.str()));
+  }
+  co_return outcome;
+}
+
+asio::awaitable<void> TaskNetworks::sweep() {
+  for (const std::string& name : namespaces_.list()) {
+    const NameLocks::Held lock = co_await locks_.hold(name);
+    if (const auto id = model::TaskId::parse(name); id && knows(*id)) continue;
+    const Status gone = co_await namespaces_.remove(name);
+    if (!gone) spdlog::warn("agent: {}", gone.error().message);
+  }
+  std::function<std::set<std::string>()> wanted = [this] {
+    std::set<std::string> ids;
+    for (const auto& [id, task] : tasks_) ids.insert(task.endpoints.front().endpoint);
+    return ids;
+  };
+  co_await bridge_.sweep(std::move(wanted));
+}
+
+LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {
+  Endpoints all;
+  for (const auto& [id, task] : tasks_) all.push_back(task.endpoints.front());
+  return {std::move(all), all_known_};
+}
+
+LocalNetwork::KnownEndpoints TaskNetworks::overlay_endpoints() const {
+  Endpoints all;
+  for (const auto& [id, task] : tasks_) {
+    all.insert(all.end(), task.endpoints.begin() + 1, task.endpoints.end());
+  }
+  return {std::move(all), all_known_};
+}
+
+asio::awaitable<Result<bool>> TaskNetworks::listens(model::TaskId task, model::ServiceId service) {
+  std::set<model::Port> targets;
+  for (const model::PortConfig& port : cluster_.ports_of(service)) {
+    if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
+  }
+  // After a restart the ports aren't known at first, and no manager would hear the answer anyway.
+  if (targets.empty()) co_return !cluster_.awaits_ports();
+  SKEP_CO_TRY_ASSIGN(const auto open, co_await namespaces_.listening(task.str(), targets));
+  co_return open == targets;
+}
+
+bool TaskNetworks::is_backend(const model::Task& task) const {
+  return !task.addresses.empty() || !cluster_.ports_of(task.service).empty();
+}
+
+model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {
+  if (endpoints.empty()) return {};
+  return model::Cidr::parse(endpoints.front().address).value_or(model::Cidr()).address;
+}
+
+std::vector<ContainerNetwork> TaskNetworks::shown(const Endpoints& endpoints) const {
+  std::vector<ContainerNetwork> all;
+  for (const StoredEndpoint& endpoint : endpoints) {
+    const std::optional<model::NetworkId> overlay = overlay_of(endpoint);
+    const std::optional<model::Cidr> address = model::Cidr::parse(endpoint.address);
+    all.push_back({.name = overlay ? cluster_.name_of(*overlay) : LocalNetwork::kName,
+                   .network_id = endpoint.network,
+                   .endpoint_id = endpoint.endpoint,
+                   .address = address ? address->address.str() : "",
+                   .prefix_length = address ? address->prefix : 0,
+                   .gateway = overlay ? "" : endpoint.gateway,
+                   .mac = endpoint.mac});
+  }
+  return all;
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,93 @@
+// The network side of this node's tasks: a namespace each, a list of endpoints in it, and names.
+//
+// The first endpoint of a task is on the node's bridge (eth0, with the default route); one follows
+// for each overlay (eth1, ...). Their ids follow from the task, so the list can be stored before
+// anything exists, and release() works after a crash at any step. Every step may be repeated.
+//
+// Tasks that are attached already are attached again after a restart of skepd or of a driver. That
+// changes nothing in a kernel that is right, and tells the drivers and the resolver of them.
+// All on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/networks/cluster_networks.hpp"
+#include "daemon/agent/networks/network_namespace.hpp"
+
+namespace skep::agent {
+
+class TaskNetworks {
+ public:
+  using Endpoints = std::vector<StoredEndpoint>;
+
+  // All references must outlive this object, and it must outlive the coroutines of `background`.
+  TaskNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
+               NetworkDrivers drivers, CoroutineGroup& background);
+
+  // Restores the drivers with the tasks of agent.db. Without any, the database may have been lost,
+  // and nothing is removed before take_stock(). Errors: the database's.
+  boost::asio::awaitable<Status> start(const std::vector<StoredTask>& tasks);
+  // After a start without tasks: takes over what exists of these, and has all else removed.
+  boost::asio::awaitable<void> take_stock(std::vector<AssignedTask> tasks);
+  void take(const NetworkNews& news);
+  // Removes the namespaces and bridge endpoints that belong to no task.
+  boost::asio::awaitable<void> sweep();
+
+  // Books the endpoints that a task is to have, unless it has some, and gives them. The caller
+  // stores them before open(), and must call release() in the end.
+  Endpoints reserve(const AssignedTask& task);
+  // Whether the task has a booking.
+  bool knows(model::TaskId task) const { return tasks_.contains(task); }
+  // Creates the task's namespace, at namespace_path().
+  boost::asio::awaitable<Status> open(model::TaskId task);
+  std::string namespace_path(model::TaskId task) const { return namespaces_.path(task.str()); }
+  // Puts all interfaces in. Gives the endpoints with addresses and handles. Requires: reserve() and
+  // open(). Errors: the drivers'; unavailable while a network isn't ready.
+  boost::asio::awaitable<Result<Endpoints>> attach(model::TaskId task);
+  // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
+  boost::asio::awaitable<Status> release(model::TaskId task);
+
+  // Whether the task listens on the targets of all TCP ports that its service publishes.
+  boost::asio::awaitable<Result<bool>> listens(model::TaskId task, model::ServiceId service);
+  // Whether balancers or names lead to this task.
+  bool is_backend(const model::Task& task) const;
+  // For TaskStatus::local_address.
+  static model::Ipv4 local_address(const Endpoints& endpoints);
+  // As `docker inspect` shows them.
+  std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
+
+  const LocalNetwork& bridge() const { return bridge_; }
+  ClusterNetworks& cluster() { return cluster_; }
+
+ private:
+  struct Booking {
+    Endpoints endpoints;
+    dns::Client client;
+    bool attached = false;  // all interfaces were put in, by this skepd or an earlier one
+  };
+
+  Booking& book(const AssignedTask& task, Endpoints endpoints);
+  boost::asio::awaitable<Status> attach_overlays(Booking& task);
+  boost::asio::awaitable<Status> detach_overlay(StoredEndpoint endpoint, std::string netns);
+  boost::asio::awaitable<void> keep_attached();
+  boost::asio::awaitable<Status> attach_all_again();
+  LocalNetwork::KnownEndpoints bridge_endpoints() const;
+  LocalNetwork::KnownEndpoints overlay_endpoints() const;
+  void driver_started();
+
+  const AgentOptions& options_;
+  CoroutineGroup& background_;
+  NetworkNamespaces namespaces_;
+  LocalNetwork bridge_;
+  ClusterNetworks cluster_;
+  std::map<model::TaskId, Booking> tasks_;
+  NameLocks locks_;         // by task: one change at a time
+  bool all_known_ = false;  // tasks_ has every task that has something here
+  bool attach_again_ = true;
+  Signal changed_;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,80 @@
+// How a service is reached: its published ports, the networks it joins, and its addresses there.
+//
+// A port always shows its protocol and its mode, as with Docker. The only mode is ingress, so the
+// model doesn't store it; unsupported.cpp refuses host mode before these tables are read.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/tables.hpp"
+
+namespace skep::docker_json {
+
+template <>
+struct Words<model::EndpointMode> {
+  static constexpr std::pair<model::EndpointMode, std::string_view> words[] = {
+      {model::EndpointMode::vip, "vip"},
+      {model::EndpointMode::dnsrr, "dnsrr"},
+  };
+};
+
+template <>
+struct Words<model::PortProtocol> {
+  static constexpr bool any_case = true;
+  static constexpr std::pair<model::PortProtocol, std::string_view> words[] = {
+      {model::PortProtocol::tcp, "tcp"},
+      {model::PortProtocol::udp, "udp"},
+  };
+};
+
+namespace {
+
+Status parse_publish_mode(const Json& json, model::PortConfig&, const Path& path) {
+  std::string mode;
+  SKEP_TRY(Codec<std::string>::parse(json, mode, path));
+  if (mode.empty() || same_word(mode, "ingress")) return {};
+  return wrong_value(path, "unknown value '" + mode + "', expected ingress");
+}
+
+}  // namespace
+
+std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
+  using T = model::PortConfig;
+  static const Field<T> rows[] = {
+      field<T, &T::name>("Name", Show::if_not_empty),
+      field<T, &T::protocol>("Protocol"),
+      field<T, &T::target>("TargetPort"),
+      field<T, &T::published>("PublishedPort", Show::if_not_empty),
+      {"PublishMode", Show::always, &parse_publish_mode,
+       [](const T&) -> Json { return "ingress"; }},
+  };
+  return rows;
+}
+
+std::span<const Field<model::EndpointSpec>> Table<model::EndpointSpec>::fields() {
+  using T = model::EndpointSpec;
+  static const Field<T> rows[] = {
+      field<T, &T::mode>("Mode"),
+      field<T, &T::ports>("Ports", Show::if_not_empty),
+  };
+  return rows;
+}
+
+std::span<const Field<model::NetworkAttachment>> Table<model::NetworkAttachment>::fields() {
+  using T = model::NetworkAttachment;
+  static const Field<T> rows[] = {
+      field<T, &T::target>("Target"),
+      field<T, &T::aliases>("Aliases", Show::if_not_empty),
+      // Only an empty one gets here. The row makes it come back as it was given.
+      {"DriverOpts", Show::if_not_empty, [](const Json&, T&, const Path&) { return Status(); }},
+  };
+  return rows;
+}
+
+std::span<const Field<model::NetworkAddress>> Table<model::NetworkAddress>::fields() {
+  using T = model::NetworkAddress;
+  static const Field<T> rows[] = {
+      field<T, &T::network>("NetworkID"),
+      field<T, &T::address>("Addr"),
+  };
+  return rows;
+}
+
+}  // namespace skep::docker_json

@@ -1,0 +1,35 @@
+// What the API shows of tasks: the row with its spec, its networks and its service's ports.
+//
+// Two things differ from Docker, both so that `service ps` tells how a service is reached. A
+// running task lists the service's ingress ports in PortStatus, where Docker lists host-mode ports
+// only. And if a process on some node holds one of those ports, the task's Err says so; its state
+// stays `running`, which is what the clients' progress displays count. Neither is stored.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "core/store/view.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+
+namespace skep::api {
+
+// Serves one request, and reads the nodes at most once for all of its tasks.
+class TaskViews {
+ public:
+  // Requires: `store` outlives this object and doesn't change meanwhile.
+  explicit TaskViews(const store::View& store) : store_(store) {}
+
+  docker_json::TaskView of(const model::Task& task);
+
+ private:
+  // The warning about the first of the service's ports that has one, or "".
+  std::string port_warning(const model::Service& service);
+
+  const store::View& store_;
+  std::optional<std::map<model::Port, std::string>> warnings_;  // made on first use
+};
+
+}  // namespace skep::api

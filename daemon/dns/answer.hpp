@@ -1,0 +1,40 @@
+// What to do with one DNS message from a container: bytes in, bytes out, no I/O.
+//
+// A name that the client sees is answered here for every type. Types other than A get an empty
+// answer, never NXDOMAIN: musl and nginx would take that to mean that the A record is gone too.
+// All other names are forwarded. The input is hostile; tests/fuzz/dns_fuzz.cpp feeds it.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <random>
+#include <string>
+#include <string_view>
+
+#include "daemon/dns/name_table.hpp"
+
+namespace skep::dns {
+
+// A question has at most 271 bytes; the rest is for EDNS options and padding.
+inline constexpr size_t kQueryBytesMax = 1024;
+// How long a caching client may hold the address of a task that has gone.
+inline constexpr uint32_t kTtlSeconds = 1;
+
+enum class Transport : uint8_t { udp, tcp };
+
+struct Decision {
+  enum class Action : uint8_t { drop, reply, forward };
+  Action action = Action::drop;
+  std::string reply;  // with `forward`: the SERVFAIL to send if no upstream answers
+};
+
+// Addresses are shuffled with `random`. A UDP reply that doesn't fit carries as many as do, and TC.
+Decision decide(std::string_view query, Transport transport, const NameTable& names,
+                const Client& client, std::minstd_rand& random);
+
+// Whether an upstream's message is a response with the query's id.
+bool is_reply_to(std::string_view query, std::string_view reply);
+// Whether another upstream may do better: SERVFAIL or REFUSED. Requires: is_reply_to() held.
+bool is_server_failure(std::string_view reply);
+
+}  // namespace skep::dns

@@ -1,0 +1,50 @@
+// What skepd and skep-dns say to each other: lines of JSON on a Unix socket.
+//
+// skep-dns sends the file_identity() of its program as the first line, then one status for each
+// command, in order. After an upgrade a new skepd talks to the old skep-dns for a moment, so fields
+// may be added but never renamed: unknown ones are ignored, missing ones take their defaults.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <set>
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "core/model/result.hpp"
+#include "daemon/dns/records.hpp"
+
+namespace skep::dns {
+
+// skep-dns is started with its listening control socket as this descriptor.
+inline constexpr int kControlDescriptor = 3;
+// A zone travels as one line. This is 1 KiB for each address of a /16.
+inline constexpr size_t kControlLineBytesMax = 64 << 20;
+
+struct RemoveZone {
+  std::string zone;
+};
+struct Detach {
+  std::string task;
+};
+// Removes all other zones and clients.
+struct KeepOnly {
+  std::set<std::string> zones;
+  std::set<std::string> tasks;
+};
+// A Client as a command attaches it.
+using Command = std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly>;
+
+// The encoded forms end in a newline. Errors of decoding: invalid.
+std::string encode_command(const Command& command);
+Result<Command> decode_command(std::string_view line);
+std::string encode_status(const Status& status);
+Status decode_status(std::string_view line);
+
+// Device and inode: it changes when a file that is in use is replaced. Empty if there is no file.
+std::string file_identity(const std::string& path);
+
+// An internal error: "WHAT: the text of `number`", which is a value of errno.
+Error system_failure(const std::string& what, int number);
+
+}  // namespace skep::dns

@@ -1,0 +1,175 @@
+// skep-dns: answers the DNS queries of a node's tasks, also while skepd is away.
+//
+// skepd starts it (process_link.hpp) and tells it names and tasks (control.hpp). It has one thread
+// and nothing on disk. It never has to be stopped: it ends a few seconds after no skepd is connected
+// and either no task is left or the control socket's path no longer leads to this process.
+// SPDX-License-Identifier: Apache-2.0
+#include <signal.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/local/stream_protocol.hpp>
+#include <boost/asio/read_until.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
+#include <cstdio>
+#include <filesystem>
+#include <map>
+
+#include "daemon/dns/control.hpp"
+#include "daemon/dns/task_server.hpp"
+
+namespace skep::dns {
+namespace {
+
+namespace asio = boost::asio;
+using ControlSocket = asio::local::stream_protocol::socket;
+
+// How often resolv.conf is read again, and whether the process is still needed is checked.
+constexpr std::chrono::seconds kTick{1};
+// Lets forwarded queries finish, and spares a task that restarts the start of a new process.
+constexpr int kUnneededTicksMax = 5;
+
+class NodeServer {
+ public:
+  explicit NodeServer(std::string socket_path)
+      : socket_path_(std::move(socket_path)),
+        socket_identity_(file_identity(socket_path_)),
+        control_(loop_, asio::local::stream_protocol(), kControlDescriptor) {
+    sources_.random.seed(std::random_device()());
+  }
+
+  void run() {
+    spawn(tick_while_needed());
+    spawn(accept_daemons());
+    loop_.run();
+  }
+
+ private:
+  void spawn(asio::awaitable<void> work) {
+    asio::co_spawn(loop_, std::move(work), [](std::exception_ptr error) {
+      if (error) std::rethrow_exception(error);
+    });
+  }
+
+  bool needed() const {
+    return connected_ || (!tasks_.empty() && file_identity(socket_path_) == socket_identity_);
+  }
+
+  asio::awaitable<void> tick_while_needed() {
+    for (int unneeded = 0; unneeded < kUnneededTicksMax; unneeded = needed() ? 0 : unneeded + 1) {
+      sources_.machine_servers = read_machine_servers();
+      co_await elapsed(kTick);
+    }
+    loop_.stop();
+  }
+
+  // One at a time: the last commands of a skepd that died must not overtake those of the next.
+  asio::awaitable<void> accept_daemons() {
+    while (true) {
+      boost::system::error_code error;
+      ControlSocket socket(loop_);
+      co_await control_.async_accept(socket, asio::redirect_error(asio::use_awaitable, error));
+      connected_ = !error;
+      co_await (error ? elapsed(kTick) : serve_daemon(socket));
+      connected_ = false;
+    }
+  }
+
+  asio::awaitable<void> serve_daemon(ControlSocket& socket) {
+    boost::system::error_code error;
+    auto token = asio::redirect_error(asio::use_awaitable, error);
+    std::string received;
+    std::string reply = file_identity("/proc/self/exe") + "\n";
+    while (true) {
+      // A failed write is no reason to stop: what a skepd sent before it left still counts.
+      co_await asio::async_write(socket, asio::buffer(reply), token);
+      const size_t size = co_await asio::async_read_until(
+          socket, asio::dynamic_buffer(received, kControlLineBytesMax), '\n', token);
+      if (error) co_return;
+      reply = encode_status(execute(std::string_view(received).substr(0, size)));
+      received.erase(0, size);
+    }
+  }
+
+  Status execute(std::string_view line) {
+    SKEP_TRY_ASSIGN(const Command command, decode_command(line));
+    return std::visit([this](const auto& one) { return this->apply(one); }, command);
+  }
+
+  Status apply(const ZoneChange& change) {
+    sources_.names.apply(change);
+    return {};
+  }
+
+  Status apply(const RemoveZone& remove) {
+    sources_.names.remove_zone(remove.zone);
+    return {};
+  }
+
+  Status apply(const Client& client) {
+    const auto known = tasks_.find(client.task);
+    if (known != tasks_.end() && known->second->update(client)) return {};
+    SKEP_TRY(apply(Detach{client.task}));
+    auto server = std::make_shared<TaskServer>(loop_.get_executor(), sources_, client);
+    SKEP_TRY(server->start());
+    tasks_.emplace(client.task, std::move(server));
+    return {};
+  }
+
+  Status apply(const Detach& detach) {
+    if (const auto removed = tasks_.extract(detach.task)) removed.mapped()->stop();
+    return {};
+  }
+
+  Status apply(const KeepOnly& keep) {
+    sources_.names.keep_zones(keep.zones);
+    for (const auto& [task, server] : tasks_) {
+      if (!keep.tasks.contains(task)) server->stop();
+    }
+    std::erase_if(tasks_, [&](const auto& entry) { return !keep.tasks.contains(entry.first); });
+    return {};
+  }
+
+  std::string socket_path_;
+  std::string socket_identity_;
+  Sources sources_;
+  asio::io_context loop_{1};
+  asio::local::stream_protocol::acceptor control_;
+  std::map<std::string, std::shared_ptr<TaskServer>> tasks_;
+  bool connected_ = false;  // to a skepd
+};
+
+// Leaves skepd's session, working directory and signal mask, and takes all descriptors allowed.
+bool become_daemon() {
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  signal(SIGPIPE, SIG_IGN);
+  if (rlimit files{}; getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    files.rlim_cur = files.rlim_max;
+    setrlimit(RLIMIT_NOFILE, &files);
+  }
+  return daemon(/*nochdir=*/0, /*noclose=*/1) == 0;
+}
+
+}  // namespace
+}  // namespace skep::dns
+
+int main(int argc, char** argv) {
+  if (argc != 2 || isfdtype(skep::dns::kControlDescriptor, S_IFSOCK) != 1) {
+    std::fputs("skep-dns is started by skepd, not by hand\n", stderr);
+    return 2;
+  }
+  const std::string socket_path = std::filesystem::absolute(argv[1]);
+  if (!skep::dns::become_daemon()) {
+    std::perror("skep-dns");
+    return 1;
+  }
+  skep::dns::NodeServer(socket_path).run();
+}

@@ -1,0 +1,53 @@
+// The names of a node's overlay networks, and which of them a task may see. No I/O.
+//
+// A task sees the zones of its own networks only. The first zone that has a name answers alone, so
+// one answer never mixes two networks. There is one exception to that order: records of the task's
+// own stack win wherever they are. Two stacks that both have an `app` and share a proxy's network
+// would otherwise reach each other's (moby 40129).
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "daemon/dns/records.hpp"
+
+namespace skep::dns {
+
+class NameTable {
+ public:
+  // Takes time in proportion to the change, not to the zone.
+  void apply(const ZoneChange& change);
+  void remove_zone(const std::string& zone) { zones_.erase(zone); }
+  // Removes all other zones.
+  void keep_zones(const std::set<std::string>& zones);
+  // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
+  std::vector<ZoneChange> snapshot() const;
+
+  // The addresses of "NAME" or "NAME.NETWORK", in any case and without the final dot: sorted, each
+  // once. Empty if the client sees no such name.
+  std::vector<model::Ipv4> addresses(const Client& client, const std::string& name) const;
+  // "NAME.NETWORK" of an address on one of the client's networks.
+  std::optional<std::string> name_of(const Client& client, model::Ipv4 address) const;
+
+ private:
+  struct Zone {
+    void insert(const Record& record);
+    void erase(const std::string& key);
+    std::vector<const Record*> find(const std::string& lower_name) const;
+
+    std::string name;
+    bool complete = false;
+    std::map<std::string, Record> records;                     // by key
+    std::set<std::pair<std::string, std::string>> by_name;     // lower-case name, key
+    std::set<std::pair<model::Ipv4, std::string>> by_address;  // address, key
+  };
+
+  std::map<std::string, Zone> zones_;
+};
+
+}  // namespace skep::dns

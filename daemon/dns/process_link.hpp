@@ -1,0 +1,66 @@
+// skepd's connection to one skep-dns process, which it has either found or started.
+//
+// skepd creates the listening socket and passes it to the new process, so commands can be sent at
+// once, without waiting for it to be ready. The process forks and its parent exits: it is no child
+// of skepd and can't become its zombie. It inherits standard error and no other descriptor.
+// All calls: on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <sys/types.h>
+
+#include <boost/asio/local/stream_protocol.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "daemon/dns/control.hpp"
+
+namespace skep::dns {
+
+// Shared with its pending operations. The owner must call close().
+class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
+ public:
+  enum class Loss : uint8_t { closed, stalled };
+  struct Events {
+    std::function<void()> idle;      // the process has greeted and answered every command
+    std::function<void(Loss)> lost;  // the link has closed itself
+  };
+  using Done = std::function<void(const Status&)>;
+
+  ProcessLink(const boost::asio::any_io_executor& loop, Events events);
+
+  // Connects to the process that listens at `path`. Never blocks.
+  Status connect(const std::string& path);
+  // Starts a process that takes `path` over, and connects to it.
+  Status launch(const std::string& program, const std::string& path);
+  // `done` is called with the answer, unless the link is closed first.
+  void send(const Command& command, Done done);
+  // Nothing is called afterwards. The process keeps running.
+  void close();
+
+  // The file_identity() of the process's program. Known once `idle` has been called.
+  const std::string& program() const { return program_; }
+
+ private:
+  void expect_line(std::function<void(std::string_view)> handler);
+  void read();
+  void write();
+  void watch_progress();
+  void lose(Loss loss);
+  void reap_launcher();
+
+  boost::asio::local::stream_protocol::socket socket_;
+  boost::asio::steady_timer stall_;
+  Events events_;
+  std::deque<std::function<void(std::string_view)>> expected_;  // one for each line to come
+  std::string received_;
+  std::string queued_;
+  std::string writing_;
+  std::string program_;
+  pid_t launcher_ = 0;  // the child that forks the process, until it is reaped
+};
+
+}  // namespace skep::dns

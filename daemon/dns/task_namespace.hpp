@@ -1,0 +1,42 @@
+// skep-dns's access to a task's network namespace.
+//
+// A socket stays in the namespace in which it was made. So the process's only thread steps in,
+// opens a socket and steps out again, and one loop serves all tasks.
+//
+// The sockets don't use port 53, which a container's own DNS server may want to bind on 0.0.0.0.
+// They get any free port, and nftables rules in the namespace rewrite the port in both directions.
+// The rules are stateless: NAT would turn on connection tracking for all of the task's traffic, and
+// its entries would keep leading to the ports of a process that has died. Replacing the rules is
+// atomic, and that is how a new process takes a task over from an old one.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <cstdio>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "core/model/result.hpp"
+
+namespace skep::dns {
+
+inline constexpr const char* kResolverAddress = "127.0.0.11";
+
+// Runs `work` in the namespace at `path`. `work` must not throw.
+Status in_namespace(const std::string& path, const std::function<Status()>& work);
+
+struct ResolverPorts {
+  uint16_t udp = 0;
+  uint16_t tcp = 0;
+};
+
+// The connection to nftables that wrote the rules. They stay when it is closed. Closing it right
+// after a change blocks for an RCU grace period, many times the cost of the change; later it's free.
+using RuleWriter = std::unique_ptr<FILE, int (*)(FILE*)>;
+
+// Leads port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
+// process with one thread that doesn't read its standard input.
+Result<RuleWriter> redirect_to(ResolverPorts ports);
+
+}  // namespace skep::dns

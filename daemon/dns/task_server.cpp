@@ -1,0 +1,178 @@
+// One coroutine for each socket, each connection and each forwarded datagram.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/dns/task_server.hpp"
+
+#include <malloc.h>
+
+#include <array>
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <optional>
+
+#include "daemon/dns/control.hpp"
+
+namespace skep::dns {
+namespace {
+
+namespace asio = boost::asio;
+using asio::ip::tcp;
+using asio::ip::udp;
+using asio::experimental::awaitable_operators::operator||;
+
+// Each holds a descriptor. Over the limit a query gets SERVFAIL and a connection is closed.
+constexpr size_t kForwardsMax = 256;
+constexpr size_t kConnectionsMax = 32;
+// Kernel memory per connection of a client that doesn't read its replies.
+constexpr int kSendBufferBytes = 64 << 10;
+// For a TCP client to send its next query and read the reply.
+constexpr std::chrono::seconds kExchangeLimit{10};
+// Keeps the loop from spinning on a socket that fails, for example without free descriptors.
+constexpr std::chrono::milliseconds kPauseAfterError{100};
+// See RuleWriter.
+constexpr std::chrono::milliseconds kRuleWriterLife{200};
+
+asio::awaitable<void> close_later(RuleWriter writer) {
+  co_await elapsed(kRuleWriterLife);
+  writer.reset();
+  malloc_trim(0);
+}
+
+}  // namespace
+
+TaskServer::TaskServer(const asio::any_io_executor& loop, Sources& sources, Client client)
+    : sources_(sources),
+      client_(std::move(client)),
+      netns_identity_(file_identity(client_.netns)),
+      datagrams_(loop),
+      acceptor_(loop),
+      stopped_(loop, asio::steady_timer::time_point::max()) {}
+
+Status TaskServer::start() {
+  std::optional<RuleWriter> writer;
+  SKEP_TRY(in_namespace(client_.netns, [&]() -> Status {
+    SKEP_TRY_ASSIGN(const ResolverPorts ports, open_sockets());
+    SKEP_TRY_ASSIGN(writer, redirect_to(ports));
+    return {};
+  }));
+  spawn(close_later(std::move(*writer)));
+  spawn(serve_datagrams());
+  spawn(accept_connections());
+  return {};
+}
+
+bool TaskServer::update(const Client& client) {
+  if (file_identity(client.netns) != netns_identity_) return false;
+  client_ = client;
+  return true;
+}
+
+void TaskServer::stop() {
+  stopped_.expires_after(std::chrono::seconds(0));
+}
+
+Result<ResolverPorts> TaskServer::open_sockets() {
+  try {
+    const asio::ip::address address = asio::ip::make_address(kResolverAddress);
+    datagrams_.open(udp::v4());
+    datagrams_.non_blocking(true);
+    datagrams_.bind({address, 0});
+    acceptor_.open(tcp::v4());
+    acceptor_.set_option(tcp::socket::send_buffer_size(kSendBufferBytes));
+    acceptor_.set_option(tcp::no_delay(true));
+    acceptor_.bind({address, 0});
+    acceptor_.listen(kConnectionsMax);
+    return ResolverPorts{.udp = datagrams_.local_endpoint().port(),
+                         .tcp = acceptor_.local_endpoint().port()};
+  } catch (const boost::system::system_error& error) {
+    return fail(system_failure("listening in " + client_.netns, error.code().value()));
+  }
+}
+
+void TaskServer::spawn(asio::awaitable<void> work) {
+  asio::co_spawn(stopped_.get_executor(), until_stopped(std::move(work)),
+                 [self = shared_from_this()](std::exception_ptr error) {
+                   if (error) std::rethrow_exception(error);
+                 });
+}
+
+asio::awaitable<void> TaskServer::until_stopped(asio::awaitable<void> work) {
+  co_await (std::move(work) || stopped_.async_wait(asio::as_tuple(asio::use_awaitable)));
+}
+
+// The machine's servers are asked from the node, where a stub on 127.0.0.53 can be reached. A
+// service's own servers are asked from the task: they may be on an overlay, and naming one must not
+// give a task access to the node's loopback.
+Upstreams TaskServer::upstreams() const {
+  if (client_.upstreams.empty()) return {.servers = sources_.machine_servers};
+  return {.servers = client_.upstreams, .netns = client_.netns};
+}
+
+void TaskServer::send_datagram(const std::string& reply, const udp::endpoint& peer) {
+  boost::system::error_code ignored;  // the client asks again
+  datagrams_.send_to(asio::buffer(reply), peer, 0, ignored);
+}
+
+asio::awaitable<void> TaskServer::serve_datagrams() {
+  std::array<char, kQueryBytesMax + 1> buffer;  // one more, so that a longer query is noticed
+  udp::endpoint peer;
+  while (true) {
+    const auto [error, size] = co_await datagrams_.async_receive_from(
+        asio::buffer(buffer), peer, asio::as_tuple(asio::use_awaitable));
+    if (error) {
+      co_await elapsed(kPauseAfterError);
+      continue;
+    }
+    const std::string_view query(buffer.data(), size);
+    Decision decision = decide(query, Transport::udp, sources_.names, client_, sources_.random);
+    if (decision.action == Decision::Action::forward && forwards_ < kForwardsMax) {
+      ++forwards_;
+      spawn(forward_datagram(std::string(query), std::move(decision.reply), peer));
+    } else if (decision.action != Decision::Action::drop) {
+      send_datagram(decision.reply, peer);
+    }
+  }
+}
+
+asio::awaitable<void> TaskServer::forward_datagram(std::string query, std::string failure,
+                                                   udp::endpoint peer) {
+  const Message reply = co_await forward_query(std::move(query), Transport::udp, upstreams());
+  send_datagram(reply ? *reply : failure, peer);
+  --forwards_;
+}
+
+asio::awaitable<void> TaskServer::accept_connections() {
+  while (true) {
+    auto [error, socket] = co_await acceptor_.async_accept(asio::as_tuple(asio::use_awaitable));
+    if (error) {
+      co_await elapsed(kPauseAfterError);
+    } else if (connections_ < kConnectionsMax) {
+      ++connections_;
+      spawn(serve_connection(std::move(socket)));
+    }
+  }
+}
+
+asio::awaitable<void> TaskServer::serve_connection(tcp::socket socket) {
+  while (true) {
+    const auto outcome = co_await (serve_query(socket) || elapsed(kExchangeLimit));
+    const bool* served = std::get_if<bool>(&outcome);
+    if (served == nullptr || !*served) break;
+  }
+  --connections_;
+}
+
+asio::awaitable<bool> TaskServer::serve_query(tcp::socket& socket) {
+  const Message query = co_await read_message(socket, kQueryBytesMax);
+  if (!query) co_return false;
+  Decision decision = decide(*query, Transport::tcp, sources_.names, client_, sources_.random);
+  if (decision.action == Decision::Action::drop) co_return false;
+  if (decision.action == Decision::Action::forward) {
+    Message reply = co_await forward_query(*query, Transport::tcp, upstreams());
+    if (reply) decision.reply = std::move(*reply);
+  }
+  co_return co_await write_message(socket, std::move(decision.reply));
+}
+
+}  // namespace skep::dns

@@ -1,0 +1,64 @@
+// The DNS server of one task: a UDP and a TCP socket in its namespace.
+//
+// The socket that a query arrives on says who asks, so a container can't pose as another. Every
+// limit is per task, and each socket yields to the loop after one message: a container that floods
+// its resolver exhausts its own share and no other's.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ip/udp.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <memory>
+#include <random>
+
+#include "daemon/dns/task_namespace.hpp"
+#include "daemon/dns/upstream.hpp"
+
+namespace skep::dns {
+
+// What all tasks of a node are answered from.
+struct Sources {
+  NameTable names;
+  std::vector<std::string> machine_servers;
+  std::minstd_rand random;
+};
+
+// Shared with its coroutines. The owner must call stop(); `sources` must outlive the loop's run.
+class TaskServer : public std::enable_shared_from_this<TaskServer> {
+ public:
+  TaskServer(const boost::asio::any_io_executor& loop, Sources& sources, Client client);
+
+  // Opens the sockets and leads port 53 to them.
+  Status start();
+  // Takes the client's new settings. False if it has another namespace, which needs a new server.
+  bool update(const Client& client);
+  // Cancels all work. The sockets close as soon as the owner has let go too.
+  void stop();
+
+ private:
+  Result<ResolverPorts> open_sockets();
+  void spawn(boost::asio::awaitable<void> work);
+  Upstreams upstreams() const;
+  void send_datagram(const std::string& reply, const boost::asio::ip::udp::endpoint& peer);
+
+  boost::asio::awaitable<void> until_stopped(boost::asio::awaitable<void> work);
+  boost::asio::awaitable<void> serve_datagrams();
+  boost::asio::awaitable<void> forward_datagram(std::string query, std::string failure,
+                                                boost::asio::ip::udp::endpoint peer);
+  boost::asio::awaitable<void> accept_connections();
+  boost::asio::awaitable<void> serve_connection(boost::asio::ip::tcp::socket socket);
+  boost::asio::awaitable<bool> serve_query(boost::asio::ip::tcp::socket& socket);
+
+  Sources& sources_;
+  Client client_;
+  std::string netns_identity_;
+  boost::asio::ip::udp::socket datagrams_;
+  boost::asio::ip::tcp::acceptor acceptor_;
+  boost::asio::steady_timer stopped_;  // expires at stop()
+  size_t forwards_ = 0;
+  size_t connections_ = 0;
+};
+
+}  // namespace skep::dns

@@ -1,0 +1,133 @@
+// One function for each kind of entry and direction.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/transport/topic_pages.hpp"
+
+#include <utility>
+
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/common.hpp"
+#include "daemon/transport/endpoints.pb.h"
+
+namespace skep::transport {
+namespace {
+
+void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
+  out->set_id(codec::encode_id(node.id));
+  out->set_address(node.address.bits);
+}
+
+// Each add_entry gives the bytes it added.
+size_t add_entry(const endpoints::NodeEntry& node, rpc::TopicPage& page) {
+  rpc::NodeEntry* out = page.add_nodes();
+  write_node(node, out);
+  return out->ByteSizeLong();
+}
+
+size_t add_entry(const endpoints::NetworkEntry& network, rpc::TopicPage& page) {
+  rpc::NetworkEntry* out = page.add_networks();
+  codec::encode(network, out->mutable_network());
+  out->set_tunnel_port(network.tunnel_port);
+  return out->ByteSizeLong();
+}
+
+size_t add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
+  rpc::ServiceEntry* out = page.add_services();
+  out->set_id(codec::encode_id(service.id));
+  codec::encode(service.names, out->mutable_names());
+  out->set_stack(service.stack);
+  out->set_virtual_ip(service.virtual_ip.bits);
+  for (const model::PortConfig& port : service.ports) codec::encode(port, out->add_ports());
+  return out->ByteSizeLong();
+}
+
+size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
+  rpc::TaskEntry* out = page.add_tasks();
+  out->set_id(codec::encode_id(task.id));
+  out->set_service(codec::encode_id(task.service));
+  out->set_name(task.name);
+  write_node(task.node, out->mutable_node());
+  out->set_address(task.address.bits);
+  out->set_serves(task.serves);
+  return out->ByteSizeLong();
+}
+
+Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
+  SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NodeId>(from.id(), "node"));
+  return endpoints::NodeEntry{id, {from.address()}};
+}
+
+Result<endpoints::NetworkEntry> read_entry(const rpc::NetworkEntry& from) {
+  SKEP_TRY_ASSIGN(model::Network network, codec::decode(from.network()));
+  return endpoints::NetworkEntry{std::move(network), static_cast<uint16_t>(from.tunnel_port())};
+}
+
+Result<endpoints::ServiceEntry> read_entry(const rpc::ServiceEntry& from) {
+  SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::ServiceId>(from.id(), "service"));
+  endpoints::ServiceEntry service{
+      id, codec::decode_texts(from.names()), from.stack(), {from.virtual_ip()}};
+  for (const proto::PortConfig& port : from.ports()) {
+    SKEP_TRY_ASSIGN(service.ports.emplace_back(), codec::decode(port));
+  }
+  return service;
+}
+
+Result<endpoints::TaskEntry> read_entry(const rpc::TaskEntry& from) {
+  SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::TaskId>(from.id(), "task"));
+  SKEP_TRY_ASSIGN(const auto service,
+                  codec::decode_id<model::ServiceId>(from.service(), "task: service"));
+  SKEP_TRY_ASSIGN(const endpoints::NodeEntry node, read_entry(from.node()));
+  return endpoints::TaskEntry{id, service, from.name(), node, {from.address()}, from.serves()};
+}
+
+template <class Messages>
+Status read_entries(const Messages& messages, endpoints::Change& change) {
+  for (const auto& message : messages) {
+    SKEP_TRY_ASSIGN(change.upsert.emplace_back(), read_entry(message));
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<std::string> encode_pages(const endpoints::Change& change, uint64_t generation) {
+  std::vector<std::string> pages;
+  auto upsert = change.upsert.begin();
+  auto remove = change.remove.begin();
+  rpc::TopicPage page;
+  do {
+    page.Clear();
+    page.set_topic(codec::encode_id(change.topic));
+    page.set_base(change.full ? 0 : generation - 1);
+    page.set_generation(generation);
+    size_t bytes = 0;
+    for (; upsert != change.upsert.end() && bytes < kTopicPageBytes; ++upsert) {
+      bytes += std::visit([&](const auto& entry) { return add_entry(entry, page); }, *upsert);
+    }
+    for (; remove != change.remove.end() && bytes < kTopicPageBytes; ++remove) {
+      page.add_remove(codec::id_bytes(*remove));
+      bytes += codec::kIdBytes;
+    }
+    page.set_more(upsert != change.upsert.end() || remove != change.remove.end());
+    pages.push_back(page.SerializeAsString());
+  } while (page.more());
+  return pages;
+}
+
+Result<TopicPage> decode_page(const std::string& bytes) {
+  rpc::TopicPage from;
+  if (!from.ParseFromString(bytes)) return fail(ErrorKind::invalid, "a bad page of endpoints");
+  TopicPage page{{}, from.base(), from.generation(), from.more()};
+  endpoints::Change& change = page.change;
+  SKEP_TRY_ASSIGN(change.topic, codec::decode_id_or_none<endpoints::Topic>(from.topic(), "topic"));
+  change.full = from.base() == 0;
+  SKEP_TRY(read_entries(from.nodes(), change));
+  SKEP_TRY(read_entries(from.networks(), change));
+  SKEP_TRY(read_entries(from.services(), change));
+  SKEP_TRY(read_entries(from.tasks(), change));
+  for (const std::string& id : from.remove()) {
+    SKEP_TRY_ASSIGN(change.remove.emplace_back(), codec::decode_id_bits(id, "remove"));
+  }
+  return page;
+}
+
+}  // namespace skep::transport

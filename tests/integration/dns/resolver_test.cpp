@@ -1,0 +1,305 @@
+// The real skep-dns, driven as the agent drives it and asked from inside namespaces.
+//
+// isolated.sh makes this program process 1 of private PID, mount and network namespaces. So it
+// inherits every skep-dns and sees it end, and no query can leave the machine.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/dns/resolver.hpp"
+
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
+#include <catch2/catch.hpp>
+#include <filesystem>
+#include <fstream>
+#include <list>
+
+#include "tests/integration/net_bridge/namespaces.hpp"
+#include "tests/unit/dns/messages.hpp"
+
+namespace skep::dns {
+namespace {
+
+using namespace std::chrono_literals;
+using test::Inside;
+using test::NamedNamespace;
+
+constexpr const char* kProgram = "/run/skep-dns";
+const Texts kWeb = {"10.0.1.2"};
+
+// A blocking socket that sends and receives whole DNS messages.
+class Port53 {
+ public:
+  // A client of the task's resolver.
+  Port53(const NamedNamespace& task, int type) : type_(type) {
+    const Inside inside(task);
+    open("127.0.0.11");
+    REQUIRE(connect(socket_, peer(), sizeof peer_) == 0);
+  }
+  // A server in the present namespace.
+  Port53(const char* address, int type) : type_(type) {
+    open(address);
+    REQUIRE(bind(socket_, peer(), sizeof peer_) == 0);
+    if (type == SOCK_STREAM) REQUIRE(listen(socket_, 1) == 0);
+  }
+  Port53(const Port53&) = delete;
+  ~Port53() { close(socket_); }
+
+  void send(std::string message) {
+    if (type_ == SOCK_STREAM)
+      message.insert(message.begin(), {0, static_cast<char>(message.size())});
+    sendto(socket_, message.data(), message.size(), MSG_NOSIGNAL, peer(), sizeof peer_);
+  }
+  std::string receive() {
+    std::string message(4096, '\0');
+    socklen_t length = sizeof peer_;
+    message.resize(std::max<ssize_t>(
+        0, recvfrom(socket_, message.data(), message.size(), 0, peer(), &length)));
+    return type_ == SOCK_STREAM ? message.erase(0, 2) : message;
+  }
+  // As a server: replies to one query with this code.
+  void serve(ldns_pkt_rcode code) {
+    if (type_ == SOCK_STREAM) close(std::exchange(socket_, accept(socket_, nullptr, nullptr)));
+    std::string message = receive();
+    REQUIRE(message.size() > LDNS_HEADER_SIZE);
+    LDNS_QR_SET(message.data());
+    message[3] = static_cast<char>(code);
+    send(message);
+  }
+
+ private:
+  void open(const char* address) {
+    socket_ = socket(AF_INET, type_, 0);
+    const timeval limit{.tv_sec = 5};
+    setsockopt(socket_, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    peer_ = {.sin_family = AF_INET, .sin_port = htons(53), .sin_addr = {inet_addr(address)}};
+  }
+  sockaddr* peer() { return reinterpret_cast<sockaddr*>(&peer_); }
+
+  int type_;
+  int socket_ = -1;
+  sockaddr_in peer_{};
+};
+
+Reply lookup(const NamedNamespace& task, const std::string& name, int type = SOCK_DGRAM) {
+  Port53 client(task, type);
+  client.send(query_for(name));
+  return Reply(client.receive());
+}
+
+// Our children, zombies included: every skep-dns.
+std::vector<pid_t> processes() {
+  std::vector<pid_t> found;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
+    if (const pid_t pid = std::atoi(entry.path().filename().c_str()); pid > 1) found.push_back(pid);
+  }
+  return found;
+}
+
+void end_processes() {
+  for (const pid_t pid : processes()) {
+    kill(pid, SIGKILL);
+    waitpid(pid, nullptr, 0);
+  }
+}
+
+int open_sockets(const NamedNamespace& task) {
+  std::string count;
+  task.run("ss -Htuap | grep -c skep-dns", &count);
+  return std::stoi(count);
+}
+
+struct NodeWithTasks {
+  NodeWithTasks() {
+    SKEP_ASSERT(getpid() == 1, "this test ends every process it sees: run it with isolated.sh");
+    REQUIRE((one.run("ip link set lo up") && two.run("ip link set lo up")));
+    install();
+    restart_daemon();
+    tell_names();
+  }
+  ~NodeWithTasks() {
+    resolver.reset();
+    end_processes();
+  }
+
+  static void install() {
+    std::filesystem::remove(kProgram);
+    std::filesystem::copy_file(SKEP_TEST_DNS, kProgram);
+  }
+  void restart_daemon() {
+    resolver.reset();
+    resolver = make_resolver(loop.get_executor(), {.program = kProgram, .run_dir = "/run"});
+  }
+  void tell_names() {
+    resolver->change(
+        {.zone = "z", .name = "net", .full = true, .upsert = {record(kWeb[0], {"web"})}});
+  }
+  void run_until(const std::function<bool()>& holds) {
+    const auto deadline = std::chrono::steady_clock::now() + 20s;
+    const auto work = boost::asio::make_work_guard(loop);
+    loop.restart();
+    while (!holds()) {
+      if (std::chrono::steady_clock::now() > deadline) FAIL("not in time");
+      loop.run_one_for(5ms);
+    }
+  }
+  Status attach(const NamedNamespace& task, Texts zones = {"z"}, Texts upstreams = {}) {
+    const Client client{
+        .task = task.name(), .netns = task.path(), .zones = zones, .upstreams = upstreams};
+    std::optional<Status> outcome;
+    boost::asio::co_spawn(loop, resolver->attach(client),
+                          [&](std::exception_ptr, Status status) { outcome = status; });
+    run_until([&] { return outcome.has_value(); });
+    return *outcome;
+  }
+
+  NamedNamespace one{"one"};
+  NamedNamespace two{"two"};
+  boost::asio::io_context loop;
+  std::unique_ptr<Resolver> resolver;
+};
+
+TEST_CASE_METHOD(NodeWithTasks, "each task sees its own networks and may use port 53 itself") {
+  CHECK(processes().empty());
+  REQUIRE(attach(one));
+  REQUIRE(attach(two, {"other"}));
+  for (const int type : {SOCK_DGRAM, SOCK_STREAM}) {
+    const Inside inside(one);
+    const Port53 own_server("0.0.0.0", type);
+    CHECK(lookup(one, "web", type).answers == kWeb);
+    CHECK(lookup(two, "web", type).code == LDNS_RCODE_SERVFAIL);
+  }
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "other names go to the machine's servers, or to the task's own") {
+  REQUIRE(attach(one));
+  REQUIRE(attach(two, {"z"}, {"127.0.0.11", "127.0.0.2", "127.0.0.3", "127.0.0.53"}));
+  for (const int type : {SOCK_DGRAM, SOCK_STREAM}) {
+    Port53 machine("127.0.0.53", type), first(one, type), second(two, type);
+    first.send(query_for("outside.test"));
+    machine.serve(LDNS_RCODE_NXDOMAIN);
+    CHECK(Reply(first.receive()).code == LDNS_RCODE_NXDOMAIN);
+
+    const Inside inside(two);
+    Port53 refusing("127.0.0.3", type), own("127.0.0.53", type);
+    second.send(query_for("outside.test"));
+    refusing.serve(LDNS_RCODE_REFUSED);
+    own.serve(LDNS_RCODE_NOERROR);
+    CHECK(Reply(second.receive()).code == LDNS_RCODE_NOERROR);
+  }
+}
+
+TEST_CASE_METHOD(NodeWithTasks,
+                 "a flooding task holds a bounded number of sockets until detached") {
+  REQUIRE(attach(one, {"z"}, {"127.0.0.2"}));
+  REQUIRE(attach(two));
+  const Inside inside(one);
+  Port53 silent("127.0.0.2", SOCK_DGRAM), flood(one, SOCK_DGRAM);
+  std::list<Port53> idle;
+  for (int round = 0; round < 60; ++round) {
+    idle.emplace_back(one, SOCK_STREAM);
+    for (int count = 0; count < 10; ++count) flood.send(query_for("outside.test"));
+    REQUIRE(lookup(one, "web").answers == kWeb);
+  }
+  CHECK(Reply(flood.receive()).code == LDNS_RCODE_SERVFAIL);
+  CHECK(open_sockets(one) < 300);
+  resolver->detach(one.name());
+  run_until([&] { return open_sockets(one) == 0; });
+  CHECK(lookup(two, "web", SOCK_STREAM).answers == kWeb);
+}
+
+TEST_CASE_METHOD(NodeWithTasks,
+                 "the process outlives skepd, without its locks, and is found again") {
+  int lock = open("/run/lock-file", O_CREAT | O_RDWR, 0600);
+  REQUIRE(flock(lock, LOCK_EX) == 0);
+  REQUIRE((attach(one) && attach(two)));
+  close(std::exchange(lock, open("/run/lock-file", O_RDWR)));
+  CHECK(flock(lock, LOCK_EX | LOCK_NB) == 0);
+  close(lock);
+  const std::vector<pid_t> before = processes();
+  CHECK(before.size() == 1);
+
+  restart_daemon();
+  REQUIRE(attach(one));
+  CHECK(lookup(two, "web").answers == kWeb);
+  resolver->drop_unknown();
+  run_until([&] { return open_sockets(two) == 0; });
+  CHECK(lookup(one, "web").answers.empty());
+  CHECK(processes() == before);
+}
+
+// libnftables ended the process when its socket had a number that select() can't take.
+TEST_CASE_METHOD(NodeWithTasks, "a task is attached while others hold over a thousand sockets") {
+  std::list<NamedNamespace> tasks;
+  std::list<Port53> silent;
+  for (const char* name : {"a", "b", "c", "d", "e"}) {
+    const NamedNamespace& task = tasks.emplace_back(name);
+    REQUIRE(task.run("ip link set lo up"));
+    REQUIRE(attach(task, {"z"}, {"127.0.0.2"}));
+  }
+  const std::vector<pid_t> before = processes();
+  for (const NamedNamespace& task : tasks) {
+    const Inside inside(task);
+    Port53& server = silent.emplace_back("127.0.0.2", SOCK_DGRAM);
+    Port53 flood(task, SOCK_DGRAM);
+    for (int count = 0; count < 250; ++count) {
+      flood.send(query_for("outside.test"));
+      REQUIRE_FALSE(server.receive().empty());
+    }
+  }
+  CHECK(attach(one));
+  CHECK(processes() == before);
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "a killed process is replaced, also for a client's old socket") {
+  REQUIRE(attach(one));
+  Port53 client(one, SOCK_DGRAM);
+  end_processes();
+  run_until([&] { return open_sockets(one) == 2; });
+  REQUIRE(attach(two));
+  client.send(query_for("web"));
+  CHECK(Reply(client.receive()).answers == kWeb);
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "an upgrade loses no lookup, and processes end when not needed") {
+  REQUIRE(attach(one));
+  install();
+  restart_daemon();
+  tell_names();
+  REQUIRE(attach(one));
+  CHECK(processes().size() == 1);
+  resolver->drop_unknown();
+  run_until([&] {
+    REQUIRE(lookup(one, "web").answers == kWeb);
+    return open_sockets(one) == 4;
+  });
+  resolver->change({.zone = "z", .upsert = {record(kWeb[0], {"new"})}});
+  run_until([&] { return lookup(one, "new").answers == kWeb; });
+
+  resolver->detach(one.name());
+  REQUIRE(processes().size() == 2);
+  for (const pid_t pid : processes()) {
+    int status = -1;
+    run_until([&] { return waitpid(pid, &status, WNOHANG) == pid; });
+    CHECK(status == 0);
+  }
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "a missing program or namespace is an error, and a retry works") {
+  std::filesystem::remove(kProgram);
+  const Status status = attach(one);
+  REQUIRE_FALSE(status);
+  CHECK(status.error().kind == ErrorKind::unavailable);
+  install();
+  two.remove();
+  CHECK_FALSE(attach(two));
+  CHECK(attach(one));
+}
+
+}  // namespace
+}  // namespace skep::dns

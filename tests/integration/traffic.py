@@ -1,0 +1,325 @@
+"""What the network tests share: requests and lookups from inside namespaces, steady load, and the kernel's state.
+
+A socket stays in the namespace in which it was made, so this process can act as an outside client, as a process
+of a node or as a task without starting a program for each request. Every socket is made in a namespace of the
+playground, which has no route to anywhere else. Functions named `wrong_...` return a complaint or "".
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import asyncio
+import collections
+import contextlib
+import ctypes
+import functools
+import itertools
+import os
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+
+from playground import NODES, PREFIX, SKEP, Reality, container_id, engine, folder, pid_of, playground, wait_until
+
+OUTSIDE = "/run/netns/skep-net"
+OUTSIDE_ADDRESS = "10.77.0.1"
+IMAGES = ("httpd:2.4.34", "httpd:2.4.35")
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def expect(what, got, wanted):
+    if got != wanted:
+        sys.exit(f"FAIL: {what}: {differs(got, wanted)}")
+
+
+def differs(got, wanted):
+    return "" if got == wanted else f"got {got!r}, wanted {wanted!r}"
+
+
+def address_of(node):
+    return f"10.77.0.{10 + node}"
+
+
+def namespace_of(node):
+    return f"/run/netns/skep-{PREFIX}{node}"
+
+
+# ---- the cluster, as its manager tells it ----
+
+def skep(command, *words, node=1, check=True):
+    """The output of the command line. `command` is split at blanks, `words` are not."""
+    done = subprocess.run([SKEP, *command.split(), *words], text=True, capture_output=True, timeout=120,
+                          env={**os.environ, "DOCKER_HOST": f"unix://{folder(node)}/skep.sock"})
+    if check and done.returncode != 0:
+        sys.exit(f"FAIL: skep {command} {words}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
+@functools.cache
+def node_number(node_id):
+    return int(engine().get(f"/nodes/{node_id}")["Description"]["Hostname"].removeprefix(PREFIX))
+
+
+class Replica:
+    def __init__(self, task):
+        self.id = task["ID"]
+        self.node = node_number(task["NodeID"])
+        self.hostname = container_id(self.id)[:12]
+        self.addresses = {one["Network"]["Spec"]["Name"]: one["Addresses"][0].split("/")[0]
+                          for one in task.get("NetworksAttachments") or [] if one.get("Addresses")}
+
+    @functools.cached_property
+    def namespace(self):
+        return f"/proc/{pid_of(self.node, 'init')}/root{folder(self.node)}/run/netns/{self.id}"
+
+    def shell(self, script):
+        return skep(f"exec {self.hostname} sh -c", script, node=self.node, check=False).strip()
+
+
+def replicas(service):
+    service_id = engine().get(f"/services/{service}")["ID"]
+    return [Replica(task) for task in engine().get("/tasks")
+            if task["ServiceID"] == service_id and task["Status"]["State"] == task["DesiredState"] == "running"]
+
+
+def converged(service, limit_s=60):
+    """The replicas, once as many run as the service asks for and no update is under way."""
+    def complaint():
+        found = engine().get(f"/services/{service}")
+        if (found.get("UpdateStatus") or {}).get("State") == "updating":
+            return "it is being updated"
+        return differs(len(replicas(service)), found["Spec"]["Mode"]["Replicated"]["Replicas"])
+    wait_until(limit_s, f"the replicas of {service}", complaint)
+    return replicas(service)
+
+
+def create(name, options=""):
+    skep(f"service create -d --name {name} --update-order start-first --update-monitor 100ms {options} {IMAGES[0]}")
+
+
+def virtual_ip(service, network):
+    network_id = engine().get(f"/networks/{network}")["Id"]
+    return next(one["Addr"].split("/")[0] for one in engine().get(f"/services/{service}")["Endpoint"]["VirtualIPs"]
+                if one["NetworkID"] == network_id)
+
+
+def wait_for_nodes():
+    wait_until(60, "all nodes ready",
+               lambda: differs(skep("node ls --format {{.Status}}", check=False).split(), ["Ready"] * len(NODES)))
+
+
+# ---- clients ----
+
+@contextlib.contextmanager
+def inside(namespace):
+    """Moves the calling thread into a network namespace."""
+    def enter(file):
+        if LIBC.setns(file.fileno(), 0) != 0:
+            raise OSError(ctypes.get_errno(), f"setns {file.name}")
+    with open("/proc/thread-self/ns/net", "rb") as home, open(namespace, "rb") as target:
+        enter(target)
+        try:
+            yield
+        finally:
+            enter(home)
+
+
+def socket_in(namespace, kind=socket.SOCK_STREAM, family=socket.AF_INET):
+    with inside(namespace):
+        made = socket.socket(family, kind)
+    made.settimeout(2)
+    return made
+
+
+def get(address, port, path="/who", namespace=OUTSIDE):
+    """The last word of the page (for /who the replica's host name), or the name of the error."""
+    try:
+        with socket_in(namespace, family=socket.AF_INET6 if ":" in address else socket.AF_INET) as client:
+            client.connect((address, port))
+            return request(client, path)
+    except OSError as error:
+        return type(error).__name__
+
+
+def request(client, path="/who"):
+    client.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+    words = b"".join(iter(lambda: client.recv(4096), b"")).decode().split()
+    return words[-1] if words else "an empty reply"
+
+
+def dns_query(name):
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    return struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + labels + struct.pack("!BHH", 0, 1, 1)
+
+
+def dns_addresses(query, reply):
+    """skep-dns repeats the question and adds records of 16 bytes, each ending in its address."""
+    return {socket.inet_ntoa(reply[at + 12:at + 16]) for at in range(len(query), len(reply), 16)}
+
+
+def lookup(replica, name):
+    """The set of addresses that the task's resolver gives, or the name of the error."""
+    query = dns_query(name)
+    try:
+        with socket_in(replica.namespace, socket.SOCK_DGRAM) as client:
+            client.settimeout(0.5)
+            client.connect(("127.0.0.11", 53))
+            client.send(query)
+            return dns_addresses(query, client.recv(4096))
+    except OSError as error:
+        return type(error).__name__
+
+
+# So many requests for each replica miss one of them by chance once in 500 million times.
+TRIES_PER_REPLICA = 20
+
+
+def wrong_port(port, serving, nodes=NODES):
+    """Whether the port leads to exactly these replicas through each node."""
+    wanted = {one.hostname for one in serving}
+    for node in nodes:
+        seen = set()
+        for _ in range(TRIES_PER_REPLICA * len(wanted)):
+            seen.add(get(address_of(node), port))
+            if seen - wanted:
+                break
+        if seen != wanted:
+            return f"port {port} of node {node}: {differs(seen, wanted)}"
+    return ""
+
+
+def wrong_names(clients, service, network, serving):
+    names = {service: {virtual_ip(service, network)}, f"tasks.{service}": {one.addresses[network] for one in serving}}
+    for client, (name, wanted) in itertools.product(clients, names.items()):
+        if complaint := differs(lookup(client, name), wanted):
+            return f"{name} on node {client.node}: {complaint}"
+    return ""
+
+
+def wrong_virtual_ip(clients, service, serving):
+    """Asked by name and by a real process of each client."""
+    script = (f"for _ in $(seq {TRIES_PER_REPLICA * len(serving)}); do "
+              f"wget -qO- http://{service}/who || {{ echo failed; break; }}; done")
+    for client in clients:
+        seen = {line.split()[-1] for line in client.shell(f"timeout 20 sh -c '{script}' || echo hangs").splitlines()}
+        if complaint := differs(seen, {one.hostname for one in serving}):
+            return f"the virtual IP of {service} on node {client.node}: {complaint}"
+    return ""
+
+
+# ---- load ----
+
+# Times are of time.monotonic(); `connected` is None if the connection never came about.
+Failure = collections.namedtuple("Failure", "target begun connected reason")
+
+
+class Load(threading.Thread):
+    """Within `with`: `rate` requests a second, each on a new socket, whether or not earlier ones were answered."""
+
+    TIMEOUT_S = 10
+
+    def __init__(self, namespace, kind, targets, message, is_right, rate):
+        super().__init__(daemon=True)
+        self.namespace, self.kind, self.targets = namespace, kind, targets
+        self.message, self.is_right, self.rate = message, is_right, rate
+        self.over = False
+        self.finished = 0
+        self.slowest_s = 0
+        self.failures = []
+
+    @classmethod
+    def connections(cls, port, rate, nodes=NODES):
+        return cls(OUTSIDE, socket.SOCK_STREAM, [(address_of(node), port) for node in nodes],
+                   b"GET /who HTTP/1.0\r\n\r\n", lambda reply: b"\r\n\r\n2.4." in reply, rate)
+
+    @classmethod
+    def lookups(cls, client, name, addresses, rate):
+        query = dns_query(name)
+        return cls(client.namespace, socket.SOCK_DGRAM, [("127.0.0.11", 53)], query,
+                   lambda reply: dns_addresses(query, reply) == addresses, rate)
+
+    def __enter__(self):
+        self.start()
+        self.wait_for(10)
+        return self
+
+    def __exit__(self, *_):
+        self.over = True
+        self.join()
+
+    def wait_for(self, more):
+        goal = self.finished + more
+        wait_until(more / self.rate + 2 * self.TIMEOUT_S, "the load", lambda: self.finished < goal and "it stands")
+
+    def expect_no_failure(self, what, excused=lambda failure: False):
+        print(f"{what}: {self.finished} requests, {len(self.failures)} failed, slowest {self.slowest_s:.2f} s")
+        expect(what, [one for one in self.failures if not excused(one)][:10], [])
+
+    def run(self):
+        with inside(self.namespace):
+            asyncio.run(self.generate())
+
+    async def generate(self):
+        begun = time.monotonic()
+        async with asyncio.TaskGroup() as group:
+            for number, target in enumerate(itertools.cycle(self.targets)):
+                if self.over:
+                    break
+                await asyncio.sleep(begun + number / self.rate - time.monotonic())
+                group.create_task(self.attempt(target))
+
+    async def attempt(self, target):
+        loop = asyncio.get_running_loop()
+        begun, connected, reply = time.monotonic(), None, b""
+        try:
+            async with asyncio.timeout(self.TIMEOUT_S):
+                with socket.socket(type=self.kind | socket.SOCK_NONBLOCK) as client:
+                    await loop.sock_connect(client, target)
+                    connected = time.monotonic()
+                    await loop.sock_sendall(client, self.message)
+                    while more := await loop.sock_recv(client, 4096):
+                        reply += more
+                        if self.kind == socket.SOCK_DGRAM:
+                            break
+            if not self.is_right(reply):
+                self.failures.append(Failure(target, begun, connected, reply))
+            self.slowest_s = max(self.slowest_s, time.monotonic() - begun)
+        except OSError as error:
+            self.failures.append(Failure(target, begun, connected, repr(error)))
+        self.finished += 1
+
+
+# ---- the kernel ----
+
+# One line for each object that networks may have made on a node. Those of the node's own bridge always stay.
+# BPF maps are not pinned: they live as long as a filter or a descriptor holds them.
+OBJECTS = r"""
+for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do
+  case $device in lo | eth0 | skep0) ;; *) echo "device $device" ;; esac
+  for hook in ingress egress; do tc filter show dev $device $hook | sed "s/^/filter $device /"; done
+done
+ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'
+ip -4 route show table all | grep -vE 'dev (lo|eth0|skep0) (table local )?proto kernel' | sed 's/^/route /'
+nft list tables | grep -v bridge
+find /proc/[0-9]*/fd -lname 'anon_inode:bpf-*' -printf 'bpf %p %l\n' 2>/dev/null
+findmnt -rn -t nsfs -o TARGET | sed 's/^/namespace /'
+for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET); do
+  nsenter --net=$namespace ip -4 neigh show nud permanent | sed 's/^/neighbour /'
+  nsenter --net=$namespace bridge fdb | grep ' dst ' | sed 's/^/forwarding /'
+done
+"""
+
+
+def kernel_objects(node):
+    return playground("exec", node, "--", "sh", "-c", OBJECTS).splitlines()
+
+
+def remove_everything():
+    """Removes all services and overlays, and expects every node to end up with nothing of them."""
+    skep("service rm", *skep("service ls -q").split())
+    skep("network prune -f")
+    expect("overlays", skep("network ls --filter driver=overlay --format {{.Name}}").split(), ["ingress"])
+    for node in NODES:
+        wait_until(60, f"an empty node {node}", lambda: kernel_objects(node) or Reality(node).complaint_if_not_empty()
+                   or (pid_of(node, "process:skep-dns") and "skep-dns still runs"))

@@ -1,0 +1,236 @@
+// What the agent makes of the feed of endpoints: drivers, names, and when a task counts as running.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include <boost/asio/ip/tcp.hpp>
+#include <catch2/catch.hpp>
+#include <filesystem>
+#include <thread>
+
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/container_files.hpp"
+#include "tests/unit/agent/fake_data_plane.hpp"
+
+namespace skep::agent::test {
+namespace {
+
+using Addresses = std::set<std::string>;
+using boost::asio::ip::tcp;
+using model::TaskState;
+
+model::Ipv4 ip(std::string_view text) {
+  return model::Ipv4::parse(text).value();
+}
+
+// This node runs `task` of the service web; `remote` is another one, on another node.
+struct NetworkedNode {
+  NetworkedNode() {
+    world.network_drivers.overlay = &overlay;
+    world.network_drivers.resolver = &resolver;
+    world.network_drivers.balancer = [this] { return &balancer; };
+    task.task.addresses = {{net, {ip("10.0.1.3"), 24}}};
+  }
+
+  // As a session begins.
+  void connect() {
+    const endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}};
+    const endpoints::NetworkEntry ports{{.id = ingress, .spec = {"ingress"}, .ingress = true}};
+    tell({endpoints::kDirectory, true, {self, remote.node, mine, ports}});
+    tell({ingress, true, published});
+    tell({net, true, {service, remote}});
+    world.assign({task});
+  }
+  void start() {
+    world.start_agent();
+    connect();
+    REQUIRE(world.is(task, TaskState::running));
+  }
+  void tell(endpoints::Change change) { world.agent->take({self.id, {net, ingress}, {change}}); }
+  void publish(uint16_t port) {
+    published = {
+        endpoints::ServiceEntry{.id = service.id, .ports = {{.target = 80, .published = port}}}};
+  }
+  auto& peers() { return overlay.peers[net.str()]; }
+  auto& backends() { return balancer.scopes[net.str()].entries[service.id.str()].backends; }
+
+  FakeOverlay overlay;
+  FakeBalancer balancer;
+  FakeResolver resolver;
+  World world;
+  const model::NetworkId net{{20, 20}};
+  const model::NetworkId ingress{{21, 21}};
+  AssignedTask task = World::task(1);
+  const endpoints::NodeEntry self{task.task.node, ip("192.0.2.1")};
+  endpoints::ServiceEntry service{task.task.service, {"web", "www"}, "", ip("10.0.1.2")};
+  endpoints::TaskEntry remote{{{2, 2}},       service.id, "web.2", {{{8, 8}}, ip("192.0.2.2")},
+                              ip("10.0.1.4"), true};
+  std::vector<endpoints::Entry> published;
+};
+
+TEST_CASE_METHOD(NetworkedNode, "an overlay comes with its first task and goes with its last") {
+  if (!can_run()) return;
+  start();
+  CHECK(overlay.networks == Addresses{net.str()});
+  CHECK(overlay.nodes.entries.size() == 2);
+  CHECK(peers().entries.at(remote.id.str()).node_address == "192.0.2.2");
+  CHECK(world.last(task).holds_addresses);
+  CHECK(resolver.clients.size() == 1);
+  world.runtime.end(World::id(task), 1);
+  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  CHECK(overlay.endpoints.empty());
+  CHECK(balancer.attached.empty());
+  CHECK(resolver.clients.empty());
+  CHECK(world.until([&] { return overlay.networks.empty() && balancer.scopes.empty(); }));
+}
+
+TEST_CASE_METHOD(NetworkedNode,
+                 "a withdrawn task loses its names at once and its flows at its end") {
+  if (!can_run()) return;
+  start();
+  CHECK(resolver.lookup("www") == Addresses{"10.0.1.2"});
+  CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
+  remote.serves = false;
+  tell({net, false, {remote}});
+  CHECK(resolver.lookup("tasks.web").empty());
+  CHECK(resolver.lookup("web.2") == Addresses{"10.0.1.4"});
+  REQUIRE(world.until([&] { return backends().at(0).draining; }));
+  CHECK(balancer.cuts.empty());
+  tell({net, false, {}, {remote.id.bits}});
+  REQUIRE(world.until([&] { return balancer.cuts.contains(remote.id.str()); }));
+  CHECK(backends().empty());
+  CHECK(peers().last.remove == std::vector{remote.id.str()});
+}
+
+TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name leads to its tasks") {
+  if (!can_run()) return;
+  start();
+  service.virtual_ip = {};
+  tell({net, false, {service}});
+  CHECK(resolver.lookup("web") == Addresses{"10.0.1.4"});
+  CHECK(world.until([&] { return overlay.vips.entries.empty(); }));
+}
+
+TEST_CASE_METHOD(NetworkedNode,
+                 "a restarted agent leaves the drivers alone until it hears the feed") {
+  if (!can_run()) return;
+  start();
+  world.stop_agent();
+  const int64_t before = peers().generation;
+  resolver.clients.clear();
+  resolver.drops = 0;
+  world.start_agent();
+  world.loop.poll();
+  CHECK(peers().generation == before);
+  CHECK(backends().size() == 1);
+  CHECK(resolver.drops == 0);
+  remote.address = ip("10.0.1.9");
+  connect();
+  REQUIRE(world.until([&] { return resolver.drops > 0; }));
+  CHECK(resolver.clients.size() == 1);
+  CHECK(backends().at(0).address == "10.0.1.9");
+}
+
+TEST_CASE_METHOD(NetworkedNode, "drivers that forget, or that remember more, get the full state") {
+  if (!can_run()) return;
+  start();
+  peers() = {.generation = GENERATE(0, 1 << 30)};
+  remote.serves = false;
+  tell({net, false, {remote}});
+  CHECK(world.until([&] { return peers().entries.size() == 1; }));
+  balancer.scopes.clear();
+  balancer.attached.clear();
+  balancer.source();  // its process was started again
+  CHECK(world.until([&] { return balancer.attached.size() == 1 && backends().size() == 1; }));
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a task waits with the driver's words while its network fails") {
+  if (!can_run()) return;
+  overlay.refusal = "no VXLAN";
+  world.start_agent();
+  connect();
+  CHECK(world.until([&] { return world.last(task).error == "network app: no VXLAN"; }));
+  overlay.refusal.clear();
+  CHECK(world.is(task, TaskState::running));
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it listens") {
+  if (!can_run()) return;
+  publish(8080);
+  world.start_agent();
+  connect();
+  REQUIRE(world.until([&] { return world.runtime.starts == 1; }));
+  world.loop.poll();
+  CHECK(world.last(task).state == TaskState::starting);
+  SECTION("it listens") {
+    std::optional<tcp::acceptor> server;
+    const int netns = open((world.folder + "/run/netns/" + task.task.id.str()).c_str(), O_RDONLY);
+    std::thread([&] {
+      if (setns(netns, CLONE_NEWNET) == 0) server.emplace(world.loop, tcp::endpoint(tcp::v4(), 80));
+    }).join();
+    close(netns);
+    CHECK(world.is(task, TaskState::running));
+  }
+  SECTION("it fails first") {
+    world.runtime.end(World::id(task), 1);
+    REQUIRE(world.is(task, TaskState::failed));
+    for (const TaskReport& one : world.reports) CHECK(one.status.state != TaskState::running);
+  }
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the time for draining") {
+  if (!can_run()) return;
+  task.service_labels["skep.drain"] = "400ms";
+  start();
+  const auto begun = std::chrono::steady_clock::now();
+  world.assign({});
+  REQUIRE(world.until([&] { return world.runtime.stop_grace_ms >= 0; }));
+  CHECK(std::chrono::steady_clock::now() - begun >= std::chrono::milliseconds(400));
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
+  if (!can_run()) return;
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  publish(8080);
+  start();
+  REQUIRE(world.until([&] { return balancer.scopes.contains("ingress"); }));
+  CHECK(world.run(world.agent->remove_all(std::chrono::seconds(5))));
+  CHECK(balancer.scopes.empty());
+  CHECK(overlay.networks.empty());
+  CHECK(world.agent->containers().cluster_networks().empty());
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a leave that was cut short is finished at the next start") {
+  if (!can_run()) return;
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  publish(8080);
+  start();
+  world.stop_agent();
+  world.start_agent();
+  REQUIRE(balancer.scopes.contains("ingress"));
+  world.agent->assign_nothing();
+  CHECK(world.until([&] { return balancer.scopes.empty() && overlay.networks.empty(); }));
+}
+
+TEST_CASE("generations grow over restarts") {
+  World world;
+  const auto next = [&](int64_t above) {
+    return AgentDb::open(world.folder + "/agent.db").value()->next_generation(above);
+  };
+  const int64_t first = next(1 << 30);
+  CHECK(first > 1 << 30);
+  CHECK(next(0) > first);
+}
+
+TEST_CASE("a task on an overlay asks the node's resolver, and keeps its own ndots") {
+  model::ContainerSpec spec;
+  CHECK(with_own_resolver(spec, "nameserver 10.0.0.1\nsearch x\n") ==
+        "nameserver 127.0.0.11\nsearch x\noptions ndots:0\n");
+  spec.dns = {.options = {"ndots:2"}};
+  CHECK(with_own_resolver(spec, resolv_text(spec, "")) ==
+        "nameserver 127.0.0.11\noptions ndots:2\n");
+}
+
+}  // namespace
+}  // namespace skep::agent::test

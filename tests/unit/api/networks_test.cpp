@@ -1,0 +1,265 @@
+// Networks and published ports as Docker's clients see them, on managers and on workers.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+#include <nlohmann/json.hpp>
+
+#include "core/store/draft.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+
+using Json = nlohmann::json;
+
+namespace {
+
+template <class Id>
+Id id_of_digit(char digit) {
+  return Id::parse(std::string(model::kIdLength, digit)).value();
+}
+
+model::Network overlay(char digit, const std::string& name) {
+  model::Network network;
+  network.id = id_of_digit<model::NetworkId>(digit);
+  network.spec.name = name;
+  network.spec.labels["is"] = name;
+  network.ingress = name == "ingress";
+  network.subnet = model::Cidr::parse("10.0.1.0/24").value();
+  network.gateway = model::Ipv4::parse("10.0.1.1").value();
+  return network;
+}
+
+// A manager with the networks ingress, used, idle and spare. The service web is on `used`,
+// publishes a port that the allocator chose, and has one running task.
+struct ClusterWorld : ApiWorld {
+  ClusterWorld() {
+    cluster.membership.state = manager::LocalState::active;
+    cluster.membership.is_manager = true;
+    cluster.leader = id_of_digit<model::NodeId>('1');
+    store::Draft draft(cluster.store);
+    model::Cluster row;
+    row.id = id_of_digit<model::ClusterId>('1');
+    draft.put(row);
+    const model::Network used = overlay('2', "used");
+    for (const auto& network :
+         {overlay('1', "ingress"), used, overlay('3', "idle"), overlay('4', "spare")}) {
+      draft.put(network);
+    }
+    model::Service service;
+    service.id = id_of_digit<model::ServiceId>('5');
+    service.name = spec.name = "web";
+    service.spec_version = 1;
+    service.ports = {{"", model::PortProtocol::tcp, 80, 30000}};
+    service.virtual_ips = {{used.id, model::Cidr::parse("10.0.1.2/24").value()}};
+    spec.task.container.image = "httpd:latest";
+    spec.task.networks = {{used.id.str(), {}}};
+    spec.endpoint.emplace().ports = {{"", model::PortProtocol::tcp, 80, 0}};
+    draft.put_spec({service.id, 1}, spec);
+    draft.put(service);
+    task.id = id_of_digit<model::TaskId>('6');
+    task.service = service.id;
+    task.spec_version = 1;
+    task.desired = task.status.state = model::TaskState::running;
+    task.addresses = {{used.id, model::Cidr::parse("10.0.1.3/24").value()}};
+    draft.put(task);
+    cluster.store.apply(1, draft.transaction({5'000'000'000}));
+  }
+
+  template <class Row>
+  void put(const Row& row) {
+    store::Draft draft(cluster.store);
+    draft.put(row);
+    cluster.store.apply(cluster.store.applied_index() + 1, draft.transaction({1}));
+  }
+
+  void put_node(char digit, model::NodeState state, model::Port held) {
+    model::Node node;
+    node.id = id_of_digit<model::NodeId>(digit);
+    node.status.state = state;
+    node.description.hostname = std::string("node") + digit;
+    node.description.ports_in_use = {held};
+    put(node);
+  }
+
+  Json get(const std::string& target) { return Json::parse(ask("GET", target).body); }
+
+  model::ServiceSpec spec;
+  model::Task task;
+};
+
+std::string network_names(const Response& answer) {
+  REQUIRE(answer.status == 200);
+  std::string names;
+  for (const Json& network : Json::parse(answer.body)) {
+    names += (names.empty() ? "" : " ") + network["Name"].get<std::string>();
+  }
+  return names;
+}
+
+TEST_CASE("a network is created as it was asked for, and shown so") {
+  ClusterWorld world;
+  const Json sent = Json::parse(R"({"Name":"n","Driver":"overlay","Scope":"swarm","Attachable":true,
+      "Internal":false,"EnableIPv4":true,"Labels":{"a":""},"Options":{"k":"v"},
+      "IPAM":{"Driver":"default","Options":null,
+        "Config":[{"Subnet":"10.0.1.0/24","IPRange":"10.0.1.128/25","Gateway":"10.0.1.1"}]}})");
+  model::Network network = overlay('9', "");
+  world.cluster.next_network = network.id;
+  CHECK(told(world.ask("POST", "/networks/create", sent.dump())) ==
+        R"(201 {"Id":")" + network.id.str() + R"(","Warning":""})");
+  network.spec = world.cluster.created_network;
+  CHECK(network.spec.subnet == network.subnet);
+  CHECK(network.spec.gateway == network.gateway);
+  world.put(network);
+  const Json shown = world.get("/networks/n");
+  for (const auto& item : sent.items()) CHECK(shown.at(item.key()) == item.value());
+}
+
+TEST_CASE("a network that is wrong or not built is refused by name") {
+  ClusterWorld world;
+  const auto [members, status, words] = GENERATE(table<std::string, int, std::string>({
+      {R"("Driver":"")", 501, "local networks"},
+      {R"("Scope":"local")", 501, "local networks"},
+      {R"("EnableIPv6":true)", 501, "EnableIPv6"},
+      {R"("EnableIPv4":false)", 501, "EnableIPv4 false"},
+      {R"("Internal":true)", 501, "Internal"},
+      {R"("ConfigOnly":true)", 501, "ConfigOnly"},
+      {R"("Options":{"encrypted":""})", 501, "encrypted"},
+      {R"("Options":{"com.docker.network.driver.overlay.vxlanid_list":"7"})", 501, "vxlanid"},
+      {R"("IPAM":{"Driver":"dhcp"})", 501, "IPAM.Driver"},
+      {R"("IPAM":{"Config":[{},{}]})", 501, "several subnets"},
+      {R"("IPAM":{"Config":[{"Subnet":"fd00::/64"}]})", 501, "IPv6"},
+      {R"("IPAM":{"Config":[{"AuxiliaryAddresses":{"a":"10.0.0.9"}}]})", 501, "Auxiliary"},
+      {R"("IPAM":{"Config":[{"Subnet":"10.0.0.0/33"}]})", 400, "not a valid subnet"},
+      {R"("IPAM":{"Config":[{"Gateway":"0.0.0.0"}]})", 400, "not a valid address"},
+      {R"("IPAM":{"Config":7})", 400, "IPAM.Config: expected a list"},
+      {R"("Scope":"moon")", 400, "moon"},
+      {R"("Ingress":true)", 409, "ingress network already exists"},
+  }));
+  const Response answer =
+      world.ask("POST", "/networks/create", R"({"Name":"n","Driver":"overlay",)" + members + "}");
+  INFO(members + " " + answer.body);
+  CHECK(answer.status == status);
+  CHECK(answer.body.find(words) != std::string::npos);
+  CHECK(world.cluster.created_network.name.empty());
+}
+
+TEST_CASE("a worker shows the cluster's networks with its own containers, and changes none") {
+  ApiWorld world;
+  world.cluster.membership.state = manager::LocalState::active;
+  world.networks.push_back({"b", "bridge", "bridge", "", "", {}});
+  world.cluster_networks = {overlay('2', "used")};
+  auto container = std::make_shared<agent::Container>();
+  container->id = "c";
+  container->networks = {
+      {"bridge", "b", "e0", "172.17.0.2", 16, "", ""},
+      {"used", world.cluster_networks[0].id.str(), "e1", "10.0.1.3", 24, "", ""}};
+  world.containers.push_back(container);
+  CHECK(network_names(world.ask("GET", "/networks")) == "bridge used");
+  CHECK(Json::parse(world.ask("GET", "/networks/22").body)["Containers"]["c"]["IPv4Address"] ==
+        "10.0.1.3/24");
+  for (const Response& answer :
+       {world.ask("POST", "/networks/create", R"({"Driver":"overlay"})"),
+        world.ask("DELETE", "/networks/used"), world.ask("POST", "/networks/prune")}) {
+    CHECK(told(answer).starts_with("503 This node is not a swarm manager."));
+  }
+  CHECK(world.ask("DELETE", "/networks/bridge").status == 403);
+}
+
+TEST_CASE("networks are read fresh when there is a leader, and as last known when there is none") {
+  ClusterWorld world;
+  world.cluster.catch_up = [&] {
+    world.put(overlay('9', "new"));
+    return Status();
+  };
+  CHECK(world.ask("GET", "/networks/new").status == 200);
+  world.cluster.catch_up = []() -> Status { return fail(ErrorKind::unavailable, "no leader"); };
+  CHECK(network_names(world.ask("GET", "/networks")) == "ingress used idle spare new");
+  CHECK(told(world.ask("DELETE", "/networks/idle")) == "503 no leader");
+  for (const char* path : {"/services", "/tasks", "/nodes", "/swarm"}) {
+    CHECK(told(world.ask("GET", path)) == "503 no leader");
+  }
+}
+
+TEST_CASE("pruning takes the networks that no service uses and that the filters allow") {
+  ClusterWorld world;
+  const auto prune = [&](const char* filters) {
+    return told(world.ask_filtered("POST", "/networks/prune", filters));
+  };
+  CHECK(network_names(world.ask_filtered("GET", "/networks", R"({"dangling":["1"]})")) ==
+        "idle spare");
+  CHECK(prune(R"({"until":["1h"]})") == R"(200 {"NetworksDeleted":["idle","spare"]})");
+  CHECK(prune(R"({"label":["is=idle"]})") == R"(200 {"NetworksDeleted":["idle"]})");
+  CHECK(prune(R"({"label!":["is=idle"]})") == R"(200 {"NetworksDeleted":["spare"]})");
+  CHECK(prune(R"({"until":["4"]})") == R"(200 {"NetworksDeleted":[]})");
+  CHECK(prune(R"({"until":["soon"]})") == "400 invalid filter 'until=soon'");
+  CHECK(prune(R"({"until":["1","2"]})") == "400 more than one until filter specified");
+  world.cluster.network_removal = fail(ErrorKind::conflict, "in use");
+  CHECK(prune("{}") == R"(200 {"NetworksDeleted":[]})");
+  world.cluster.network_removal = fail(ErrorKind::unavailable, "no leader");
+  CHECK(prune("{}") == "503 no leader");
+}
+
+TEST_CASE("a spec's networks and ports come back as they were sent") {
+  const auto echoed = [](const Json& sent) {
+    return Json::parse(
+        docker_json::service_spec_to_json(docker_json::parse_service_spec(sent.dump()).value()));
+  };
+  Json sent = Json::parse(R"({"TaskTemplate":{"Networks":[{"Target":"b","Aliases":["x"]},
+      {"Target":"a","Aliases":[],"DriverOpts":{}}]},"EndpointSpec":{"Mode":"vip","Ports":[
+      {"Name":"dns","Protocol":"udp","TargetPort":53,"PublishMode":"ingress"},
+      {"Protocol":"tcp","TargetPort":80,"PublishedPort":0,"PublishMode":"ingress"}]}})");
+  sent["Networks"] = Json::parse(R"([{"Target":"old"}])");
+  CHECK(echoed(sent)["EndpointSpec"] == sent["EndpointSpec"]);
+  CHECK(echoed(sent)["TaskTemplate"]["Networks"] == sent["TaskTemplate"]["Networks"]);
+  sent["TaskTemplate"]["Networks"].clear();
+  CHECK(echoed(sent)["TaskTemplate"]["Networks"] == sent["Networks"]);
+  sent["EndpointSpec"]["Ports"][0]["PublishMode"] = "mesh";
+  CHECK(docker_json::parse_service_spec(sent.dump()).error().kind == ErrorKind::invalid);
+}
+
+TEST_CASE("an update that names its network keeps the template, and local networks are refused") {
+  ClusterWorld world;
+  const auto update = [&](const std::string& network) {
+    return world.ask("POST", "/services/web/update?version=1",
+                     R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"httpd"},)"
+                     R"("Networks":[{"Target":")" +
+                         network + R"("}]}})");
+  };
+  CHECK(update("used").status == 200);
+  CHECK(world.cluster.updated_service.task == world.spec.task);
+  CHECK(told(update("nope")) == "404 network nope not found");
+  CHECK(update("bridge").status == 403);
+  CHECK(update("host").status == 501);
+  CHECK(world.ask("GET", "/networks/host?scope=swarm").status == 501);
+}
+
+TEST_CASE("services and tasks show what was allocated beside what was asked for") {
+  ClusterWorld world;
+  Json endpoint = world.get("/services/web")["Endpoint"];
+  CHECK_FALSE(endpoint["Spec"]["Ports"].at(0).contains("PublishedPort"));
+  CHECK(endpoint["Ports"][0]["PublishedPort"] == 30000);
+  CHECK(endpoint["VirtualIPs"][0]["Addr"] == "10.0.1.2/24");
+  Json task = world.get("/tasks/6");
+  CHECK(task["Status"]["PortStatus"]["Ports"] == endpoint["Ports"]);
+  CHECK(task["NetworksAttachments"][0]["Network"]["Spec"]["Name"] == "used");
+  CHECK(task["NetworksAttachments"][0]["Addresses"][0] == "10.0.1.3/24");
+}
+
+TEST_CASE("a running task says on which live nodes a process holds its service's port") {
+  ClusterWorld world;
+  const auto error = [&] { return world.get("/tasks")[0]["Status"].value("Err", ""); };
+  world.put_node('1', model::NodeState::down, {30000});
+  CHECK(error() == "");
+  world.put_node('2', model::NodeState::ready, {30000});
+  CHECK(error() == "port 30000/tcp is in use on node2; no node serves it");
+  world.put_node('3', model::NodeState::ready, {30000, model::PortProtocol::udp});
+  CHECK(error() == "port 30000/tcp is in use on node2; the other nodes serve it");
+  for (const char digit : {'4', '5', '6'}) world.put_node(digit, model::NodeState::ready, {30000});
+  CHECK(error().starts_with("port 30000/tcp is in use on node2, node4, node5 and 1 more;"));
+  world.task.desired = model::TaskState::shutdown;
+  world.put(world.task);
+  CHECK(error() == "");
+}
+
+}  // namespace
+}  // namespace skep::api::test

@@ -1,0 +1,235 @@
+// When addresses and virtual IPs are given and taken back: by example, then in random histories.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/addresses.hpp"
+
+#include <catch2/catch.hpp>
+#include <random>
+
+#include "core/model/networks.hpp"
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+using model::TaskState;
+
+constexpr size_t kHostsOf29 = 5;
+
+// Checks that nothing has two holders. Returns how many addresses each network has given.
+std::map<model::NetworkId, size_t> check_holders(const store::View& view) {
+  std::set<std::pair<model::NetworkId, model::Cidr>> seen;
+  std::map<model::NetworkId, size_t> given;
+  const auto count = [&](const std::vector<model::NetworkAddress>& addresses) {
+    for (const auto& [network, address] : addresses) {
+      if (!seen.emplace(network, address).second) FAIL(address.str() << " was given twice");
+      ++given[network];
+    }
+  };
+  std::set<model::Port> ports;
+  view.each_service([&](const auto& service) {
+    count(service->virtual_ips);
+    for (const auto& ip : service->virtual_ips) REQUIRE(view.network(ip.network));
+    for (const auto& one : service->ports)
+      REQUIRE(ports.insert({one.published, one.protocol}).second);
+  });
+  view.each_task([&](const auto& task) {
+    count(task->addresses);
+    if (!task->node || task->ended()) return;
+    REQUIRE(model::has_addresses_for(*task, view.spec_of(*task)->task));
+  });
+  return given;
+}
+
+// Three services compete for two networks of five addresses, and for a few ports.
+void random_step(NetworkWorld& world, std::mt19937& random) {
+  const std::string name = "s" + std::to_string(random() % 3);
+  model::ServiceSpec spec = world.attached(name, random() % 4, {});
+  for (const char* network : {"a", "b"}) {
+    if (random() % 2 == 0) spec.task.networks.push_back({network});
+  }
+  if (random() % 4 == 0) {
+    spec.endpoint->mode = model::EndpointMode::dnsrr;
+  } else {
+    spec.endpoint->ports = {
+        {.target = 80}, {.target = 81, .published = static_cast<uint16_t>(30000 + random() % 9)}};
+  }
+  const auto service = world.store().service_by_name(name);
+  if (!service) return void(world.add_service(spec));
+  const auto tasks = world.tasks(service->id);
+  const auto task = tasks.empty() ? nullptr : tasks[random() % tasks.size()];
+  switch (random() % 12) {
+    case 0:
+      return void(world.update(service->id, spec));
+    case 1:
+      return void(world.roll_back(service->id));
+    case 2:
+      return void(world.remove(service->id));
+    case 3:
+      return world.lose(1);
+    case 4:
+      return world.regain(1);
+    case 5:
+      return random() % 2 == 0 ? world.forget_and_replan() : world.decide_in_vain();
+    case 6:
+      if (task && task->node) world.report_holding(*task, TaskState::failed);
+      return;
+    case 7:
+      if (task && task->node) world.report(*task, TaskState::failed);
+      return;
+    case 8:
+      if (world.remove(world.store().network_by_name("b")->id))
+        REQUIRE(world.add_network("b", "10.9.1.0/29"));
+      return;
+    default:
+      return world.agents_obey();
+  }
+}
+
+}  // namespace
+
+TEST_CASE("a pool of numbers agrees with a plain set, also at both ends of its range") {
+  std::mt19937 random(1);
+  for (const uint32_t base : {0u, UINT32_MAX - 19}) {
+    allocator::NumberPool pool;
+    std::set<uint32_t> plain;
+    for (int step = 0; step < 500; ++step) {
+      const auto first = static_cast<uint32_t>(base + random() % 16);
+      const auto more = static_cast<uint32_t>(random() % 5);
+      step % 2 == 0 ? pool.add(first, first + more) : pool.remove(first, first + more);
+      for (uint32_t i = 0; i <= more; ++i) {
+        plain.erase(first + i);
+        if (step % 2 == 0) plain.insert(first + i);
+      }
+      REQUIRE(pool.size() == plain.size());
+      if (plain.empty()) continue;
+      const auto next = plain.upper_bound(first);
+      REQUIRE(pool.next_after(first) == (next == plain.end() ? *plain.begin() : *next));
+    }
+  }
+}
+
+TEST_CASE("addresses come from the IP range in order, and a new leader goes on behind the last") {
+  NetworkWorld world(1);
+  REQUIRE(world.add_network(
+      {.name = "a", .subnet = cidr("10.9.0.0/24"), .ip_range = cidr("10.9.0.128/25")}));
+  const model::ServiceId web = world.create(world.attached("web", 1, {"a"}));
+  CHECK(world.store().service(web)->virtual_ips.at(0).address.str() == "10.9.0.128/24");
+  CHECK(world.tasks(web)[0]->addresses.at(0).address.str() == "10.9.0.129/24");
+  REQUIRE(world.scale(web, 0));
+  world.agents_obey();
+  world.forget_and_replan();
+  REQUIRE(world.scale(web, 1));
+  CHECK(world.tasks(web)[0]->addresses.at(0).address.str() == "10.9.0.130/24");
+}
+
+TEST_CASE("a task waits on a full network until a node has released an address") {
+  NetworkWorld world(2);
+  REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
+  REQUIRE(world.add_network("a", "10.9.0.0/30"));
+  model::ServiceSpec spec = world.attached("old", 1, {"a"});
+  spec.endpoint->mode = model::EndpointMode::dnsrr;
+  spec.task.restart = {.condition = model::RestartCondition::none};
+  const auto holder = world.tasks(world.create(spec))[0];
+  REQUIRE(world.set_availability(0, model::NodeAvailability::active));
+  spec.name = "web";
+  const model::ServiceId web = world.create(spec);
+  world.report_holding(*holder, TaskState::rejected);
+  world.settle();
+  CHECK_FALSE(world.tasks(web)[0]->node);
+  CHECK(world.tasks(web)[0]->status.error == "no address left in network a (1 of 1)");
+
+  SECTION("in the same state") {
+    world.report(*holder, TaskState::rejected);
+  }
+  SECTION("in another final state") {
+    world.report(*holder, TaskState::shutdown);
+  }
+  SECTION("by being removed") {
+    REQUIRE(world.ask([&](store::Draft& draft) {
+      return planner::remove_node(draft, holder->node, true, world.now());
+    }));
+  }
+  SECTION("of a removed service, whose task stays until then") {
+    REQUIRE(world.remove(holder->service));
+    CHECK(world.store().task(holder->id));
+    world.report(*holder, TaskState::rejected);
+    CHECK_FALSE(world.store().task(holder->id));
+  }
+  CHECK(world.tasks(web)[0]->addresses.empty());  // never in the decision that freed it
+  world.pass(planner::kAddressReuseDelay);
+  CHECK(world.tasks(web)[0]->addresses == holder->addresses);
+  CHECK(world.tasks(web)[0]->node);
+}
+
+TEST_CASE("an update on a full network stops nothing, and needs only one spare address") {
+  NetworkWorld world(1);
+  REQUIRE(world.add_network("a", "10.9.0.0/29"));
+  model::ServiceSpec spec = world.attached("web", 3, {"a"});
+  const model::ServiceId web = world.create(spec);
+  const model::ServiceId other = world.create(world.attached("other", 0, {"a"}));
+  world.agents_obey();
+  spec.task.force_update = 1;
+  spec.update = {.order =
+                     GENERATE(model::UpdateOrder::stop_first, model::UpdateOrder::start_first)};
+  REQUIRE(world.update(web, spec));
+  world.settle();
+  CHECK(world.running(web) == 3);
+  CHECK(world.store().service(web)->update_status->state == model::UpdateState::updating);
+  REQUIRE(world.remove(other));
+  world.settle();
+  CHECK(world.running(web) == 3);
+  CHECK(world.store().service(web)->update_status->message == "update completed");
+}
+
+TEST_CASE("a service keeps its virtual IP on a network until its last task has left") {
+  NetworkWorld world(1);
+  const model::NetworkId left = world.add_network("a").value();
+  REQUIRE(world.add_network("b"));
+  const model::ServiceId web = world.create(world.attached("web", 2, {"b", "a"}));
+  world.agents_obey();
+  const auto ips = world.store().service(web)->virtual_ips;
+  model::ServiceSpec spec = world.attached("web", 2, {"b"});
+  REQUIRE(world.update(web, spec));
+  const uint64_t version = world.store().service(web)->meta.version;
+  CHECK(world.store().service(web)->virtual_ips == ips);
+  CHECK_FALSE(world.remove(left));
+  world.settle();
+  CHECK(world.store().service(web)->virtual_ips == std::vector{ips.at(0)});
+  CHECK(world.store().service(web)->meta.has_spec_of(version));
+  CHECK(world.remove(left));
+  CHECK(outcome(world.roll_back(web)).ends_with("of the previous spec was removed"));
+
+  const auto tasks = world.tasks(web);
+  spec.endpoint->mode = model::EndpointMode::dnsrr;
+  REQUIRE(world.update(web, spec));
+  CHECK(world.store().service(web)->virtual_ips.empty());
+  CHECK(world.tasks(web) == tasks);
+}
+
+TEST_CASE("nothing is given twice or lost in random histories with leader changes") {
+  const unsigned seed = GENERATE(range(0u, 40u));
+  CAPTURE(seed);
+  std::mt19937 random(seed);
+  NetworkWorld world(2);
+  REQUIRE(world.add_network("a", "10.9.0.0/29"));
+  REQUIRE(world.add_network("b", "10.9.1.0/29"));
+  for (int step = 0; step < 200; ++step) {
+    random_step(world, random);
+    check_holders(world.store());
+    if (random() % 3 == 0) world.pass(std::chrono::seconds(2));
+  }
+  for (const char* name : {"s0", "s1", "s2"}) {
+    if (const auto service = world.store().service_by_name(name))
+      REQUIRE(world.remove(service->id));
+  }
+  std::vector<store::Row<model::Task>> left;
+  world.store().each_task([&](const auto& task) { left.push_back(task); });
+  for (const auto& task : left) world.report(*task, TaskState::shutdown);
+  CHECK(world.store().task_count() == 0);
+  const model::ServiceId all = world.create(world.attached("all", kHostsOf29, {"a", "b"}));
+  world.settle();
+  CHECK(world.running(all) == kHostsOf29 - 1);
+  for (const auto& [network, given] : check_holders(world.store())) CHECK(given == kHostsOf29);
+}
+
+}  // namespace skep::test

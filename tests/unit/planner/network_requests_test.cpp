@@ -1,0 +1,229 @@
+// What requests allocate (subnets, VXLAN ids, ports), and what they refuse.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/model/networks.hpp"
+#include "core/model/validate.hpp"
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+constexpr model::PortProtocol kUdp = model::PortProtocol::udp;
+
+model::PortConfig port(uint16_t published,
+                       model::PortProtocol protocol = model::PortProtocol::tcp) {
+  return {"", protocol, 80, published};
+}
+
+model::ServiceSpec publishing(const std::string& name, std::vector<model::PortConfig> ports) {
+  model::ServiceSpec spec = World::spec(name, 1);
+  spec.endpoint = {.ports = std::move(ports)};
+  return spec;
+}
+
+}  // namespace
+
+TEST_CASE("addresses are read strictly and printed as they were") {
+  CHECK(cidr("10.0.255.5/24").str() == "10.0.255.5/24");
+  CHECK(model::mac_of(cidr("10.0.255.5/24").address) == "02:42:0a:00:ff:05");
+  for (const char* text : {"", "1.2.3.4", "1.2.3/8", "1.2.3.4.5/8", "1.2.3.256/8", "1.02.3.4/8",
+                           "1..3.4/8", "1.2.3.4/33", "1.2.3.4/", "1.2.3.-4/8", "::1/8"}) {
+    CHECK_FALSE(model::Cidr::parse(text));
+  }
+}
+
+TEST_CASE("subnets and VXLAN ids go on behind those of a removed network") {
+  NetworkWorld world(1);
+  const uint64_t version = world.store().cluster()->meta.version;
+  const auto first = world.store().network(world.add_network("a").value());
+  CHECK(first->subnet.str() == "10.0.1.0/24");
+  CHECK(first->gateway.str() == "10.0.1.1");
+  REQUIRE(world.remove(first->id));
+  const auto second = world.store().network(world.add_network("a").value());
+  CHECK(second->subnet.str() == "10.0.2.0/24");
+  CHECK(second->vxlan_id == first->vxlan_id + 1);
+  CHECK(world.store().cluster()->meta.has_spec_of(version));
+}
+
+TEST_CASE("subnets wrap around the pools and run out with a sentence") {
+  NetworkWorld world(1);
+  world.edit(world.store().cluster()->id, [](model::Cluster& cluster) {
+    cluster.address_pools = {"10.0.0.0/23", "172.30.0.0/24"};
+  });
+  const model::NetworkId first = world.add_network("a").value();
+  REQUIRE(world.add_network("b"));
+  CHECK(outcome(world.add_network("c")).starts_with("503 no subnet left"));
+  REQUIRE(world.remove(first));
+  CHECK(world.store().network(world.add_network("c").value())->subnet == cidr("10.0.1.0/24"));
+}
+
+TEST_CASE("ingress avoids the first node's routes, unless they leave it nothing") {
+  const auto ingress_beside = [](std::vector<model::Cidr> routes) {
+    const store::Store empty;
+    store::Draft draft(empty);
+    planner::found_cluster(draft, {.id = {{1, 1}}},
+                           {.id = {{1, 2}}, .description = {.routes = routes}}, {{1, 3}});
+    return draft.network_by_name("ingress")->subnet.str();
+  };
+  CHECK(ingress_beside({}) == "10.0.0.0/24");
+  CHECK(ingress_beside({cidr("10.0.0.0/16")}) == "10.1.0.0/24");
+  CHECK(ingress_beside({cidr("10.0.0.0/8"), cidr("10.0.0.64/26")}) == "10.0.1.0/24");
+  CHECK(ingress_beside({cidr("10.0.0.0/9"), cidr("10.128.0.0/9")}) == "10.0.0.0/24");
+}
+
+TEST_CASE("a bad network is refused and changes nothing") {
+  NetworkWorld world(1);
+  world.edit(world.node(0),
+             [](model::Node& node) { node.description.routes = {cidr("192.168.1.0/24")}; });
+  REQUIRE(world.add_network("a"));
+  const uint64_t entries = world.entries();
+  const model::Cidr subnet = cidr("10.9.0.0/24");
+  const std::vector<std::pair<model::NetworkSpec, std::string>> cases = {
+      {{"a b"}, "400 Name"},
+      {{"A"}, "409 network with name A already exists"},
+      {{"host"}, "403 host is a pre-defined"},
+      {{"ingress"}, "403 ingress is a pre-defined"},
+      {{"b", "weave"}, "404 plugin"},
+      {{.name = "b", .labels = {{"a", std::string(70'000, 'x')}}}, "413"},
+      {{.name = "b", .options = {{std::string(model::kMtuOption), "1400x"}}}, "400 Options"},
+      {{.name = "b", .subnet = cidr("10.0.1.128/25")}, "overlaps network a"},
+      {{.name = "b", .subnet = cidr("192.168.0.0/16")}, "overlaps a route of node node1"},
+      {{.name = "b", .subnet = cidr("10.77.0.0/24")}, "overlaps the address of node node1"},
+      {{.name = "b", .subnet = cidr("127.1.0.0/24")}, "reserved range"},
+      {{.name = "b", .subnet = cidr("10.9.0.1/24")}, "should be 10.9.0.0/24"},
+      {{.name = "b", .subnet = cidr("10.9.0.0/31")}, "smaller than"},
+      {{.name = "b", .ip_range = subnet}, "needs a subnet"},
+      {{.name = "b", .subnet = subnet, .ip_range = cidr("10.9.0.0/23")}, "not inside"},
+      {{.name = "b", .subnet = subnet, .ip_range = cidr("10.9.0.0/31")}, "has no address"},
+      {{.name = "b", .subnet = subnet, .gateway = subnet.last()}, "not a host"},
+  };
+  for (const auto& [spec, expected] : cases) {
+    const std::string said = outcome(world.add_network(spec));
+    CAPTURE(said, expected);
+    CHECK(said.find(expected) != std::string::npos);
+  }
+  CHECK(outcome(world.remove(world.store().network_by_name("ingress")->id)).starts_with("403"));
+  CHECK(outcome(world.remove(model::NetworkId{{1, 1}})).starts_with("404"));
+  CHECK(world.entries() == entries);
+}
+
+TEST_CASE("pools, the data path port, aliases and the drain label are validated") {
+  CHECK(model::validate_cluster_networking({}));
+  CHECK_FALSE(model::validate_cluster_networking({.address_pools = {"fd00::/8"}}));
+  CHECK_FALSE(model::validate_cluster_networking({.subnet_size = 7}));
+  CHECK_FALSE(model::validate_cluster_networking({.subnet_size = 30}));
+  CHECK_FALSE(model::validate_cluster_networking({.data_path_port = 80}));
+  CHECK(model::validate_attachments({{"a", {"db_1.example.org"}}}));
+  CHECK_FALSE(model::validate_attachments({{"a", {"db..org"}}}));
+  CHECK(model::drain_time({}).value() == std::chrono::milliseconds(250));
+  CHECK(model::drain_time({{"skep.drain", "0s"}}).value().count() == 0);
+  CHECK_FALSE(model::drain_time({{"skep.drain", "-1s"}}));
+}
+
+TEST_CASE("a service's networks are stored by id, and wrong ones are refused") {
+  NetworkWorld world(1);
+  const std::string id = world.add_network("a").value().str();
+  const auto on = [&](const std::vector<std::string>& networks) {
+    return outcome(world.add_service(world.attached("web", 1, networks)));
+  };
+  CHECK(on({"b"}) == "404 network b not found");
+  CHECK(on({"bridge"}).starts_with("403"));
+  CHECK(on({"ingress"}).starts_with("400"));
+  CHECK(on({id.substr(0, 5)}).ends_with("is ambiguous"));
+  CHECK(on({"a", id}) == "400 network a is given twice");
+  REQUIRE(on({"a"}) == "ok");
+  CHECK(world.store().spec_of(*world.store().service_by_name("web"))->task.networks[0].target ==
+        id);
+}
+
+TEST_CASE("a network can be removed and created again while its last tasks are stopping") {
+  NetworkWorld world(1);
+  for (int round = 0; round < 3; ++round) {
+    const model::NetworkId network = world.add_network("a", "10.9.0.0/24").value();
+    const model::ServiceId web = world.create(world.attached("web", 2, {"a"}));
+    world.agents_obey();
+    CHECK(world.running(web) == 2);
+    CHECK(outcome(world.remove(network)) == "409 network a is in use by service web");
+    REQUIRE(world.remove(web));
+    REQUIRE(world.remove(network));
+  }
+}
+
+TEST_CASE("a port has one owner for each protocol, and the cluster's own ports are refused") {
+  NetworkWorld world(1);
+  world.edit(world.node(0), [](model::Node& node) { node.manager = {1, "10.77.0.1:4000"}; });
+  world.create(publishing("web", {port(8080)}));
+  const uint64_t entries = world.entries();
+  for (const auto& taken :
+       {port(8080), port(2377), port(4000), port(4789, kUdp), port(4790, kUdp), port(81)}) {
+    CHECK(
+        outcome(world.add_service(publishing("b", {port(0), port(81), taken}))).starts_with("400"));
+  }
+  CHECK(outcome(world.add_service(publishing("b", std::vector(2769, port(0)))))
+            .starts_with("503 no tcp port left"));
+  CHECK_FALSE(model::validate_endpoint({model::EndpointMode::dnsrr, {port(81)}}));
+  CHECK(world.entries() == entries);
+  CHECK(world.add_service(publishing("b", {port(8080, kUdp)})));
+}
+
+TEST_CASE("a chosen port keeps its number, and a change of ports replaces no task") {
+  NetworkWorld world(1);
+  const model::ServiceId web = world.create(publishing("web", {port(30000), port(0)}));
+  world.agents_obey();
+  const auto tasks = world.tasks(web);
+  REQUIRE(world.update(web, publishing("web", {port(0), port(0)})));
+  CHECK(world.store().service(web)->ports == std::vector{port(30001), port(30002)});
+  REQUIRE(world.update(web, publishing("web", {port(0), port(30001)})));
+  CHECK(world.store().service(web)->ports == std::vector{port(30002), port(30001)});
+  CHECK(world.tasks(web) == tasks);
+}
+
+TEST_CASE("a rollback to a port that is taken is refused, and an automatic one pauses") {
+  NetworkWorld world(1);
+  const model::ServiceId web = world.create(publishing("web", {port(8080)}));
+  world.agents_obey();
+  model::ServiceSpec next = publishing("web", {port(8081)});
+  next.task.force_update = 1;
+  next.update = {.failure_action = model::UpdateFailureAction::rollback};
+  REQUIRE(world.update(web, next));
+  const model::ServiceId other = world.create(publishing("other", {port(8080)}));
+  CHECK(outcome(world.roll_back(web))
+            .starts_with("400 port '8080' is already in use by service 'other'"));
+  world.report(*world.tasks(web).back(), model::TaskState::rejected);
+  const model::UpdateStatus status = *world.store().service(web)->update_status;
+  CHECK(status.state == model::UpdateState::paused);
+  CHECK(status.message.find("can't roll back: port '8080'") != std::string::npos);
+  REQUIRE(world.remove(other));
+  REQUIRE(world.roll_back(web));
+  CHECK(world.store().service(web)->ports == std::vector{port(8080)});
+}
+
+TEST_CASE("networks and ports wait for the last manager to be upgraded") {
+  NetworkWorld world(1);
+  world.edit(world.store().cluster()->id, [](model::Cluster& cluster) {
+    cluster.feature_level = model::FeatureLevel::rolling_updates;
+  });
+  const std::string refusal = outcome(world.add_network("a"));
+  CHECK(refusal.starts_with("503 using networks or published ports needs all managers"));
+  CHECK(outcome(world.add_service(publishing("web", {port(80)}))) == refusal);
+  CHECK(outcome(world.update(world.create("web", 1), publishing("web", {port(80)}))) == refusal);
+}
+
+TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and say so") {
+  NetworkWorld world(1);
+  world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
+  REQUIRE(world.add_network("a"));
+  const model::ServiceId db = world.create(world.attached("db", 1, {"a"}));
+  const model::ServiceId web = world.create(publishing("web", {port(80)}));
+  CHECK(world.tasks(db)[0]->status.error ==
+        "no suitable node (no overlay network driver on 1 node)");
+  CHECK(world.tasks(web)[0]->status.error ==
+        "no suitable node (no load balancer for published ports on 1 node)");
+  REQUIRE(world.update(web, publishing("web", {})));
+  CHECK(world.tasks(web)[0]->node);
+  world.regain(0);
+  CHECK(world.tasks(db)[0]->node);
+}
+
+}  // namespace skep::test
