@@ -14,6 +14,7 @@ import glob
 import http.client
 import json
 import os
+import random
 import socket
 import statistics
 import subprocess
@@ -26,6 +27,7 @@ DIR = "/var/tmp/skep-bench"
 IMAGE = "docker.io/library/httpd:2.4.34"
 POLL_S = 0.002
 STEP_LIMIT_S = 120
+NETWORK_OBJECTS = "{ ip -o link; findmnt -t nsfs; } | wc -l"
 # Names of processes that belong to containers, not to skepd.
 NOT_SKEPD = ("containerd-shim", "skep-log")
 
@@ -74,9 +76,9 @@ class Engine:
         return sum(task["Status"]["State"] == "running" and task["DesiredState"] == "running"
                    for task in self.tasks(service))
 
-    def create(self, name, replicas):
+    def create(self, name, replicas, **template):
         self.call("POST", "/services/create", {
-            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": IMAGE}},
+            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": IMAGE}, **template},
             "Mode": {"Replicated": {"Replicas": replicas}}})
 
     def scale(self, name, replicas):
@@ -148,6 +150,27 @@ def start_one(engine, options):
     return skep_s, ctr_s
 
 
+def start_on_overlay(engine, options):
+    """(a) on one worker, in turns: without an overlay, on one that the node has, on one that it must create."""
+    def start(name, network):
+        template = {"Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]},
+                    "Networks": [{"Target": network}] if network else []}
+        return timed(lambda: engine.create(name, 1, **template), name, lambda: engine.running(name) == 1)
+
+    for network in ("present", "absent"):
+        engine.call("POST", "/networks/create", {"Name": network, "Driver": "overlay"})
+    start("resident", "present")
+    before = inside(options.nodes, NETWORK_OBJECTS)
+    seconds = {None: [], "present": [], "absent": []}
+    for _ in range(options.runs):
+        for network in random.sample(list(seconds), len(seconds)):
+            seconds[network].append(start("timed", network))
+            engine.call("DELETE", "/services/timed")
+            wait_for("its network gone", lambda: inside(options.nodes, NETWORK_OBJECTS) == before, 0.05)
+    remove(engine, "resident")
+    return seconds.values()
+
+
 def scale_many(engine, options):
     """(b) 1 to many over all nodes, and (c) back to one container."""
     up_s, down_s, ctr_s = [], [], []
@@ -209,13 +232,19 @@ def measure(options):
     remove(engine, "warm")
     ctr_start(1)
     one, one_ctr = start_one(engine, options)
+    plain, present, absent = start_on_overlay(engine, options)
     up, down, many_ctr = scale_many(engine, options)
     pss, rss, count = idle_memory(options.nodes, options.idle_minutes)
     print(f"\n{os.cpu_count()} cores, load {' '.join(f'{x:.1f}' for x in os.getloadavg())}, {options.nodes} nodes")
     print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'ctr run -d':>24}  ratio")
     row("create to Running, one replica", one, one_ctr)
+    row("  on a worker, no overlay", plain)
+    row("  on an overlay that the node has", present)
+    row("  on an overlay new to the node", absent)
     row(f"scale 1 to {options.replicas}, all Running", up, many_ctr)
     row(f"scale {options.replicas} to 1, one container left", down)
+    added = [(statistics.median(one) - statistics.median(plain)) * 1e3 for one in (present, absent)]
+    print(f"an overlay adds {added[0]:.0f} ms (goal: at most 20), and {added[1]:.0f} ms to its first task on a node")
     print(f"idle worker after {options.idle_minutes:g} min: PSS {pss / 1024:.1f} MiB, RSS {rss / 1024:.1f} MiB, "
           f"{count} processes (skepd and its helpers)")
 

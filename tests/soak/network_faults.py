@@ -1,0 +1,96 @@
+"""Random power cuts, killed daemons, cut links, scaling and updates; then everything must be right again.
+
+Right means: on every node each name, port and virtual IP leads to exactly the running replicas, no overlay
+knows an address that has gone, and nothing is left once the services are removed. One client is tied to each
+node, so all nodes can be asked; the service `lone` has a network of its own, which moves with it. The seed
+repeats the choices, not their timing.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import ipaddress
+import random
+import sys
+import time
+
+from playground import NODES, PREFIX, playground, wait_until
+from traffic import (IMAGES, converged, create, kernel_objects, remove_everything, skep, virtual_ip, wait_for_nodes,
+                     wrong_names, wrong_port, wrong_virtual_ip)
+
+POOL = ipaddress.ip_network("10.9.0.0/16")
+SERVICES = {"web": ("front", 8080), "api": ("back", 8081), "lone": ("own", 8082)}  # network, published port
+REPAIRS = {"crash": "start", "kill": "start", "cut": "heal"}
+PAUSE_MAX_S = 3  # a lease, so that some outages are noticed and some are not
+SETTLE_S = 90
+
+
+def set_up():
+    for (name, (network, port)), subnet in zip(SERVICES.items(), POOL.subnets(new_prefix=24)):
+        skep(f"network create -d overlay --subnet {subnet} {network}")
+        create(name, f"--network {network} -p {port}:80 --restart-delay 1s --update-failure-action continue")
+    for node in NODES:
+        create(f"client{node}", f"--network front --network back --constraint node.hostname=={PREFIX}{node}")
+
+
+def disturb(seconds, chance):
+    broken = {}  # node: the command that repairs it
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        node, service = chance.choice(NODES), chance.choice(list(SERVICES))
+        if node in broken:
+            print(broken[node], node)
+            playground(broken.pop(node), node)
+        elif chance.random() < 0.35:
+            fault = chance.choice(list(REPAIRS))
+            print(fault, node)
+            playground(fault, node)
+            broken[node] = REPAIRS[fault]
+        else:
+            order = chance.choice(("start-first", "stop-first"))
+            change = chance.choice((f"--replicas {chance.randint(1, 5)}",
+                                    f"--force --image {chance.choice(IMAGES)} --update-order {order}"))
+            taken = skep(f"service update -d {change} {service}", check=False)  # the manager may be down
+            print(service, change, "" if taken else "(not taken)")
+        time.sleep(chance.uniform(0, PAUSE_MAX_S))
+    for node, repair in broken.items():
+        playground(repair, node)
+
+
+def stale_entries(live):
+    """Neighbour and forwarding entries of overlay addresses that are not in `live`. A MAC ends in its address."""
+    stale = []
+    for node in NODES:
+        for line in kernel_objects(node):
+            kind, key, *_ = line.split()
+            if kind in ("neighbour", "forwarding"):
+                address = ipaddress.ip_address(key if kind == "neighbour" else bytes.fromhex(key.replace(":", ""))[2:])
+                if address in POOL and str(address) not in live:
+                    stale.append(f"node {node}: {line}")
+    return stale
+
+
+def complaint():
+    clients = [converged(f"client{node}", SETTLE_S)[0] for node in NODES]
+    live = {address for one in clients for address in one.addresses.values()}
+    live |= {virtual_ip(f"client{node}", network) for node in NODES for network in ("front", "back")}
+    for name, (network, port) in SERVICES.items():
+        serving = converged(name, SETTLE_S)
+        asking = [one for one in clients + serving if network in one.addresses]
+        live |= {virtual_ip(name, network), *(one.addresses[network] for one in serving)}
+        if wrong := (wrong_names(asking, name, network, serving) or wrong_port(port, serving)
+                     or wrong_virtual_ip(asking, name, serving)):
+            return wrong
+    return stale_entries(live)
+
+
+def main(seconds, seed):
+    print(f"seed {seed}; repeat with: ./dev soak networks {seconds} {seed}")
+    set_up()
+    wait_until(SETTLE_S, "everything right before the faults", complaint)
+    disturb(seconds, random.Random(seed))
+    wait_for_nodes()
+    wait_until(SETTLE_S, "everything right after the faults", complaint)
+    remove_everything()
+    print(f"seed {seed}: names, ports and virtual IPs were right, and nothing is left")
+
+
+main(*map(int, sys.argv[1:]))
