@@ -6,7 +6,7 @@
 # The tests' own code is built without optimisation, which halves the time to compile it; what they test
 # is the rooms as they are shipped. Catch2's main may not see catch.hpp before it has said what it wants.
 set(SKEP_HEADERS test)
-set(SKEP_UNITS OFF)
+set(units ${SKEP_UNITS})
 add_compile_options(-O0)
 find_package(Catch2 REQUIRED)
 if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
@@ -33,6 +33,10 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
 foreach(suite ${suites})
   get_filename_component(folder ${suite} DIRECTORY)
   string(REGEX REPLACE "/.*" "" CMAKE_DIRECTORY_LABELS ${folder})
+  set(SKEP_UNITS OFF)
+  if(folder MATCHES "^unit/")
+    set(SKEP_UNITS ${units})
+  endif()
   add_subdirectory(${folder})
   if(folder MATCHES "^unit/")
     get_property(targets DIRECTORY ${folder} PROPERTY BUILDSYSTEM_TARGETS)

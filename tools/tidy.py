@@ -40,8 +40,12 @@ FLOORS = [
     (r"core/(?!planner/)", r"core/planner/", "the planner runs the rooms, not the rooms the planner"),
     (r"daemon/", r"(cli|plugins|tests)/", "daemon knows nothing above it"),
     (r"daemon/(?!drivers/)", r"skep/(abi|runtime|network|lb|volume|cpp)", "daemon/drivers alone knows the ABI"),
+    (r"daemon/dns/", r"core/(?!model/)|daemon/(?!dns/|base/)", "the resolver knows only what the agent tells it"),
+    (r"daemon/dns/(records|name_table|answer)\.", r"boost/|daemon/(?!dns/(records|name_table|answer)\.)",
+     "names and answers do no I/O"),
+    (r"daemon/(?!dns/)", r"daemon/dns/(?!(resolver|records)\.hpp)", "skepd uses the resolver through resolver.hpp"),
     (r"cli/", r"(plugins|tests)/", "the command line knows no plugin"),
-    (r"(plugins|sdk/include|sdk/examples)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/",
+    (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/",
      "drivers stand on the contract alone"),
     (r"sdk/(host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
      "hosts of drivers stand on the contract, and on how the house says that something went wrong"),
@@ -278,7 +282,7 @@ def check_units(paths):
     """A first build joins files of a folder (cmake/units.cmake), and their unnamed namespaces with them."""
     seen = {}
     for path in paths:
-        if path.endswith(".cpp") and not path.startswith(("tests/", "sdk/examples/")):
+        if path.endswith(".cpp") and not re.match(r"tests/(?!unit/)|sdk/examples/", path):
             for line, name, what in local_names(path):
                 others = seen.setdefault((os.path.dirname(path), name), [])
                 for other, before in others:

@@ -7,25 +7,25 @@
 namespace skep::raft {
 namespace {
 
-const model::ClusterId kCluster{{7, 7}};
-const Configuration kAlone{{{1}}, {}};
+const model::ClusterId kOwnCluster{{7, 7}};
+const Configuration kLoneVoter{{{1}}, {}};
 
 Options options() {
-  return {{1}, kCluster, {1}, std::mt19937_64(42)};
+  return {{1}, kOwnCluster, {1}, std::mt19937_64(42)};
 }
 
-Restored fresh() {
-  return {{}, {{}, {}, kAlone}, {}};
+Restored fresh_start() {
+  return {{}, {{}, {}, kLoneVoter}, {}};
 }
 
-Entry entry(uint64_t term, uint64_t index, EntryKind kind = EntryKind::normal,
-            std::string bytes = "x") {
+Entry stored_entry(uint64_t term, uint64_t index, EntryKind kind = EntryKind::normal,
+                   std::string bytes = "x") {
   return {{term}, {index}, kind, std::make_shared<const std::string>(std::move(bytes))};
 }
 
 // A leader whose no-op (entry 1, term 1) is committed.
 Raft leader() {
-  Raft raft = *Raft::start(options(), fresh(), {0});
+  Raft raft = *Raft::start(options(), fresh_start(), {0});
   Output out = raft.step(TimePassed{}, {0});
   out = raft.step(out.persist->done(), {0});
   out = raft.step(out.persist->done(), {0});
@@ -36,7 +36,7 @@ Raft leader() {
 }  // namespace
 
 TEST_CASE("the own vote counts when it is durable, not when it is asked for (trap 3)") {
-  Raft raft = *Raft::start(options(), fresh(), {0});
+  Raft raft = *Raft::start(options(), fresh_start(), {0});
   const Output asked = raft.step(TimePassed{}, {0});
   REQUIRE(asked.persist.has_value());
   CHECK(asked.persist->hard_state.term == Term{1});
@@ -79,9 +79,9 @@ TEST_CASE("a completion that was not asked for, or comes twice, counts for nothi
 }
 
 TEST_CASE("a term begins with a no-op and older entries commit under it only (trap 9)") {
-  Restored restored = fresh();
+  Restored restored = fresh_start();
   restored.hard_state = {{3}, {1}, {1}};
-  restored.entries = {entry(2, 1), entry(3, 2)};
+  restored.entries = {stored_entry(2, 1), stored_entry(3, 2)};
   Raft raft = *Raft::start(options(), restored, {0});
   Output out = raft.step(TimePassed{}, {0});
   REQUIRE(out.committed.size() == 1);  // the stored commit index, nothing beyond
@@ -143,9 +143,9 @@ TEST_CASE("a failed persist is final: nothing is acknowledged and the role is gi
 
 TEST_CASE("a restart takes up hard state, snapshot and log, and hands out each entry once") {
   Restored restored;
-  restored.snapshot = {{10}, {2}, kAlone};
+  restored.snapshot = {{10}, {2}, kLoneVoter};
   restored.hard_state = {{2}, {1}, {9}};  // behind the snapshot: the snapshot wins
-  restored.entries = {entry(2, 9), entry(2, 10), entry(2, 11)};
+  restored.entries = {stored_entry(2, 9), stored_entry(2, 10), stored_entry(2, 11)};
   Raft raft = *Raft::start(options(), restored, {0});
   CHECK(raft.commit() == Index{10});
   Output out = raft.step(TimePassed{}, {0});
@@ -160,9 +160,9 @@ TEST_CASE("a restart takes up hard state, snapshot and log, and hands out each e
 }
 
 TEST_CASE("a commit index above the log after a restart is data loss, said as such (trap 32)") {
-  Restored restored = fresh();
+  Restored restored = fresh_start();
   restored.hard_state = {{1}, {1}, {3}};
-  restored.entries = {entry(1, 1), entry(1, 2)};
+  restored.entries = {stored_entry(1, 1), stored_entry(1, 2)};
   const Result<Raft> raft = Raft::start(options(), restored, {0});
   REQUIRE_FALSE(raft.has_value());
   CHECK(raft.error().kind == ErrorKind::internal);
@@ -171,13 +171,13 @@ TEST_CASE("a commit index above the log after a restart is data loss, said as su
 }
 
 TEST_CASE("a stored term below the log's is data loss") {
-  Restored restored = fresh();
-  restored.entries = {entry(1, 1)};
+  Restored restored = fresh_start();
+  restored.entries = {stored_entry(1, 1)};
   CHECK(Raft::start(options(), restored, {0}).error().kind == ErrorKind::internal);
 }
 
 TEST_CASE("a configuration that can't be is not taken up; nobody's is what a joiner has") {
-  Restored restored = fresh();
+  Restored restored = fresh_start();
   restored.snapshot.configuration = {{}, {{3}}, {}};
   CHECK(Raft::start(options(), restored, {0}).error().kind == ErrorKind::invalid);
   restored.snapshot.configuration = {};
@@ -186,7 +186,7 @@ TEST_CASE("a configuration that can't be is not taken up; nobody's is what a joi
 
 TEST_CASE("a node that is no voter of the group it has on disk never campaigns") {
   for (const Configuration& others : {Configuration{}, Configuration{{{2}}}, {{{2}}, {{1}}, {}}}) {
-    Restored restored = fresh();
+    Restored restored = fresh_start();
     restored.snapshot.configuration = others;
     Raft raft = *Raft::start(options(), restored, {0});
     for (uint64_t tick = 0; tick < 200; ++tick) {
@@ -202,7 +202,7 @@ TEST_CASE("messages of another cluster, generation or address are refused and ch
   Raft raft = leader();
   Message message{{{9, 9}}, {}, {1}, {2}, {1}, {5}, VoteRequest{}};
   CHECK(raft.step(message, {1}).refused[0].why.kind == ErrorKind::denied);
-  message.cluster = kCluster;
+  message.cluster = kOwnCluster;
   message.to = {3};
   CHECK(raft.step(message, {1}).refused[0].why.kind == ErrorKind::denied);
   message.to = {1};
@@ -215,7 +215,7 @@ TEST_CASE("messages of another cluster, generation or address are refused and ch
 }
 
 TEST_CASE("proposals are refused before there is a leader, when too large, and when too many") {
-  Raft raft = *Raft::start(options(), fresh(), {0});
+  Raft raft = *Raft::start(options(), fresh_start(), {0});
   CHECK(raft.step(Propose{{1}, "a"}, {0}).dropped[0].why.kind == ErrorKind::unavailable);
   raft = leader();
   const std::string big(kEntryBytesMax, 'x');
@@ -230,7 +230,7 @@ TEST_CASE("proposals are refused before there is a leader, when too large, and w
 }
 
 TEST_CASE("a read waits for the first commit of the term, then is answered at once") {
-  Raft raft = *Raft::start(options(), fresh(), {0});
+  Raft raft = *Raft::start(options(), fresh_start(), {0});
   CHECK_FALSE(raft.step(ReadRequest{{1}}, {0}).reads[0].index.has_value());
   Output out = raft.step(TimePassed{}, {0});
   out = raft.step(out.persist->done(), {0});
@@ -252,7 +252,7 @@ TEST_CASE("a durable snapshot lets the log before it go, and a late one frees no
   const SnapshotPointer at = raft.snapshot_pointer({8});
   CHECK(at.index == Index{8});
   CHECK(at.term == Term{1});
-  CHECK(at.configuration == kAlone);
+  CHECK(at.configuration == kLoneVoter);
   CHECK(raft.step(SnapshotTaken{{8}, 2}, {0}).compact_through == Index{6});
   CHECK(raft.snapshot_index() == Index{8});
   CHECK_FALSE(raft.step(SnapshotTaken{{7}, 0}, {0}).compact_through.has_value());

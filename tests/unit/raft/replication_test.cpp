@@ -23,7 +23,7 @@ AppendReply last_reply(const Group& group, uint64_t from) {
   return {};
 }
 
-Group led_by_one(uint64_t members = 3) {
+Group group_led_by_one(uint64_t members = 3) {
   std::vector<uint64_t> ids;
   for (uint64_t id = 1; id <= members; ++id) ids.push_back(id);
   Group group(voters(ids), members);
@@ -35,7 +35,7 @@ Group led_by_one(uint64_t members = 3) {
 }  // namespace
 
 TEST_CASE("what the leader is given is applied everywhere, and answered where it was proposed") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   const ProposalId id = group.propose(1, "hello");
   group.run(1);
   for (const uint64_t one : {1, 2, 3}) {
@@ -47,7 +47,7 @@ TEST_CASE("what the leader is given is applied everywhere, and answered where it
 
 // Guard: a follower answers no news that it can take.
 TEST_CASE("news of a commit costs no answer, and is refused by a log that lacks the entry") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   size_t answers = 0;
   group.dropped_by_the_network = [&](const Message& message) {
     answers += message.from == RaftId{2} && std::holds_alternative<AppendReply>(message.body);
@@ -65,7 +65,7 @@ TEST_CASE("news of a commit costs no answer, and is refused by a log that lacks 
 
 // Guard: advance_commit counts the own durable index, not the end of the log.
 TEST_CASE("the leader's own disk is one of the majority only when it has answered (trap 2)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.dropped_by_the_network = between(1, 3);
   group.slow_disks = {1};
   group.propose(1, "a");
@@ -76,7 +76,7 @@ TEST_CASE("the leader's own disk is one of the majority only when it has answere
 
 // The other way round: followers alone may commit what the leader's disk has not got yet.
 TEST_CASE("a majority of followers commits, and the leader applies once its disk has it too") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.slow_disks = {1};
   group.propose(1, "a");
   CHECK(group.raft(1).commit() == Index{2});
@@ -87,7 +87,7 @@ TEST_CASE("a majority of followers commits, and the leader applies once its disk
 
 // Guard: acknowledge() says no more than log_.durable().
 TEST_CASE("an entry is acknowledged when it is on the disk (trap 3)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.slow_disks = {2};
   group.step(1, Propose{{1}, "a"});
   group.deliver_first([](const Message& m) { return m.to == RaftId{2}; });
@@ -127,7 +127,7 @@ TEST_CASE("a late write of an overwritten entry is not acknowledged for its succ
 
 // Guard: `below` in receive(AppendRequest).
 TEST_CASE("a request below the snapshot is known to match, and cuts nothing off (trap 5)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   for (const char* one : {"a", "b", "c"}) group.propose(1, one);
   group.run(3);
   group.snapshot(2, 0);
@@ -145,7 +145,7 @@ TEST_CASE("a request below the snapshot is known to match, and cuts nothing off 
 
 // Guard: contradicts_committed.
 TEST_CASE("a leader that contradicts what is committed is refused (trap 5)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.propose(1, "a");
   group.run(3);
   group.step(2, message(3, 2, 8, append(8, 0, {entry(7, 1), entry(7, 2)})));
@@ -158,7 +158,7 @@ TEST_CASE("a leader that contradicts what is committed is refused (trap 5)") {
 
 // Guard: the order of the entries in check_shape. Without it Log::append ends the process.
 TEST_CASE("entries that do not follow each other are refused with a sentence (trap 8)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   const auto refused = [&](const AppendRequest& request) {
     group.member(2).refused.clear();
     group.step(2, message(1, 2, 1, request));
@@ -208,7 +208,7 @@ TEST_CASE("an entry of an older term does not commit by being counted (trap 9)")
 
 // Guard: Progress::refused_append tells a loss by the round.
 TEST_CASE("a member that has lost what it acknowledged is refused for good (trap 12)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   for (const char* one : {"a", "b", "c"}) group.propose(1, one);
   group.run(3);
   group.crash(3);
@@ -230,7 +230,7 @@ TEST_CASE("a member that has lost what it acknowledged is refused for good (trap
 
 // Guard: the incarnation in Raft::admit.
 TEST_CASE("a member that comes back with another disk is refused (trap 12)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.crash(3);
   group.member(3).disk = {};
   group.member(3).disk.snapshot.configuration = voters({1, 2, 3});
@@ -321,7 +321,7 @@ TEST_CASE("logs that part are found where they do by terms, not by entries") {
 
 // Guard: may_send_entries.
 TEST_CASE("what is on its way to one member is bounded in number and in bytes") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   for (uint64_t i = 0; i < 3 * kInFlightMessagesMax; ++i) {
     group.step(1, Propose{{1000 + i}, "x"});
@@ -344,7 +344,7 @@ TEST_CASE("what is on its way to one member is bounded in number and in bytes") 
 }
 
 TEST_CASE("an append message is bounded, and what is lost is sent again") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   for (uint64_t i = 0; i < 2 * kAppendEntriesMax; ++i) group.step(1, Propose{{100 + i}, "x"});
   group.settle();
@@ -360,7 +360,7 @@ TEST_CASE("an append message is bounded, and what is lost is sent again") {
 
 // Guard: abandon_waiting.
 TEST_CASE("a proposal whose entry was overtaken by a snapshot is answered, once (trap 21)") {
-  Group group = led_by_one();
+  Group group = group_led_by_one();
   group.dropped_by_the_network = cut_off(1);
   group.step(1, Propose{{77}, "lost"});
   REQUIRE(group.run_until([&] { return group.leader().value_or(1) != 1; }));

@@ -13,8 +13,8 @@
 namespace skep::storage {
 namespace {
 
-const raft::Configuration kAlone{{{1}}, {}};
-const Identity kIdentity{{{1, 2}}, {{3, 4}}, {1}, {1}, {1}};
+const raft::Configuration kLoneVoter{{{1}}, {}};
+const Identity kOwnIdentity{{{1, 2}}, {{3, 4}}, {1}, {1}, {1}};
 
 // The shell around the core in its smallest form: what the manager does, without the rest.
 class Shell {
@@ -24,10 +24,10 @@ class Shell {
     Result<std::optional<Loaded>> loaded = store->load();
     REQUIRE(loaded.has_value());
     if (!loaded->has_value()) {
-      REQUIRE(store->initialise(kIdentity, kAlone));
+      REQUIRE(store->initialise(kOwnIdentity, kLoneVoter));
       loaded = store->load();
     }
-    raft::Options options{kIdentity.member, kIdentity.cluster, kIdentity.incarnation,
+    raft::Options options{kOwnIdentity.member, kOwnIdentity.cluster, kOwnIdentity.incarnation,
                           std::mt19937_64(1)};
     Result<raft::Raft> started = raft::Raft::start(options, (*loaded)->restored(), {0});
     REQUIRE(started.has_value());
@@ -134,7 +134,7 @@ TEST_CASE("work that was asked for is finished before the persister goes") {
   int completions = 0;
   {
     std::unique_ptr<LogStore> store = std::move(*open_sqlite_log_store(path));
-    REQUIRE(store->initialise(kIdentity, kAlone));
+    REQUIRE(store->initialise(kOwnIdentity, kLoneVoter));
     Persister persister(loop, std::move(store));
     for (uint64_t i = 1; i <= 20; ++i) {
       raft::Persist batch;
@@ -158,7 +158,7 @@ TEST_CASE("an unlock key that is in force already changes nothing on the disk") 
   };
   {
     std::unique_ptr<LogStore> store = std::move(*open_sqlite_log_store(folder.file("raft.db")));
-    REQUIRE(store->initialise(kIdentity, kAlone));
+    REQUIRE(store->initialise(kOwnIdentity, kLoneVoter));
     Persister persister(loop, std::move(store));
     const auto set = [&](std::optional<UnlockKey> wanted) {
       std::optional<Result<bool>> told;

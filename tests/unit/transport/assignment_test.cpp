@@ -40,7 +40,7 @@ void add_task(rpc::AssignmentsItem& to, uint64_t id, uint64_t version) {
   task.node = model::NodeId{{1, 9}};
   codec::encode(task, to.add_upsert());
 }
-TaskReport report(uint64_t id, model::TaskState state) {
+TaskReport task_report(uint64_t id, model::TaskState state) {
   TaskReport made;
   made.id = model::TaskId{{2, id}};
   made.status.state = state;
@@ -102,13 +102,14 @@ TEST_CASE("an item that can't be used is refused whole") {
 TEST_CASE("the newest report of a task is kept until one is committed") {
   StatusQueue queue;
   CHECK_FALSE(queue.ready());
-  queue.add({report(1, model::TaskState::preparing), report(2, model::TaskState::running)});
-  queue.add({report(1, model::TaskState::running)});
+  queue.add(
+      {task_report(1, model::TaskState::preparing), task_report(2, model::TaskState::running)});
+  queue.add({task_report(1, model::TaskState::running)});
   std::vector<TaskReport> batch = queue.take(100);
   REQUIRE(batch.size() == 2);
   CHECK(batch[0].status.state == model::TaskState::running);
 
-  queue.add({report(1, model::TaskState::failed)});
+  queue.add({task_report(1, model::TaskState::failed)});
   CHECK_FALSE(queue.ready());  // one batch at a time
   CHECK(queue.size() == 2);
   queue.failed();
@@ -122,7 +123,7 @@ TEST_CASE("the newest report of a task is kept until one is committed") {
 
 TEST_CASE("a batch is bounded") {
   StatusQueue queue;
-  for (uint64_t i = 1; i <= 10; ++i) queue.add({report(i, model::TaskState::running)});
+  for (uint64_t i = 1; i <= 10; ++i) queue.add({task_report(i, model::TaskState::running)});
   CHECK(queue.take(4).size() == 4);
   queue.committed();
   CHECK(queue.size() == 6);

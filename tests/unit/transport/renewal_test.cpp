@@ -20,7 +20,7 @@ using agent::AgentSession;
 namespace {
 
 // A manager that tells a node's row and the cluster's roots, and signs what it is asked to.
-struct Stage {
+struct RenewalStage {
   World world;
   KeyAndCertificate signer = world.root;
   std::string chain;
@@ -44,7 +44,7 @@ struct Stage {
   int connections = 0;
   std::unique_ptr<AgentSession> session;
 
-  Stage() {
+  RenewalStage() {
     news.expires_at(asio::steady_timer::time_point::max());
     server = std::make_unique<RpcServer>(world.loop.get_executor(), world.server_options());
     server->handle_stream(
@@ -93,7 +93,7 @@ struct Stage {
         });
     REQUIRE(server->listen("127.0.0.1:0"));
   }
-  ~Stage() {
+  ~RenewalStage() {
     session.reset();
     server.reset();
     world.settle();
@@ -160,7 +160,7 @@ struct Stage {
 }  // namespace
 
 TEST_CASE("a certificate is renewed when its moment has come, with a new key, on the connection") {
-  Stage stage;
+  RenewalStage stage;
   stage.start();
   stage.now = identity::renewal_time(stage.mine.life, stage.mine.draw) + std::chrono::seconds(-1);
   stage.tell();
@@ -179,7 +179,7 @@ TEST_CASE("a certificate is renewed when its moment has come, with a new key, on
 }
 
 TEST_CASE("another role is asked for at once, and the node dials again with it") {
-  Stage stage;
+  RenewalStage stage;
   stage.start();
   stage.role = model::NodeRole::manager;
   stage.tell();
@@ -191,7 +191,7 @@ TEST_CASE("another role is asked for at once, and the node dials again with it")
 }
 
 TEST_CASE("a new root is trusted, then had, then the old one dropped, on one connection") {
-  Stage stage;
+  RenewalStage stage;
   stage.start();
   CHECK(stage.told_first.issuer == stage.mine.issuer);
   const KeyAndCertificate next = *make_root(wall_now());
@@ -216,7 +216,7 @@ TEST_CASE("a new root is trusted, then had, then the old one dropped, on one con
 }
 
 TEST_CASE("a renewal that fails is told with its reason and tried again, and not stored halfway") {
-  Stage stage;
+  RenewalStage stage;
   stage.refuse = true;
   stage.start();
   stage.role = model::NodeRole::manager;
@@ -240,7 +240,7 @@ TEST_CASE("a renewal that fails is told with its reason and tried again, and not
 
 TEST_CASE(
     "a certificate that no trusted root vouches for is not taken up, nor asked for on and on") {
-  Stage stage;
+  RenewalStage stage;
   stage.start();
   stage.signer = *make_root(wall_now());  // whose certificates nobody vouches for
   stage.tell();
@@ -252,7 +252,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a node whose certificate has run out says so in words") {
-  Stage stage;
+  RenewalStage stage;
   CertificateOrder order{model::NodeId{{1, 9}}, stage.world.cluster, model::NodeRole::worker};
   order.lifetime = std::chrono::hours(1);
   // By the clock that the session reads: a second in between would make it four hours.
@@ -266,7 +266,7 @@ TEST_CASE("a node whose certificate has run out says so in words") {
 }
 
 TEST_CASE("a new certificate that isn't good yet by this node's clock is not taken up") {
-  Stage stage;
+  RenewalStage stage;
   stage.signs_ahead = std::chrono::hours(2);
   stage.start();
   stage.role = model::NodeRole::manager;

@@ -8,9 +8,9 @@ using namespace skep::transport;
 
 namespace {
 
-constexpr std::chrono::milliseconds kLong{10'000};
+constexpr std::chrono::milliseconds kLongWait{10'000};
 
-asio::awaitable<Result<std::string>> echo(Caller, std::string payload) {
+asio::awaitable<Result<std::string>> echo_over(Caller, std::string payload) {
   co_return payload;
 }
 
@@ -23,7 +23,7 @@ struct Change {
   RpcServer server{world.loop.get_executor(), world.server_options()};
 
   Change() {
-    server.handle(Method::heartbeat, echo);
+    server.handle(Method::heartbeat, echo_over);
     REQUIRE(server.listen("127.0.0.1:0"));
   }
   ~Change() {
@@ -55,7 +55,7 @@ struct Change {
     return client ? call_on(**client) : client.error().message;
   }
   std::string call_on(RpcClient& client) {
-    const auto answer = world.run(client.call(Method::heartbeat, "x", kLong));
+    const auto answer = world.run(client.call(Method::heartbeat, "x", kLongWait));
     return answer ? "" : answer.error().message;
   }
 };
