@@ -230,6 +230,7 @@ def data_of(node):
 def killed(what):
     victim = a_follower()
     began = case(victim, what)
+    wait_until(60, "a log to damage", lambda: raft_files.unfit_for_damage(os.path.join(data_of(victim), "raft.db-wal")))
     playground("kill", victim)
     return victim, began
 

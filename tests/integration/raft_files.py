@@ -27,6 +27,12 @@ def log_frames(path):
     return frames, FRAME_HEADER + page
 
 
+def unfit_for_damage(path):
+    """Why a running daemon's log isn't ready, or "". A start empties it, and so does a checkpoint at 1000 frames."""
+    frames, _ = log_frames(path)
+    return "" if sum(ends for _, ends in frames) >= 8 and len(frames) < 900 else f"{len(frames)} frames"
+
+
 def flip_bit(path, offset):
     with open(path, "r+b") as file:
         file.seek(offset)
