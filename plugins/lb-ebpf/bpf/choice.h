@@ -48,7 +48,8 @@ static __always_inline struct backend* draw(const struct packet* packet,
     if (!page || index >= page_slots) continue;
     choice->key = (struct backend_key){frontend->service, page->backends[index]};
     struct backend* backend = bpf_map_lookup_elem(&backends, &choice->key);
-    if (backend && (!avoided || backend->node != avoided)) return backend;
+    /* The last draw takes any node: the earlier backend may be draining by now. */
+    if (backend && (!avoided || backend->node != avoided || i == draws_max - 1)) return backend;
   }
   return NULL;
 }
