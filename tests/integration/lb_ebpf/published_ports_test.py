@@ -47,6 +47,20 @@ class PublishedPorts(Balancing, unittest.TestCase):
     def connect(self, kind):
         return self.client.connect(self.node.address, 8080, kind)
 
+    def test_a_repeated_syn_leaves_a_draining_backend_also_on_the_same_node(self):
+        successor = Task(self.far.node)
+        serve(successor)
+        client = self.cluster.client.new_socket()
+        client.setblocking(False)
+        self.far.run("""nft 'table ip deaf {
+            chain in { type filter hook input priority 0; tcp flags == syn counter drop; }; }'""")
+        self.addCleanup(self.far.run, "nft delete table ip deaf")
+        client.connect_ex((self.node.address, 8080))
+        eventually(lambda: "packets 0" not in self.far.run("nft list table ip deaf"))
+        self.balance([successor], [self.far])
+        client.settimeout(10)
+        self.assertEqual(who(client)[0], successor.name)
+
     def test_one_client_port_reaches_a_backend_through_all_nodes_with_its_address_kept(self):
         for kind in (TCP, UDP):
             flows = [self.client.connect(node.address, 8080, kind, own_port=5000) for node in self.nodes]
