@@ -303,8 +303,9 @@ ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'
 ip -4 route show table all | grep -vE 'dev (lo|eth0|skep0) (table local )?proto kernel' | sed 's/^/route /'
 nft list tables | grep -v bridge
 find /proc/[0-9]*/fd -lname 'anon_inode:bpf-*' -printf 'bpf %p %l\n' 2>/dev/null
-findmnt -rn -t nsfs -o TARGET | sed 's/^/namespace /'
-for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET); do
+namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/")  # a node also sees the machine's mounts
+for namespace in $namespaces; do echo "namespace $namespace"; done
+for namespace in /proc/self/ns/net $namespaces; do
   nsenter --net=$namespace ip -4 neigh show nud permanent | sed 's/^/neighbour /'
   nsenter --net=$namespace bridge fdb | grep ' dst ' | sed 's/^/forwarding /'
 done
@@ -312,7 +313,7 @@ done
 
 
 def kernel_objects(node):
-    return playground("exec", node, "--", "sh", "-c", OBJECTS).splitlines()
+    return playground("exec", node, "--", "sh", "-c", OBJECTS, "sh", folder(node)).splitlines()
 
 
 def remove_everything():
