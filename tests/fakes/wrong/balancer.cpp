@@ -1,6 +1,7 @@
 // A balancer that is right (and keeps everything in memory), and the mistakes one can make in it.
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
+#include <condition_variable>
 #include <fstream>
 #include <map>
 #include <mutex>
@@ -77,6 +78,7 @@ class Balancer final : public BalancerDriver {
 
   LbState in_force(const std::string& scope) override {
     const std::scoped_lock lock(lock_);
+    read_.notify_all();
     const auto found = scopes_.find(key(scope));
     if (found == scopes_.end() || found->second.generation == 0) {
       throw Failure(SKEP_E_NOTFOUND, "nothing was applied to " + scope);
@@ -108,6 +110,7 @@ class Balancer final : public BalancerDriver {
   static LbApply::Step step(const LbApply& request, int64_t present);
 
   std::mutex lock_;
+  std::condition_variable read_;
   std::string notes_;  // a mistake's memory
   std::map<std::string, Scope> scopes_;
 };
@@ -137,12 +140,8 @@ int64_t Balancer::apply(const LbApply& request) {
   };
   if (wrong("removes-first")) {
     take_away();
-    lock.unlock();
-    // Long enough for a reader to see the hole; nothing waits for it.
-    for (int i = 0; i < 50 && !request.remove.empty(); ++i) {
-      std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    }
-    lock.lock();
+    // The hole stays until a reader has seen it, if one comes.
+    if (!request.remove.empty()) read_.wait_for(lock, std::chrono::seconds(1));
   }
   std::map<std::string, LbService> next;
   std::vector<LbFailedService> failed;
