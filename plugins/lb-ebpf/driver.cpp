@@ -237,7 +237,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     if (is_task(endpoint)) {
       if (!scope.overlay) scope.overlay = std::make_unique<Overlay>(endpoint.scope, *maps_);
       scope.overlay->attach(endpoint);
-      if (scope.fabric) scope.overlay->attach_fabric(*scope.fabric);
+      if (scope.fabric) scope.overlay->attach_fabric(*scope.fabric, endpoint.endpoint);
     } else if (endpoint.scope == ingress_scope && scope.fabric) {
       mesh_of(scope).attach(*scope.fabric, endpoint);
     }

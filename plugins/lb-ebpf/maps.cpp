@@ -20,6 +20,7 @@ constexpr uint32_t fragments_max = 4'096;
 
 constexpr const char* open_flows_file = "open-flows.id";
 constexpr const char* brief_flows_file = "brief-flows.id";
+constexpr const char* target_ports_file = "target-ports.id";
 
 bpf_map_info describe_map(const Descriptor& map) {
   bpf_map_info info = {};
@@ -28,7 +29,7 @@ bpf_map_info describe_map(const Descriptor& map) {
   return info;
 }
 
-Descriptor flow_table(const std::filesystem::path& id_file, uint32_t entries_max) {
+Descriptor lasting_map(const std::filesystem::path& id_file, const MapShape& shape) {
   // An id from before a reboot may be another map's now. The name tells them apart.
   const std::string name =
       "skep_" + std::to_string(static_cast<uint32_t>(stable_hash(id_file.native())));
@@ -36,10 +37,14 @@ Descriptor flow_table(const std::filesystem::path& id_file, uint32_t entries_max
     Descriptor kept(bpf_map_get_fd_by_id(id));
     if (kept.get() >= 0 && describe_map(kept).name == name) return kept;
   }
-  Descriptor map =
-      create_map(name, {BPF_MAP_TYPE_LRU_HASH, sizeof(flow_key), sizeof(flow_state), entries_max});
+  Descriptor map = create_map(name, shape);
   write_number(id_file, describe_map(map).id);
   return map;
+}
+
+Descriptor flow_table(const std::filesystem::path& id_file, uint32_t entries_max) {
+  return lasting_map(id_file,
+                     {BPF_MAP_TYPE_LRU_HASH, sizeof(flow_key), sizeof(flow_state), entries_max});
 }
 
 }  // namespace
@@ -56,6 +61,8 @@ SharedMaps::SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max)
     : adopted(std::filesystem::exists(run_dir / open_flows_file)),
       open_flows(flow_table(run_dir / open_flows_file, flows_max)),
       brief_flows(flow_table(run_dir / brief_flows_file, flows_max / 2)),
+      target_ports(lasting_map(run_dir / target_ports_file,
+                               {BPF_MAP_TYPE_ARRAY, sizeof(uint32_t), sizeof(port_flags), 1})),
       fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, fragments_max),
       frontends("skep_frontends", BPF_MAP_TYPE_HASH, frontends_max),
       pages("skep_pages", BPF_MAP_TYPE_HASH, pages_max),
@@ -64,6 +71,7 @@ SharedMaps::SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max)
 void SharedMaps::forget(const std::filesystem::path& run_dir) {
   std::filesystem::remove(run_dir / open_flows_file);
   std::filesystem::remove(run_dir / brief_flows_file);
+  std::filesystem::remove(run_dir / target_ports_file);
 }
 
 }  // namespace skep::lb_ebpf

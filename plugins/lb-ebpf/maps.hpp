@@ -2,7 +2,7 @@
 //
 // Nothing is pinned. A map lives as long as this driver or an attached program uses it, so the
 // programs keep serving when the driver dies, and nothing remains once they are detached. A new
-// driver finds the two flow tables by their ids, which it keeps in run_dir. It builds all other
+// driver finds the maps with flow state by their ids, which it keeps in run_dir. It builds all other
 // maps again beside the old ones.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -86,6 +86,7 @@ struct SharedMaps {
   bool adopted;  // there may be flows that this driver's backends have not counted
   Map<flow_key, flow_state> open_flows;
   Map<flow_key, flow_state> brief_flows;
+  Map<uint32_t, port_flags> target_ports;
   Map<flow_key, tuple> fragments;
   Map<frontend_key, frontend> frontends;
   Map<page_key, slot_page> pages;

@@ -24,7 +24,9 @@ std::optional<uint64_t> mac_number(const std::string& text) {
 Overlay::Overlay(const std::string& scope, const SharedMaps& maps)
     : settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
       programs_(Programs::Object::overlay, maps,
-                {{"settings", settings_.descriptor()}, {"task_ports", task_ports_.descriptor()}}) {
+                {{"settings", settings_.descriptor()},
+                 {"task_ports", task_ports_.descriptor()},
+                 {"remote_macs", remote_macs_.descriptor()}}) {
   settings_.put(0, {.scope = scope_number(scope)});
 }
 
@@ -39,20 +41,35 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
       // A task that has changed its MAC must not get another task's frames.
       if (one.index != device || one.mac != mac_number(endpoint.mac)) continue;
       task_ports_.put(one.mac, one.peer);
+      remote_macs_.put(remote_slot(&one.mac), 0);  // It may have been on another node.
       macs_[endpoint.endpoint] = one.mac;
     }
   });
 }
 
-void Overlay::attach_fabric(const sdk::LbFabric& fabric) const {
+void Overlay::attach_fabric(const sdk::LbFabric& fabric, const std::string& endpoint) {
   in_namespace(fabric.netns, [&] {
-    Hooks().attach(device_index(fabric.device), Direction::ingress,
-                   programs_.descriptor("skep_arrival"));
+    Hooks hooks;
+    const uint32_t tunnel = device_index(fabric.device);
+    settings values = settings_.find(0).value();
+    if (std::exchange(values.tunnel_index, tunnel) != tunnel) {
+      for (const Device& one : hooks.devices()) {
+        if (one.ethernet && !one.addresses.empty()) task_ports_.put(one.mac, 0);
+      }
+      settings_.put(0, values);
+    }
+    hooks.attach(tunnel, Direction::ingress, programs_.descriptor("skep_arrival"));
+    if (!macs_.contains(endpoint)) return;
+    hooks.attach(task_ports_.find(macs_.at(endpoint)).value_or(0), Direction::ingress,
+                 programs_.descriptor("skep_departure"));
   });
 }
 
 void Overlay::detach_fabric(const sdk::LbFabric& fabric) {
-  in_namespace(fabric.netns, [&] { Hooks().detach(device_index(fabric.device)); });
+  in_namespace(fabric.netns, [&] {
+    Hooks hooks;
+    for (const Device& one : hooks.devices()) hooks.detach(one.index);
+  });
 }
 
 void Overlay::forget(const std::string& endpoint) {

@@ -26,10 +26,10 @@ class Overlay {
   // Resets those of the connections whose client is this endpoint.
   static void reset(const sdk::LbEndpoint& endpoint, const std::vector<Connection>& connections);
 
-  // From now on frames from other nodes reach the attached tasks directly. Idempotent.
-  void attach_fabric(const sdk::LbFabric& fabric) const;
+  // From now on frames between this attached task and other nodes skip the bridge. Idempotent.
+  void attach_fabric(const sdk::LbFabric& fabric, const std::string& endpoint);
   static void detach_fabric(const sdk::LbFabric& fabric);
-  // This endpoint's frames go through the overlay's bridge again.
+  // Frames to this endpoint go through the overlay's bridge again.
   void forget(const std::string& endpoint);
 
  private:
@@ -37,6 +37,7 @@ class Overlay {
 
   std::map<std::string, uint64_t> macs_;  // by endpoint
   Map<uint64_t, uint32_t> task_ports_{"skep_task_ports", BPF_MAP_TYPE_HASH, tasks_max};
+  Map<uint32_t, uint64_t> remote_macs_{"skep_remote", BPF_MAP_TYPE_ARRAY, remote_slots};
   Map<uint32_t, settings> settings_;
   Programs programs_;
 };

@@ -32,6 +32,7 @@ Programs::Programs(Object object, const SharedMaps& shared, std::map<std::string
   checked(object_ ? 0 : -1, "read the embedded eBPF programs");
   maps.insert({{"open_flows", shared.open_flows.descriptor()},
                {"brief_flows", shared.brief_flows.descriptor()},
+               {"target_ports", shared.target_ports.descriptor()},
                {"fragments", shared.fragments.descriptor()},
                {"frontends", shared.frontends.descriptor()},
                {"pages", shared.pages.descriptor()},

@@ -101,9 +101,11 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
                                                            struct flow_key* key, __be32 node) {
   __be16 free = 0;
   __be16 closed = 0;
+  /* In an overlay a closed flow with this tuple was the same client's, to the same virtual IP. */
+  const bool skip_closed = is_syn(packet) && key->kind == flow_reply && !node;
 #pragma nounroll
   for (__u32 round = 1; round <= port_candidates; ++round) {
-    struct flow_state* state = find_flow(key);
+    struct flow_state* state = skip_closed ? bpf_map_lookup_elem(&open_flows, key) : find_flow(key);
     if (!state) {
       if (!free) free = key->tuple.destination_port;
       if (is_syn(packet)) break;

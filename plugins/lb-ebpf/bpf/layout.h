@@ -58,6 +58,11 @@ struct flow_state {
   __u32 open;  /* a TCP connection that the client has not closed */
 };
 
+/* Whether a virtual IP has ever led to this port of a backend. It passes on with the flow tables. */
+struct port_flags {
+  __u8 used[65536];
+};
+
 /* A published port has no address. A virtual IP for all ports has no port and no protocol. */
 struct frontend_key {
   __u32 scope;
@@ -93,7 +98,15 @@ struct backend {
   __s64 connections; /* counted by the programs; too high when flows were evicted */
 };
 
-/* Of one scope. Overlays use the first member only. */
+/* The MACs that an overlay has seen on other nodes. Each has one slot, by its last two bytes. */
+enum { remote_slots = 1024 };
+
+static inline __u32 remote_slot(const void* mac) {
+  const __u8* bytes = (const __u8*)mac;
+  return (__u32)(bytes[4] << 8 | bytes[5]) % remote_slots;
+}
+
+/* Of one scope. Overlays use `scope` and `tunnel_index` only. */
 struct settings {
   __u32 scope;
   __be32 node;

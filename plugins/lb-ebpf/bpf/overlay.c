@@ -7,8 +7,8 @@
  * A task may be its own backend. It would drop a packet from its own address, so such a request
  * turns around at the interface with the virtual IP as its source, and so does the reply.
  *
- * A third program, on the overlay's VXLAN, hands arriving frames straight to their task. Skipping
- * the bridge and the veth's queue pays for the other two.
+ * Two more programs, in the overlay's namespace, pass frames straight between the VXLAN and the
+ * tasks. Skipping the bridge pays for the first two.
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
 #include <linux/if_packet.h>
 
@@ -16,8 +16,22 @@
 
 char program_license[] SEC("license") = "Dual BSD/GPL";
 
-/* A task's MAC, padded with zeros -> the index of its veth's end beside the VXLAN. */
+/* A task's MAC, padded with zeros -> the index of its veth's end beside the VXLAN.
+ * The bridge's own MAC, which is the same on all nodes, is listed with 0. */
 SKEP_MAP(task_ports, HASH, __u64, __u32);
+SKEP_MAP(remote_macs, ARRAY, __u32, __u64);
+
+/* A packet from any other port is no reply to a balanced request. That spares servers and direct
+ * connections two lookups in the flow tables, each a cache miss for a new flow. */
+SKEP_MAP(target_ports, ARRAY, __u32, struct port_flags);
+
+static __always_inline __u8* target_flag(__be16 port) {
+  const __u32 only = 0;
+  struct port_flags* flags = bpf_map_lookup_elem(&target_ports, &only);
+  __u64 index = bpf_ntohs(port);
+  barrier_var(index); /* The verifier doesn't know the range of a swapped number. */
+  return flags && index < sizeof flags->used ? &flags->used[index] : NULL;
+}
 
 /* The task's kernel may use one ephemeral port towards the virtual IP and towards the backend
  * itself. To keep the two flows apart, balanced ones move from 32768..60999 to 4096..32327. */
@@ -57,6 +71,8 @@ SEC("tc") int skep_task_out(struct __sk_buff* skb) {
   const bool itself = backend->address == own;
   struct tuple to = {itself ? packet.tuple.destination : own, backend->address,
                      shifted(packet.tuple.source_port), port_of(&packet, frontend, backend)};
+  __u8* is_target = target_flag(to.destination_port);
+  if (is_target && !*is_target) *is_target = true;
   __u16* mac = bytes_at(skb, 0, ETH_ALEN);
   if (!mac) return drop;
   __builtin_memcpy(mac, backend->mac, ETH_ALEN);
@@ -69,20 +85,43 @@ SEC("tc") int skep_task_in(struct __sk_buff* skb) {
   if (!overlay) return pass;
   struct packet packet = {.scope = overlay->scope, .ip_at = ETH_HLEN};
   if (!parse(skb, &packet)) return pass;
+  const __u8* is_target = target_flag(packet.tuple.source_port);
+  if (!is_target || !*is_target) return pass;
   const __be32 sender = packet.tuple.source;
   __be32 no_node;
   if (!translate_reply(skb, &packet, flow_reply, &no_node)) return pass;
   return accept_reply(&packet, sender) ? pass : drop;
 }
 
-/* Frames for a task that isn't listed take the way through the bridge. */
+/* Both MACs of an IPv4 frame, padded with zeros. */
+static __always_inline bool read_macs(struct __sk_buff* skb, __u64* destination, __u64* source) {
+  const __u16* header = bytes_at(skb, 0, 2 * ETH_ALEN);
+  if (!header || skb->protocol != bpf_htons(ETH_P_IP)) return false;
+  __builtin_memcpy(destination, header, ETH_ALEN);
+  __builtin_memcpy(source, header + ETH_ALEN / 2, ETH_ALEN);
+  return true;
+}
+
+/* Ingress of the VXLAN. Frames for a task that isn't listed take the way through the bridge. */
 SEC("tc") int skep_arrival(struct __sk_buff* skb) {
-  const __u16* destination = bytes_at(skb, 0, ETH_ALEN);
-  if (!destination || skb->protocol != bpf_htons(ETH_P_IP)) return pass;
-  __u64 mac = 0;
-  __builtin_memcpy(&mac, destination, ETH_ALEN);
-  const __u32* port = bpf_map_lookup_elem(&task_ports, &mac);
-  if (!port) return pass;
+  __u64 destination = 0, source = 0;
+  if (!read_macs(skb, &destination, &source)) return pass;
+  const __u32* port = bpf_map_lookup_elem(&task_ports, &destination);
+  if (!port || !*port) return pass;
+  const __u32 slot = remote_slot(&source);
+  __u64* remote = bpf_map_lookup_elem(&remote_macs, &slot);
+  if (remote && *remote != source && !bpf_map_lookup_elem(&task_ports, &source)) *remote = source;
   bpf_skb_change_type(skb, PACKET_HOST);
   return bpf_redirect_peer(*port, 0);
+}
+
+/* Ingress of a task's port. Frames for a MAC that wasn't seen take the way through the bridge. */
+SEC("tc") int skep_departure(struct __sk_buff* skb) {
+  const struct settings* overlay = scope_settings();
+  __u64 destination = 0, source = 0;
+  if (!overlay || !read_macs(skb, &destination, &source)) return pass;
+  const __u32 slot = remote_slot(&destination);
+  const __u64* remote = bpf_map_lookup_elem(&remote_macs, &slot);
+  if (!remote || *remote != destination) return pass;
+  return bpf_redirect(overlay->tunnel_index, 0);
 }

@@ -74,6 +74,8 @@ def eventually(condition):
 class Balancing:
     """A suite adds `cluster`, `scope`, balance(tasks, draining) and connect(kind), which asks the first node."""
 
+    balancers = ("lb-ebpf",)
+
     def setUp(self):
         self.nodes, self.tasks = self.cluster.nodes, self.cluster.tasks
         self.node = self.nodes[0]

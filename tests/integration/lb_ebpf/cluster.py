@@ -1,4 +1,4 @@
-"""Nodes as network namespaces, each with the real net-bridge, net-vxlan and lb-ebpf, called as the agent calls them.
+"""Nodes as network namespaces, each with the real net-bridge, net-vxlan and a balancer, called as the agent calls them.
 
 Node N is 192.168.50.N on a switch, and the client outside is 192.168.50.9. The bridges of all nodes use the same
 addresses. Reverse path filtering is strict everywhere. After isolate(), all of it ends with the process.
@@ -101,10 +101,10 @@ class Driver:
 
 
 class Node(Namespace):
-    def __init__(self, switch, address):
+    def __init__(self, switch, address, balancer="lb-ebpf"):
         super().__init__()
         self.plug(switch, address)
-        self.bridge, self.vxlan, self.balancer = (Driver(self, name) for name in ("net-bridge", "net-vxlan", "lb-ebpf"))
+        self.bridge, self.vxlan, self.balancer = (Driver(self, name) for name in ("net-bridge", "net-vxlan", balancer))
         self.bridge("create", network="bridge", name="bridge")
         self.vxlan("create", network="ingress", name="ingress", subnet="10.0.0.0/24", gateway="10.0.0.1", ingress=True,
                    tunnel={"id": 0, "port": 4790, "local": address})
@@ -113,7 +113,7 @@ class Node(Namespace):
     def restart_balancer(self, **config):
         self.balancer.process.kill()
         self.balancer.process.wait()
-        self.balancer = Driver(self, "lb-ebpf", **config)
+        self.balancer = Driver(self, self.balancer.folder.name, **config)
 
     def publish(self, tasks, draining=(), port=8080):
         self.balancer("fabric_set", scope="ingress", fabric=self.fabric)
@@ -152,14 +152,15 @@ class Task(Namespace):
 
 
 class Cluster:
-    """`size` nodes with one task each."""
+    """`size` nodes with one task each. They take their balancers from the list in turn."""
 
-    def __init__(self, size):
+    def __init__(self, size, balancers=("lb-ebpf",)):
         self.switch = Namespace()
         self.switch.run("ip link add switch up type bridge")
         self.client = Namespace()
         self.client.plug(self.switch, CLIENT)
-        self.nodes = [Node(self.switch, f"192.168.50.{i + 1}") for i in range(size)]
+        self.nodes = [Node(self.switch, f"192.168.50.{i + 1}", balancers[i % len(balancers)])
+                      for i in range(size)]
         for node in self.nodes:
             node.vxlan.replace("nodes_apply", [{"node": one.name, "address": one.address} for one in self.nodes])
         self.tasks = [Task(node) for node in self.nodes]

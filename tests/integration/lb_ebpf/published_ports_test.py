@@ -34,7 +34,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3)
+        cls.cluster = Cluster(3, cls.balancers)
         cls.client = cls.cluster.client
         for namespace in (cls.client, *cls.cluster.tasks):
             verify_checksums(namespace, "eth0")

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 import unittest
 
 from balancing import TCP, UDP, Balancing, serve, verify_checksums, who
-from cluster import VIP, Cluster, isolate
+from cluster import VIP, Cluster, Task, isolate
 
 
 class VirtualIps(Balancing, unittest.TestCase):
@@ -13,7 +13,7 @@ class VirtualIps(Balancing, unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3)
+        cls.cluster = Cluster(3, cls.balancers)
         cls.cluster.add_overlay()
         for task in cls.cluster.tasks:
             verify_checksums(task, "eth1")
@@ -39,19 +39,33 @@ class VirtualIps(Balancing, unittest.TestCase):
                      for address in (VIP, self.far.place("overlay")["address"])]
             self.assertEqual({who(flow)[0] for flow in flows * 2}, {self.far.name})
 
-    def test_frames_from_other_nodes_skip_the_bridge_while_their_task_is_attached(self):
+    def test_frames_between_nodes_skip_the_bridge_while_their_task_is_attached(self):
         sandbox = self.far.node.vxlan("fabric", network="overlay")["netns"]
 
-        def bridged_requests():
+        def bridged_frames():
             flow = self.connect(UDP)
             self.far.run(f"""nsenter --net={sandbox} nft 'flush ruleset; table bridge test {{
-                chain count {{ type filter hook forward priority 0; udp dport 80 counter; }}; }}'""")
+                chain count {{ type filter hook forward priority 0; meta l4proto udp counter; }}; }}'""")
             self.assertEqual(who(flow)[0], self.far.name)
             return self.far.run(f"nsenter --net={sandbox} nft list ruleset")
 
-        self.assertIn("packets 0", bridged_requests())
+        self.assertIn("packets 0", bridged_frames())
         self.far.node.balancer("endpoint_detach", scope="overlay", endpoint=self.far.name)
-        self.assertIn("packets 1", bridged_requests())
+        self.assertIn("packets 1", bridged_frames())
+
+    def test_an_address_that_was_seen_on_another_node_is_reached_on_this_one(self):
+        who(self.connect(TCP))
+        heir = Task(self.node)
+        old, ids = self.far.endpoints["overlay"], {"network": "overlay", "endpoint": heir.name}
+        self.addCleanup(self.cluster.add_overlay)
+        self.node.vxlan.replace("peers_apply", [], network="overlay")
+        heir.endpoints["overlay"] = self.node.vxlan("endpoint_create", address=old["address"], mac=old["mac"], **ids)
+        self.addCleanup(self.node.vxlan, "endpoint_remove", **ids)
+        self.node.vxlan("join", netns=heir.path, interface="eth1", default_route=False, **ids)
+        heir.attach()
+        self.addCleanup(self.node.balancer, "endpoint_detach", scope="overlay", endpoint=heir.name)
+        serve(heir)
+        self.assertEqual(who(self.near.connect(heir.place("overlay")["address"], 80))[0], heir.name)
 
     def test_a_table_of_many_pages_is_used(self):
         many = [{"task": f"t{i}", **self.tasks[i % 3].place("overlay")} for i in range(300)]
