@@ -38,7 +38,7 @@ static __always_inline struct flow_state* find_choice(const struct packet* packe
 static __always_inline struct backend* draw(const struct packet* packet,
                                             const struct frontend* frontend, __be32 avoided,
                                             struct choice* choice) {
-#pragma nounroll
+#pragma unroll
   for (__u32 i = 0; i < draws_max; ++i) {
     const __u32 slot = hash_of(&packet->tuple, choice->retries * draws_max + i) % frontend->slots;
     const struct page_key key = {frontend->service, slot / page_slots};

@@ -103,7 +103,7 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
   __be16 closed = 0;
   /* In an overlay a closed flow with this tuple was the same client's, to the same virtual IP. */
   const bool skip_closed = is_syn(packet) && key->kind == flow_reply && !node;
-#pragma nounroll
+#pragma unroll
   for (__u32 round = 1; round <= port_candidates; ++round) {
     struct flow_state* state = skip_closed ? bpf_map_lookup_elem(&open_flows, key) : find_flow(key);
     if (!state) {

@@ -5,6 +5,9 @@
  * reverse of the tuple that it quotes. rewrite() knows where each form keeps its tuple.
  *
  * Packets with IP options, and fragments that overtake their first fragment, are not recognised.
+ *
+ * Every loop of these programs is unrolled. The verifier of Linux 6.1 refuses a loop or not
+ * depending on how the compiler has ordered its blocks ("back-edge from insn").
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
 #ifndef SKEP_LB_EBPF_PACKET_H
 #define SKEP_LB_EBPF_PACKET_H
@@ -218,7 +221,8 @@ static __always_inline void clamp_segments(struct __sk_buff* skb, const struct p
     __be16 value;
   } option;
   __u32 at = sizeof(struct tcphdr);
-  for (int i = 0;; ++i) {
+#pragma unroll
+  for (int i = 0; i <= options_searched; ++i) {
     if (i == options_searched || at + sizeof option > packet->tcp_bytes) return;
     if (bpf_skb_load_bytes(skb, tcp_at + at, &option, sizeof option)) return;
     if (option.kind == option_end) return;
