@@ -22,6 +22,7 @@
 #include "sdk/conformance/engine.hpp"
 #include "sdk/conformance/kinds.hpp"
 #include "sdk/conformance/report.hpp"
+#include "sdk/conformance/schema.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -248,6 +249,7 @@ int KitReport::skipped() const {
 }
 
 Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress) {
+  compile_schemas();
   SKEP_TRY_ASSIGN(const Selection selection, select(options));
   SKEP_TRY_ASSIGN(const std::string root, scratch_root(options));
   const auto begun = Clock::now();

@@ -34,6 +34,10 @@ std::optional<std::string> check(const host::Operation& operation, schema::Part 
 
 }  // namespace
 
+void compile_schemas() {
+  documents();
+}
+
 std::optional<std::string> check_reply(const host::Operation& operation, std::string_view text) {
   return check(operation, schema::Part::reply, text);
 }

@@ -13,6 +13,9 @@
 
 namespace skep::conformance {
 
+// Compiles the schemas now. Called before forking, it spares every case the work.
+void compile_schemas();
+
 // What is wrong with a reply or an item, as the end of a sentence ("has no member \"path\""), or
 // nothing. An operation without a published schema takes any JSON document.
 std::optional<std::string> check_reply(const host::Operation& operation, std::string_view text);
