@@ -1,0 +1,73 @@
+#!/usr/bin/env bash
+# isolated.sh COMMAND...: runs a test as if it had the machine to itself.
+#
+# A playground uses machine-wide names: in /run, for its folder and among the cgroups. The command gets its own of each,
+# and its own processes and network. So tests run side by side and beside a demo, and one that is killed leaves no
+# process and no mount. Without root the command runs as it is. The exit status is the command's.
+# SPDX-License-Identifier: Apache-2.0
+set -euo pipefail
+((EUID == 0)) || exec "$@"
+
+mapfile -t hierarchies < <(findmnt -rn -R /sys/fs/cgroup -o TARGET,FSTYPE,FS-OPTIONS | grep -E ' cgroup2? ')
+
+# A mount that is made inside a cgroup namespace has the namespace's cgroup as its root.
+mount_own_cgroups() {
+  local line target type options
+  for line in "${hierarchies[@]}"; do
+    read -r target type options <<<"$line"
+    umount "$target"
+    [[ $type == cgroup ]] || options=rw
+    mount -t "$type" -o "$(sed 's/,release_agent=[^,]*//' <<<"$options")" "$type" "$target"
+  done
+}
+
+# In version 2 a cgroup with processes can't give controllers to its children.
+leave_root_cgroup() {
+  [[ -e /sys/fs/cgroup/cgroup.controllers ]] || return 0
+  mkdir /sys/fs/cgroup/test
+  echo $$ >/sys/fs/cgroup/test/cgroup.procs
+}
+
+# Where the test's cgroups go: below our own, whose limits then hold. Version 2 allows that for the root only.
+parent_cgroups() {
+  local line target type options controllers path
+  for line in "${hierarchies[@]}"; do
+    read -r target type options <<<"$line"
+    while IFS=: read -r _ controllers path; do
+      [[ $type != cgroup || ,$options, != *",$controllers,"* || ! -d $target$path ]] || target+=$path
+    done </proc/self/cgroup
+    echo "$target"
+  done
+}
+
+case $1 in
+  --join)
+    for parent in $(parent_cgroups); do
+      mkdir "$parent/${2##*/}"
+      [[ ! -e $parent/cpuset.effective_mems ]] || cp "$parent"/cpuset.{cpus,mems} "$parent/${2##*/}"
+      echo $$ >"$parent/${2##*/}/cgroup.procs"
+    done
+    exec unshare --cgroup bash "$0" --run "${@:2}"
+    ;;
+  --run)
+    mount_own_cgroups
+    leave_root_cgroup
+    mount -t tmpfs -o mode=755 run /run
+    ip link set lo up
+    export SKEP_PLAYGROUND_DIR=$2/playground
+    "${@:3}"  # not exec: the first process must reap the orphans
+    exit
+    ;;
+esac
+
+clean_up() {
+  local parent
+  for parent in $(parent_cgroups); do
+    [[ ! -d $parent/${place##*/} ]] || find "$parent/${place##*/}" -depth -type d -delete || true
+  done
+  rm -rf --one-file-system "$place"
+}
+place=$(mktemp -d /var/tmp/skep-XXXX)
+chmod 755 "$place"
+trap clean_up EXIT
+setpriv --pdeathsig KILL unshare --mount --net --pid --kill-child --mount-proc bash "$0" --join "$place" "$@"
