@@ -43,7 +43,7 @@ class Work {
       }
     }
     // Also after that: the volume may have been made anew since.
-    if (!names_in(folder_).empty() || !view().has_source()) return;
+    if (has_data() || !view().has_source()) return;
     Begun begun = records_.begin(filling_.folder);
     try {
       gather(begun);
@@ -51,7 +51,7 @@ class Work {
       give_back(begun);
       throw;
     }
-    if (names_in(folder_) != std::vector<std::string>{begun.name}) {
+    if (has_data()) {
       return take_back(begun);  // somebody else's data came meanwhile, and stays alone
     }
     records_.set_moving(begun);
@@ -64,9 +64,22 @@ class Work {
     return *view_;
   }
 
+  // Another node may be filling the same shared volume. If its folder counted as data, both nodes
+  // would give up and leave the volume empty.
+  bool has_data() const {
+    return !std::ranges::all_of(names_in(folder_), &FillingRecords::is_filling_name);
+  }
+
+  File open_gathered(const Begun& begun) const {
+    return File(
+        openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  }
+
   void gather(const Begun& begun) {
     if (mkdirat(folder_, begun.name.c_str(), 0700) != 0) throw filling_failed(begun.name);
-    view().copy_to(begun.name, filling_.copier, *lock_, stop_);
+    const File gathered = open_gathered(begun);
+    if (!gathered) throw filling_failed(begun.name);
+    view().copy_to(begun.name, metadata_kept_by(gathered.number()), filling_.copier, *lock_, stop_);
     stop_.check();
     if (syncfs(folder_) != 0) throw filling_failed("sync");
   }
@@ -88,13 +101,16 @@ class Work {
 
   // May be cut off and begun again.
   void move_up(const Begun& begun) {
-    const File whole(
-        openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    const File whole = open_gathered(begun);
     if (!whole && errno == ENOENT) return records_.end(begun);  // it was the last step
     if (!whole) throw filling_failed(begun.name);
     struct stat of {};
-    if (fstat(whole.number(), &of) != 0 || fchown(folder_, of.st_uid, of.st_gid) != 0 ||
-        fchmod(folder_, of.st_mode & 07777) != 0) {
+    const auto failed = [](int result) {  // other than because the file system doesn't allow it
+      return result != 0 && errno != EPERM && errno != EACCES && errno != ENOTSUP &&
+             errno != ENOSYS;
+    };
+    if (fstat(whole.number(), &of) != 0 || failed(fchown(folder_, of.st_uid, of.st_gid)) ||
+        failed(fchmod(folder_, of.st_mode & 07777))) {
       throw filling_failed("its owner and mode");
     }
     bool all = true;

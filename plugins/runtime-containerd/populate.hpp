@@ -2,7 +2,7 @@
 //
 // Docker's rule: a folder that holds anything is left alone; an empty one gets the image's folder,
 // with owners, modes and links, and takes that folder's own owner and mode. An image without such a
-// folder leaves it as it is.
+// folder leaves it as it is. Owners, modes and links are left out where the file system keeps none.
 //
 // A crash at any moment is made good by the next call, and what containers put into the volume
 // meanwhile is never touched. The content is gathered in a folder inside the volume, whose name

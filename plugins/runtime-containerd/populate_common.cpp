@@ -53,6 +53,23 @@ bool move_if_free(int from, int to, const std::string& name, unsigned how) {
   return true;
 }
 
+Metadata metadata_kept_by(int folder) {
+  struct stat before {};
+  struct stat after {};
+  if (fstat(folder, &before) != 0) throw filling_failed("its owner and mode");
+  // Some file systems report success and change nothing.
+  const mode_t mode = before.st_mode & 07777;
+  if (fchmod(folder, mode ^ S_IRGRP) != 0 || fstat(folder, &after) != 0 ||
+      fchmod(folder, mode) != 0 || after.st_mode == before.st_mode) {
+    return Metadata::none;
+  }
+  if (fchown(folder, before.st_uid ^ 1, before.st_gid) != 0 || fstat(folder, &after) != 0 ||
+      fchown(folder, before.st_uid, before.st_gid) != 0 || after.st_uid == before.st_uid) {
+    return Metadata::modes;
+  }
+  return Metadata::modes_and_owners;
+}
+
 Stop::Stop() : told_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
   if (!told_) throw filling_failed("eventfd");
 }

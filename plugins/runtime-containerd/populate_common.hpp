@@ -39,6 +39,13 @@ std::vector<std::string> names_in(int folder);
 // first whether the name is free.
 bool move_if_free(int from, int to, const std::string& name, unsigned how = RENAME_NOREPLACE);
 
+// What a file system stores besides content. An object store behind FUSE has neither modes nor
+// owners, and an NFS export that squashes root doesn't let us set owners.
+enum class Metadata { none, modes, modes_and_owners };
+
+// Finds that out by changing an open folder of our own, and changing it back.
+Metadata metadata_kept_by(int folder);
+
 // Told by one thread and heard by another. [any-thread]
 class Stop {
  public:

@@ -19,6 +19,8 @@ namespace {
 constexpr std::string_view gathering_suffix = ".gathering";
 constexpr std::string_view moving_suffix = ".moving";
 constexpr std::string_view unwritten_suffix = ".new";  // nothing was made in a volume for it yet
+constexpr std::string_view name_prefix = ".skep-";
+constexpr size_t name_random_bytes = 16;
 constexpr const char* lock_file = "locks";
 constexpr int lock_interval_ms = 20;
 
@@ -27,11 +29,11 @@ std::string file_of(const FillingRecords::Filling& filling) {
 }
 
 std::string unguessable_name() {
-  std::array<unsigned char, 16> bytes{};
+  std::array<unsigned char, name_random_bytes> bytes{};
   if (getrandom(bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size())) {
     throw filling_failed("getrandom");
   }
-  std::string name = ".skep-";
+  std::string name(name_prefix);
   for (const unsigned char byte : bytes) {
     name += "0123456789abcdef"[byte >> 4];
     name += "0123456789abcdef"[byte & 15];
@@ -67,6 +69,10 @@ FillingRecords::FillingRecords(const std::filesystem::path& folder)
         return open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
       }()) {
   if (!folder_) throw filling_failed(folder.string());
+}
+
+bool FillingRecords::is_filling_name(const std::string& name) {
+  return name.starts_with(name_prefix) && name.size() == name_prefix.size() + 2 * name_random_bytes;
 }
 
 std::optional<FillingRecords::Filling> FillingRecords::find(const std::string& volume) const {

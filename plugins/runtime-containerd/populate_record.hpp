@@ -30,6 +30,9 @@ class FillingRecords {
     bool moving = false;  // it is whole, and its content goes to its place
   };
 
+  // Whether `name` has the form of Filling::name.
+  static bool is_filling_name(const std::string& name);
+
   // What was begun for `volume` and has not ended.
   std::optional<Filling> find(const std::string& volume) const;
   // On disk when it returns, as are the next two.

@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -119,6 +120,39 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
   throw Failure(full ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL, "filling the empty volume: " + text);
 }
 
+void copy_bytes(const fs::path& from, const fs::path& to, const Stop& stop) {
+  constexpr size_t step_bytes = 1 << 20;  // between two checks of `stop`
+  const File source(open(from.c_str(), O_RDONLY | O_CLOEXEC));
+  const File copy(open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
+  if (!source || !copy) throw filling_failed(to.filename());
+  ssize_t sent = 0;
+  while ((sent = sendfile(copy.number(), source.number(), nullptr, step_bytes)) > 0) stop.check();
+  // FUSE reports a failed upload when a descriptor is closed.
+  if (sent < 0 || close(dup(copy.number())) != 0) throw filling_failed(to.filename());
+}
+
+// For file systems without metadata. Most of them have no links or special files either, and cp
+// can't be told to leave those out.
+void copy_content(const fs::path& from, const fs::path& to, const Stop& stop) {
+  try {
+    for (const fs::directory_entry& entry : fs::recursive_directory_iterator(from)) {
+      stop.check();
+      const fs::path copy = to / entry.path().lexically_relative(from);
+      if (entry.is_symlink()) {
+        std::error_code unsupported;
+        fs::copy_symlink(entry, copy, unsupported);
+      } else if (entry.is_directory()) {
+        fs::create_directory(copy);
+      } else if (entry.is_regular_file()) {
+        copy_bytes(entry, copy, stop);
+      }
+    }
+  } catch (const fs::filesystem_error& error) {
+    errno = error.code().value();
+    throw filling_failed(error.path1().filename());
+  }
+}
+
 }  // namespace
 
 FillingView::FillingView(const fs::path& cover, const RootLayers& layers, const std::string& target,
@@ -171,13 +205,17 @@ void FillingView::close_in(const std::string& volume) const {
   if (mount("tmpfs", "/proc", "tmpfs", MS_RDONLY, nullptr) != 0) throw filling_failed(volume);
 }
 
-void FillingView::copy_to(const std::string& name, const std::string& copier, const File& lock,
-                          const Stop& stop) const {
+void FillingView::copy_to(const std::string& name, Metadata kept, const std::string& copier,
+                          const File& lock, const Stop& stop) const {
+  if (kept == Metadata::none)
+    return copy_content(cover_ / "source", cover_ / "volume" / name, stop);
   // What a container put in the way is taken away, and not written through: a FIFO of the node's
   // can be written to by a link on a read-only mount too.
-  run({copier, "-a", (cover_ / "source/.").string(), (cover_ / "volume" / name).string() + "/",
-       "--remove-destination"},
-      lock, stop);
+  std::vector<std::string> words = {copier, "-a", (cover_ / "source/.").string(),
+                                    (cover_ / "volume" / name).string() + "/",
+                                    "--remove-destination"};
+  if (kept == Metadata::modes) words.emplace_back("--no-preserve=ownership");
+  run(std::move(words), lock, stop);
 }
 
 void FillingView::remove(const std::string& name, const File& lock, const Stop& stop) const {

@@ -32,10 +32,10 @@ class FillingView {
   // Whether the image has a folder at the target.
   bool has_source() const { return has_source_; }
 
-  // Everything of the image's folder, and its own owner and mode, into `name`, a folder in the
+  // Everything of the image's folder, with the metadata that is `kept`, into `name`, a folder in the
   // volume. Ends early, with the program killed and waited for, when `stop` is told. `lock` stays
   // held by the program.
-  void copy_to(const std::string& name, const std::string& copier, const File& lock,
+  void copy_to(const std::string& name, Metadata kept, const std::string& copier, const File& lock,
                const Stop& stop) const;
   // Takes away `name` in the volume with all that is in it; what isn't there is done.
   void remove(const std::string& name, const File& lock, const Stop& stop) const;

@@ -165,6 +165,16 @@ TEST_CASE("a volume that holds anything is left alone") {
   CHECK(image.entries() == 1);
 }
 
+TEST_CASE("another node's unfinished copy neither keeps a shared volume empty nor is touched") {
+  if (!can_run()) return;
+  const Image image;
+  const fs::path foreign = image.at("volume/.skep-" + std::string(32, 'a'));
+  fs::create_directory(foreign);
+  image.fill();
+  CHECK(fs::remove(foreign));
+  image.check_whole();
+}
+
 TEST_CASE("a container's lock on its volume is in nobody's way") {
   if (!can_run()) return;
   const Image image;
