@@ -42,7 +42,7 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
 foreach(room sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
-    plugins/net-vxlan plugins/lb-ebpf plugins/volume-local tests)
+    plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rexray tests)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${room}/CMakeLists.txt)
     add_subdirectory(${room})
   endif()

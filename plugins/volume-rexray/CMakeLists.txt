@@ -1,0 +1,8 @@
+# The bridge to Docker volume plugins: needs the SDK, nlohmann_json and libcurl.
+find_package(nlohmann_json REQUIRED)
+find_package(CURL 7.84 REQUIRED)  # its initialisation is thread-safe
+
+set(SKEP_HEADERS plugin)
+skep_add_plugin(volume-rexray client.cpp driver.cpp endpoint.cpp mount_point.cpp records.cpp request.cpp)
+target_link_libraries(volume-rexray PRIVATE CURL::libcurl)
+skep_warnings(volume-rexray)

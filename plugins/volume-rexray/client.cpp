@@ -1,0 +1,131 @@
+// The handshake, queries that may be dropped, and changes that may not.
+// SPDX-License-Identifier: Apache-2.0
+#include "client.hpp"
+
+#include <algorithm>
+#include <thread>
+
+namespace skep::volume_rexray {
+namespace {
+
+using sdk::Failure;
+using sdk::json;
+using std::chrono::milliseconds;
+
+constexpr milliseconds probe_timeout{2'000};  // twice fits into the 5 s that a probe has
+constexpr milliseconds turn_max{2'000};       // more than a FUSE mount takes on a busy machine
+constexpr milliseconds turn_gap{100};
+constexpr milliseconds turn_check_period{50};
+
+std::string unanswered(const Request& request, milliseconds timeout) {
+  return "no answer to " + request.method() + " within " + std::to_string(timeout.count()) + " ms";
+}
+
+}  // namespace
+
+Endpoint Client::endpoint() const {
+  if (std::optional<Endpoint> found = find_endpoint(name_, directories_)) return *found;
+  std::string places;
+  for (const std::string& directory : directories_) {
+    places += (places.empty() ? " in " : ", ") + directory;
+  }
+  throw Failure(SKEP_E_UNAVAILABLE, "there is no " + name_ + ".sock, .spec or .json" + places);
+}
+
+Answer Client::query(const std::string& method, const json& body, milliseconds timeout) {
+  try {
+    Request request(endpoint(), method, body.dump());
+    if (!request.wait(timeout)) throw Failure(SKEP_E_UNAVAILABLE, unanswered(request, timeout));
+    return request.answer();
+  } catch (const Failure&) {
+    activated_ = false;  // the next answer may come from a new process
+    throw;
+  }
+}
+
+void Client::activate(milliseconds timeout) {
+  if (activated_) return;
+  Answer answer = query("Plugin.Activate", json::object(), timeout);
+  if (!answer.ok()) throw Failure(SKEP_E_UNAVAILABLE, answer.refusal);
+  const json& kinds = answer.document["Implements"];
+  if (std::find(kinds.begin(), kinds.end(), "VolumeDriver") == kinds.end()) {
+    throw Failure(SKEP_E_UNIMPLEMENTED, "the Docker plugin " + name_ + " is not a volume plugin");
+  }
+  activated_ = true;
+}
+
+sdk::Health Client::probe() {
+  try {
+    activate(probe_timeout);
+    // The method is optional, so a refusal means the default scope.
+    const Answer answer = query("VolumeDriver.Capabilities", json::object(), probe_timeout);
+    global_ = answer.text("/Capabilities/Scope") == "global";
+    return {};
+  } catch (const Failure& failure) {
+    return failure.code() == SKEP_E_UNIMPLEMENTED ? sdk::Health::broken(failure.what())
+                                                  : sdk::Health::not_ready(failure.what());
+  }
+}
+
+std::unique_ptr<Request> Client::finish(const std::string& volume) {
+  std::unique_lock lock(mutex_);
+  const auto entry = open_.find(volume);
+  if (entry == open_.end()) return nullptr;
+  Request& request = *entry->second;
+  lock.unlock();
+  if (!request.wait(timeout_)) throw Failure(SKEP_E_DEADLINE, unanswered(request, timeout_));
+  lock.lock();
+  return std::move(open_.extract(entry).mapped());
+}
+
+// Mounts and Unmounts take turns, with a gap. After each of them a background thread of rclone 1.60
+// needs the plugin's lock, and rclone deadlocks if the next one gets that lock first. A turn is
+// short, so that one volume that hangs doesn't hold up the others.
+void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
+  Request& sent = *request;
+  std::unique_lock turn(turn_, std::defer_lock);
+  if (sent.method() == "VolumeDriver.Mount" || sent.method() == "VolumeDriver.Unmount") {
+    while (!turn.try_lock_for(turn_check_period)) sdk::end_if_unwanted();
+    std::this_thread::sleep_until(next_turn_);
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    open_[volume] = std::move(request);
+  }
+  if (!turn) return;
+  sent.wait(turn_max);
+  next_turn_ = std::chrono::steady_clock::now() + turn_gap;
+}
+
+Answer Client::change(const std::string& verb, const std::string& volume, json arguments) {
+  arguments["Name"] = volume;
+  const std::string method = "VolumeDriver." + verb;
+  const std::string body = arguments.dump();
+  const std::unique_ptr<Request> earlier = finish(volume);
+  if (earlier && earlier->method() == method && earlier->body() == body) return earlier->answer();
+  activate(timeout_);
+  send(volume, std::make_unique<Request>(endpoint(), method, body));
+  return finish(volume)->answer();
+}
+
+bool Client::awaits(const std::string& verb, const std::string& volume) const {
+  const std::scoped_lock lock(mutex_);
+  const auto entry = open_.find(volume);
+  return entry != open_.end() && entry->second->method() == "VolumeDriver." + verb;
+}
+
+std::optional<std::string> Client::look_up(const std::string& volume) {
+  finish(volume);
+  activate(timeout_);
+  const Answer got = query("VolumeDriver.Get", {{"Name", volume}}, timeout_);
+  if (got.ok() && !got.text("/Volume/Name").empty()) return got.text("/Volume/Mountpoint");
+  // Errors have no codes. Only the list tells "no such volume" from "the storage is down".
+  Answer all = query("VolumeDriver.List", json::object(), timeout_);
+  if (!all.ok()) throw Failure(SKEP_E_UNAVAILABLE, all.refusal);
+  for (const json& one : all.document["Volumes"]) {
+    if (one.contains("Name") && one.at("Name") == volume) return std::string();
+  }
+  return std::nullopt;
+}
+
+}  // namespace skep::volume_rexray

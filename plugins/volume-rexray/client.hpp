@@ -1,0 +1,60 @@
+// The Docker volume plugin protocol, with at most one change in flight for each volume.
+//
+// The protocol can't cancel. If a Mount times out and an Unmount follows, the plugin may finish the
+// Mount last, and the volume stays mounted for good. So a change that times out is kept open, and
+// the next call for that volume waits for it first. If that call is the same change again, it takes
+// the late answer as its own. A slow plugin thus sees one request however often the host retries.
+//
+// Calls throw Failure: DEADLINE while a change is unanswered, UNAVAILABLE when the plugin is away
+// or answers garbage. A refusal is an Answer. Retries and their back-off are left to the host.
+// Any thread, but one at a time for each volume.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <mutex>
+
+#include "request.hpp"
+#include "skep/cpp/base.hpp"
+
+namespace skep::volume_rexray {
+
+class Client {
+ public:
+  // `timeout` is how long one call waits for one answer.
+  Client(std::string name, std::vector<std::string> directories, std::chrono::milliseconds timeout)
+      : name_(std::move(name)), directories_(std::move(directories)), timeout_(timeout) {}
+
+  // Whether the plugin answers and is a volume plugin. Also learns its scope.
+  sdk::Health probe();
+  // Whether the last successful probe found the scope "global".
+  bool is_global() const { return global_; }
+
+  // Sends Create, Remove, Mount or Unmount. `arguments` are the members besides "Name".
+  Answer change(const std::string& verb, const std::string& volume, sdk::json arguments);
+  // Whether such a change has timed out and is still open.
+  bool awaits(const std::string& verb, const std::string& volume) const;
+  // The volume's mount point, which may be empty; nothing if the plugin doesn't know the volume.
+  std::optional<std::string> look_up(const std::string& volume);
+
+ private:
+  Endpoint endpoint() const;
+  void activate(std::chrono::milliseconds timeout);
+  Answer query(const std::string& method, const sdk::json& body, std::chrono::milliseconds timeout);
+  void send(const std::string& volume, std::unique_ptr<Request> request);
+  // Waits for the volume's open change and returns it; null if there is none.
+  std::unique_ptr<Request> finish(const std::string& volume);
+
+  const std::string name_;
+  const std::vector<std::string> directories_;
+  const std::chrono::milliseconds timeout_;
+  std::atomic<bool> activated_ = false;
+  std::atomic<bool> global_ = false;
+  std::timed_mutex turn_;                                 // see send()
+  std::chrono::steady_clock::time_point next_turn_;       // guarded by turn_
+  mutable std::mutex mutex_;                              // of the map, not of its requests
+  std::map<std::string, std::unique_ptr<Request>> open_;  // by volume
+};
+
+}  // namespace skep::volume_rexray

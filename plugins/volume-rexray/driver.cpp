@@ -1,0 +1,280 @@
+// volume-rexray: the volumes of one Docker volume plugin, such as REX-Ray or rclone.
+//
+// The host repeats its calls after every crash, but a plugin's Mount and Unmount are not
+// idempotent: some plugins count calls, some count ids, some refuse a repetition. So the plugin
+// sees the whole node as one user, with one Mount for the first holder and one Unmount after the
+// last. If a Mount's outcome is unknown, an Unmount goes before the next one.
+//
+// The driver has the volumes that were created through it (records.hpp). It lists and restores
+// them without the plugin, so a plugin that is away delays only the tasks that need it. A volume
+// that the plugin has forgotten is created again with the same options.
+// SPDX-License-Identifier: Apache-2.0
+#include "client.hpp"
+#include "mount_point.hpp"
+#include "records.hpp"
+#include "skep/cpp/volume.hpp"
+
+namespace skep::volume_rexray {
+namespace {
+
+using sdk::Failure;
+using sdk::json;
+
+constexpr const char* config_schema = R"({
+  "type": "object",
+  "additionalProperties": false,
+  "properties": {
+    "name": {"type": "string", "default": "rexray", "description": "of the Docker plugin"},
+    "directories": {"type": "array", "items": {"type": "string"},
+                    "description": "where NAME.sock, .spec or .json is; default: /run/docker/plugins"},
+    "options": {"type": "object", "additionalProperties": {"type": "string", "secret": true},
+                "description": "defaults for every volume; {volume} stands for its name"},
+    "allowed_options": {"type": "array", "items": {"type": "string"},
+                        "description": "the options that users may set; default: any"},
+    "timeout_ms": {"type": "integer", "minimum": 1, "default": 30000,
+                   "description": "how long to wait for one answer"}
+  }
+})";
+
+constexpr int64_t timeout_ms_default = 30'000;
+constexpr int64_t timeout_ms_max = 120'000;  // no call of the host lasts longer
+// A plugin that refuses more often has probably mounted the volume for another of its clients.
+constexpr int refused_unmounts_max = 8;
+
+std::string with_volume_name(std::string text, const std::string& volume) {
+  constexpr std::string_view placeholder = "{volume}";
+  for (size_t at = 0; (at = text.find(placeholder, at)) != std::string::npos; at += volume.size()) {
+    text.replace(at, placeholder.size(), volume);
+  }
+  return text;
+}
+
+class DockerVolumes final : public sdk::VolumeDriver {
+ public:
+  void configure(const sdk::Members& config, const sdk::Place& place) override {
+    const std::string name = config.text("name", "rexray");
+    sdk::only_file_name(name, "config.name");
+    std::vector<std::string> directories = {"/run/docker/plugins"};
+    if (config.has("directories")) directories = config.texts("directories");
+    const std::chrono::milliseconds timeout(std::min(
+        config.integer_within("timeout_ms", timeout_ms_default, 1, INT64_MAX), timeout_ms_max));
+    defaults_ = config.text_map("options");
+    if (config.has("allowed_options")) allowed_ = config.texts("allowed_options");
+    mount_id_ = "skep-" + place.node;
+    records_.emplace(place.data_dir + "/volumes");
+    // Never undone: other users of libcurl may share the process.
+    if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+      throw Failure(SKEP_E_INTERNAL, "libcurl can't be initialised");
+    }
+    client_.emplace(name, std::move(directories), timeout);
+  }
+
+  sdk::Health probe() override {
+    return client_ ? client_->probe() : sdk::Health::not_ready("the driver is not configured yet");
+  }
+
+  sdk::VolumeCapabilities capabilities() override {
+    return {.scope = client_ && client_->is_global() ? "global" : "local"};
+  }
+
+  // The protocol has no dry run, so the plugin judges the options only in create.
+  void validate(const sdk::ValidateVolume& request) override {
+    if (request.capacity_bytes) {
+      throw Failure(SKEP_E_INVALID, "\"capacity_bytes\": use the plugin's own option for a size");
+    }
+    for (const auto& [option, value] : request.options) {
+      if (allowed_ && std::ranges::count(*allowed_, option) == 0) {
+        throw Failure(SKEP_E_INVALID,
+                      "the option \"" + option + "\" is not among the driver's allowed_options");
+      }
+    }
+  }
+
+  sdk::CreatedVolume create(const sdk::CreateVolume& request) override {
+    if (const std::optional<Record> present = records_->find(request.volume)) {
+      if (present->options == request.options) return {.handle = handle()};
+      throw Failure(SKEP_E_EXISTS, "volume " + request.volume + " exists with other options");
+    }
+    Record record;
+    record.volume = request.volume;
+    record.options = request.options;
+    // A volume that the plugin has, for example from another node, is used as it is.
+    if (client_->awaits("Create", record.volume) || !client_->look_up(record.volume)) {
+      create_at_plugin(record, SKEP_E_INVALID);
+    }
+    records_->put(record);
+    return {.handle = handle()};
+  }
+
+  void remove(const sdk::RemoveVolume& request) override {
+    try {
+      Record record = record_of(request.volume);
+      if (!client_->awaits("Remove", record.volume)) unmount(record);
+      const Answer removed = client_->change("Remove", record.volume, json::object());
+      if (!removed.ok() && client_->look_up(record.volume)) {
+        throw Failure(SKEP_E_BUSY, removed.refusal);
+      }
+    } catch (const Failure& failure) {
+      if (!request.force || failure.code() == SKEP_E_NOTFOUND) throw;
+      warn(request.volume, std::string("is dropped by force: ") + failure.what());
+    }
+    records_->erase(request.volume);
+  }
+
+  std::vector<sdk::Volume> list() override {
+    std::vector<sdk::Volume> volumes;
+    for (const Record& record : readable_records()) volumes.push_back(describe(record));
+    return volumes;
+  }
+
+  sdk::Volume get(const std::string& volume) override { return describe(record_of(volume)); }
+
+  std::string publish(const sdk::PublishVolume& request) override {
+    Record record = record_of(request.volume);
+    if (!client_->awaits("Mount", record.volume)) {
+      std::optional<std::string> path = client_->look_up(record.volume);
+      if (device_at(record.path) == record.device) return record.path;
+      unmount(record);
+      if (!path) {
+        warn(record.volume, "was forgotten by the plugin and is created again");
+        create_at_plugin(record, SKEP_E_UNAVAILABLE);
+        path = client_->look_up(record.volume);
+      }
+      // Noted early, to find the mount if the plugin dies before it answers.
+      if (path && !path->empty()) record.path = *path;
+      record.owes_unmount = true;
+      records_->put(record);
+    }
+    return mount(record);
+  }
+
+  void unpublish(const sdk::UnpublishVolume& request) override {
+    Record record = record_of(request.volume);
+    if (request.holders.empty()) unmount(record);
+  }
+
+  sdk::VolumeUsage usage(const std::string& volume) override {
+    const Record record = record_of(volume);
+    if (device_at(record.path) == record.device) return sdk::folder_usage(record.path);
+    throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted on this node");
+  }
+
+  std::vector<sdk::VolumeMount> mounts() override {
+    std::vector<sdk::VolumeMount> all;
+    for (const Record& record : readable_records()) {
+      if (record.owes_unmount && mount_of(record.volume, record.path)) {
+        all.push_back({record.volume, record.path});
+      }
+    }
+    return all;
+  }
+
+  // Unmounts the volumes whose last holder left while this driver wasn't running.
+  void restore_done(const std::vector<std::string>&) override {
+    for (Record& record : readable_records()) {
+      try {
+        if (holders_of(record.volume).empty()) unmount(record);
+      } catch (const Failure& failure) {
+        warn(record.volume, std::string("may still be mounted: ") + failure.what());
+      }
+    }
+  }
+
+ private:
+  static json handle() { return {{"version", 1}}; }
+
+  static sdk::Volume describe(const Record& record) {
+    return {.volume = record.volume,
+            .handle = handle(),
+            .options = record.options,
+            .path = record.device != 0 ? record.path : ""};
+  }
+
+  void warn(const std::string& volume, const std::string& text) const {
+    log(SKEP_LOG_WARNING, "volume " + volume + " " + text);
+  }
+
+  Record record_of(const std::string& volume) const {
+    if (std::optional<Record> record = records_->find(volume)) return *record;
+    throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
+  }
+
+  // A damaged record doesn't hold up the other volumes.
+  std::vector<Record> readable_records() const {
+    std::vector<Record> all;
+    for (const std::string& volume : records_->names()) {
+      try {
+        if (std::optional<Record> record = records_->find(volume)) all.push_back(*record);
+      } catch (const Failure& failure) {
+        warn(volume, std::string("is skipped: ") + failure.what());
+      }
+    }
+    return all;
+  }
+
+  void create_at_plugin(const Record& record, skep_status if_refused) {
+    sdk::TextMap options = record.options;
+    for (const auto& [option, value] : defaults_) {
+      options.emplace(option, with_volume_name(value, record.volume));
+    }
+    const Answer created = client_->change("Create", record.volume, {{"Opts", options}});
+    // Another node may have been faster.
+    if (!created.ok() && !client_->look_up(record.volume))
+      throw Failure(if_refused, created.refusal);
+  }
+
+  // Its errors are temporary ones: a task that waits with the reason serves the user better than a
+  // series of rejected tasks, and a disk that is attached elsewhere may become free.
+  std::string mount(Record& record) {
+    const Answer mounted = client_->change("Mount", record.volume, {{"ID", mount_id_}});
+    if (!mounted.ok()) throw Failure(SKEP_E_BUSY, mounted.refusal);
+    const std::string path = mounted.text("/Mountpoint");
+    const std::optional<uint64_t> device = device_at(path);
+    if (!device) {
+      unmount(record);
+      throw Failure(SKEP_E_UNAVAILABLE, "VolumeDriver.Mount answered " + json(path).dump() +
+                                            ", which is not a usable directory on this node");
+    }
+    record.path = path;
+    record.device = *device;
+    record.refused_unmounts = 0;
+    records_->put(record);
+    return path;
+  }
+
+  // Sends the Unmount that is owed, if any. A refusal counts only while the kernel has the mount.
+  void unmount(Record& record) {
+    if (!record.owes_unmount) return;
+    if (std::exchange(record.device, 0) != 0) records_->put(record);
+    const Answer answer = client_->change("Unmount", record.volume, {{"ID", mount_id_}});
+    const std::optional<std::string> left = mount_of(record.volume, record.path);
+    if (is_disconnected(record.path)) {
+      detach_mount(left.value_or(record.path));
+    } else if (left && !answer.ok()) {
+      if (!client_->look_up(record.volume)) {
+        detach_mount(*left);  // the plugin has forgotten it and will never do this
+      } else if (++record.refused_unmounts < refused_unmounts_max) {
+        records_->put(record);
+        throw Failure(SKEP_E_BUSY, answer.refusal);
+      } else {
+        // Still owed: the next publish, remove or restart tries again.
+        return warn(record.volume, "stays mounted: " + answer.refusal);
+      }
+    }
+    record.owes_unmount = false;
+    records_->put(record);
+  }
+
+  // All set by configure.
+  std::optional<Client> client_;
+  std::optional<Records> records_;
+  sdk::TextMap defaults_;
+  std::optional<std::vector<std::string>> allowed_;
+  std::string mount_id_;
+};
+
+}  // namespace
+}  // namespace skep::volume_rexray
+
+SKEP_PLUGIN(skep::volume_rexray::DockerVolumes, "volume-rexray", "0.1.0", .vendor = "skep",
+            .config_schema = skep::volume_rexray::config_schema);

@@ -1,0 +1,30 @@
+// What the kernel says about a path that a plugin named.
+//
+// A plugin's word is checked, since it may have crashed or may run in another mount namespace.
+// These calls block while the file system's server hangs. That server is often the plugin, so
+// callers get an answer from the plugin first, which has a time-out.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace skep::volume_rexray {
+
+// The device of the file system at `path`, if that is an absolute path of a working directory
+// other than the root.
+std::optional<uint64_t> device_at(const std::string& path);
+
+// The mount of `volume` that `path` lies in: the path itself, or its parent as with REX-Ray's
+// NAME/data. Only a mount point that bears the volume's name counts, so that a wrong path never
+// leads to one of the machine's own mounts.
+std::optional<std::string> mount_of(const std::string& volume, const std::string& path);
+
+// Whether `path` is a FUSE mount whose server has died.
+bool is_disconnected(const std::string& path);
+
+// Unmounts lazily. Throws std::system_error, unless nothing is mounted there.
+void detach_mount(const std::string& path);
+
+}  // namespace skep::volume_rexray

@@ -1,0 +1,124 @@
+// libcurl's multi interface with a single transfer, and the protocol's ways to report an error.
+// SPDX-License-Identifier: Apache-2.0
+#include "request.hpp"
+
+#include <algorithm>
+
+namespace skep::volume_rexray {
+namespace {
+
+constexpr size_t answer_bytes_max = 8 << 20;  // a list of some ten thousand volumes
+constexpr size_t refusal_bytes_max = 500;     // ends up in a task's status
+constexpr size_t garbage_bytes_max = 60;      // enough to recognise it
+constexpr long lifetime_ms = 600'000;         // then an unanswered request is given up
+constexpr int cancel_check_ms = 50;
+constexpr int64_t deadline_spare_ms = 200;  // to report a time-out before the host does
+
+// The plugin's text goes to terminals, so it is cut and has no control characters.
+std::string printable(std::string text, size_t size_max) {
+  if (text.size() > size_max) text = text.substr(0, size_max) + "...";
+  std::replace_if(
+      text.begin(), text.end(), [](unsigned char c) { return c < ' '; }, ' ');
+  std::replace_if(
+      text.begin(), text.end(), [](unsigned char c) { return c > '~'; }, '?');
+  return text;
+}
+
+void set_endpoint(CURL* easy, const Endpoint& endpoint) {
+  for (const auto& [option, path] : {std::pair(CURLOPT_UNIX_SOCKET_PATH, endpoint.socket),
+                                     std::pair(CURLOPT_CAINFO, endpoint.ca_file),
+                                     std::pair(CURLOPT_SSLCERT, endpoint.certificate_file),
+                                     std::pair(CURLOPT_SSLKEY, endpoint.key_file)}) {
+    if (!path.empty()) curl_easy_setopt(easy, option, path.c_str());
+  }
+  if (!endpoint.ca_file.empty()) curl_easy_setopt(easy, CURLOPT_CAPATH, nullptr);
+  curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, endpoint.verify ? 1L : 0L);
+  curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, endpoint.verify ? 2L : 0L);
+  curl_easy_setopt(easy, CURLOPT_PROXY, "");  // whatever the environment says
+}
+
+}  // namespace
+
+std::string Answer::text(const std::string& pointer) const {
+  const sdk::json::json_pointer at(pointer);
+  if (!document.contains(at) || !document.at(at).is_string()) return {};
+  return document.at(at).get<std::string>();
+}
+
+Request::Request(const Endpoint& endpoint, std::string method, std::string body)
+    : method_(std::move(method)),
+      body_(std::move(body)),
+      address_(endpoint.socket.empty() ? endpoint.url : endpoint.socket),
+      headers_(curl_slist_append(nullptr, "Accept: application/vnd.docker.plugins.v1.2+json"),
+               &curl_slist_free_all),
+      multi_(curl_multi_init(), &curl_multi_cleanup),
+      easy_(curl_easy_init(), &curl_easy_cleanup) {
+  if (!headers_ || !multi_ || !easy_ ||
+      !curl_slist_append(headers_.get(), "Content-Type: application/json")) {
+    throw std::bad_alloc();
+  }
+  CURL* const easy = easy_.get();
+  set_endpoint(easy, endpoint);
+  curl_easy_setopt(easy, CURLOPT_URL, (endpoint.url + "/" + method_).c_str());
+  curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers_.get());
+  curl_easy_setopt(easy, CURLOPT_POSTFIELDS, body_.c_str());
+  curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, &Request::receive);
+  curl_easy_setopt(easy, CURLOPT_WRITEDATA, this);
+  curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, lifetime_ms);
+  curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+  if (curl_multi_add_handle(multi_.get(), easy) != CURLM_OK) throw std::bad_alloc();
+}
+
+Request::~Request() {
+  curl_multi_remove_handle(multi_.get(), easy_.get());
+}
+
+size_t Request::receive(char* bytes, size_t, size_t size, void* self) noexcept {
+  std::string& received = static_cast<Request*>(self)->received_;
+  if (received.size() + size > answer_bytes_max) return 0;
+  received.append(bytes, size);
+  return size;
+}
+
+bool Request::wait(std::chrono::milliseconds timeout) {
+  if (result_) return true;
+  const auto limit = std::chrono::steady_clock::now() + timeout;
+  while (true) {
+    int count = 0;
+    const CURLMcode code = curl_multi_perform(multi_.get(), &count);
+    if (code != CURLM_OK) throw sdk::Failure(SKEP_E_INTERNAL, curl_multi_strerror(code));
+    if (const CURLMsg* ended = curl_multi_info_read(multi_.get(), &count)) {
+      result_ = ended->data.result;
+      return true;
+    }
+    if (std::chrono::steady_clock::now() >= limit) return false;
+    sdk::end_if_unwanted(deadline_spare_ms);
+    curl_multi_poll(multi_.get(), nullptr, 0, cancel_check_ms, nullptr);
+  }
+}
+
+Answer Request::answer() const {
+  if (result_ != CURLE_OK) {
+    const std::string why =
+        result_ == CURLE_WRITE_ERROR ? "the answer is too long" : curl_easy_strerror(*result_);
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, method_ + " at " + address_ + " failed: " + why);
+  }
+  long status = 0;
+  curl_easy_getinfo(easy_.get(), CURLINFO_RESPONSE_CODE, &status);
+  Answer answer;
+  answer.document = sdk::json::parse(received_, nullptr, /*allow_exceptions=*/false);
+  // An error is "Err" with any status, or any body with a bad status.
+  answer.refusal = answer.text("/Err");
+  if (answer.ok() && status != 200) {
+    answer.refusal = "HTTP status " + std::to_string(status) + ": " + received_;
+  }
+  if (answer.ok() && !answer.document.is_object()) {
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, "the answer to " + method_ +
+                                               " is not a JSON object: \"" +
+                                               printable(received_, garbage_bytes_max) + "\"");
+  }
+  if (!answer.ok()) answer.refusal = method_ + ": " + printable(answer.refusal, refusal_bytes_max);
+  return answer;
+}
+
+}  // namespace skep::volume_rexray

@@ -1,0 +1,58 @@
+// One HTTP request to a Docker plugin, which can be waited for more than once.
+//
+// A wait that times out leaves the connection open, so a later wait still gets the answer. No
+// thread runs in between: the answer stays in the socket. One thread at a time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <curl/curl.h>
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "endpoint.hpp"
+#include "skep/cpp/driver.hpp"
+
+namespace skep::volume_rexray {
+
+// A well-formed answer.
+struct Answer {
+  sdk::json document = sdk::json::object();
+  std::string refusal;  // in the plugin's words; empty: success
+
+  bool ok() const { return refusal.empty(); }
+  // The string at a JSON pointer such as "/Volume/Name"; empty if there is none.
+  std::string text(const std::string& pointer) const;
+};
+
+class Request {
+ public:
+  // `method` is such as "VolumeDriver.Mount". Nothing is sent before wait().
+  Request(const Endpoint& endpoint, std::string method, std::string body);
+  ~Request();
+  Request(const Request&) = delete;
+  Request& operator=(const Request&) = delete;
+
+  // Whether the request ended within `timeout`. Throws as sdk::end_if_unwanted() does.
+  bool wait(std::chrono::milliseconds timeout);
+  // Requires: it has ended. Throws Failure(UNAVAILABLE) if no well-formed answer came.
+  Answer answer() const;
+
+  const std::string& method() const { return method_; }
+  const std::string& body() const { return body_; }
+
+ private:
+  static size_t receive(char* bytes, size_t, size_t size, void* self) noexcept;
+
+  std::string method_;
+  std::string body_;
+  std::string address_;  // for messages
+  std::string received_;
+  std::optional<CURLcode> result_;  // once it has ended
+  std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers_;
+  std::unique_ptr<CURLM, decltype(&curl_multi_cleanup)> multi_;
+  std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy_;
+};
+
+}  // namespace skep::volume_rexray
