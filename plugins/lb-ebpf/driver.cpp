@@ -175,11 +175,18 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     std::vector<std::string> drift = scope.services->drift();
     if (scope.mesh) std::ranges::move(scope.mesh->drift(), std::back_inserter(drift));
     if (id == ingress_scope) return drift;
-    for (const auto& entry : scope.endpoints) {
-      bool attached = false;
-      absent_is_done([&] { attached = scope.overlay && scope.overlay->is_attached(entry.second); });
-      if (!attached) drift.push_back("endpoint " + entry.first + " lacks its programs");
+    for (const auto& [name, endpoint] : scope.endpoints) {
+      if (!is_task(endpoint)) drift.push_back("endpoint " + name + " has no network namespace");
     }
+    bool in_use = false;
+    for_each_task(scope, [&](const sdk::LbEndpoint& task) {
+      if (scope.overlay && scope.overlay->is_attached(task)) {
+        in_use = true;
+      } else {
+        drift.push_back("endpoint " + task.endpoint + " lacks its programs");
+      }
+    });
+    if (in_use) absent_is_done([&] { scope.overlay->compare(scope.fabric, drift); });
     return drift;
   }
 

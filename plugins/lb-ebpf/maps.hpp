@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <map>
 #include <optional>
 #include <vector>
 
@@ -70,6 +71,24 @@ class Map {
       if (result != -ENOENT) checked(result, "read an eBPF map");
       for (uint32_t i = 0; i < count; ++i) visit(keys[i], values[i]);
     }
+  }
+
+  // The content of a small hash map of numbers.
+  std::map<Key, Value> entries() const {
+    std::map<Key, Value> all;
+    for_each([&](const Key& key, const Value& value) { all[key] = value; });
+    return all;
+  }
+  // Replaces that content, and leaves equal entries untouched.
+  void assign(std::map<Key, Value> wanted) {
+    for (const auto& [key, value] : entries()) {
+      if (!wanted.contains(key)) {
+        erase(key);
+      } else if (wanted.at(key) == value) {
+        wanted.erase(key);
+      }
+    }
+    for (const auto& [key, value] : wanted) put(key, value);
   }
 
  private:

@@ -10,7 +10,6 @@
 
 #include <array>
 #include <fstream>
-#include <set>
 
 #include "services.hpp"
 
@@ -26,6 +25,11 @@ constexpr std::array loopback_switches = {"route_localnet", "accept_local"};
 
 std::string switch_path(const char* name) {
   return std::string("/proc/sys/net/ipv4/conf/lo/") + name;
+}
+
+bool is_switched_on(const char* name) {
+  int value = 0;
+  return std::ifstream(switch_path(name)) >> value && value != 0;
 }
 
 Descriptor subscribe_to_addresses() {
@@ -56,13 +60,6 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
           .bridge_index = device_index(bridge.interface),
           .tunnel_index = device_index(fabric.device),
           .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - tcp_ip_header_bytes)};
-}
-
-void assign_set(Map<uint32_t, uint8_t>& map, const std::set<uint32_t>& members) {
-  map.for_each([&](uint32_t member, uint8_t) {
-    if (!members.contains(member)) map.erase(member);
-  });
-  for (const uint32_t member : members) map.put(member, 1);
 }
 
 }  // namespace
@@ -107,7 +104,7 @@ void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
   settings_.put(0, *node_);
   write_number(options_.run_dir / attached_file, 1);
   for (const char* const name : loopback_switches) {
-    if (int value = 0; std::ifstream(switch_path(name)) >> value && value != 0) continue;
+    if (is_switched_on(name)) continue;
     write_number(options_.run_dir / name, 0);
     write_number(switch_path(name), 1);
   }
@@ -141,15 +138,17 @@ std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices
 void Mesh::reconcile_devices() {
   Hooks hooks;
   const std::vector<Device> devices = hooks.devices();
-  std::set<uint32_t> addresses;
-  std::set<uint32_t> bare_links;
+  wanted_addresses_.clear();
+  wanted_bare_links_.clear();
   for (const Device& device : devices) {
-    addresses.insert(device.addresses.begin(), device.addresses.end());
-    if (!device.ethernet) bare_links.insert(device.index);
+    for (const uint32_t address : device.addresses) {
+      // Only the node itself may ask its loopback addresses.
+      if (!is_loopback(address)) wanted_addresses_[address] = 1;
+    }
+    if (!device.ethernet) wanted_bare_links_[device.index] = 1;
   }
-  std::erase_if(addresses, is_loopback);  // Only the node itself may ask these.
-  assign_set(addresses_, addresses);
-  assign_set(bare_links_, bare_links);
+  addresses_.assign(wanted_addresses_);
+  bare_links_.assign(wanted_bare_links_);
   for (const Placement& one : placements(devices)) {
     try {
       hooks.attach(one.device, one.direction, programs_.descriptor(one.program));
@@ -183,8 +182,17 @@ std::vector<std::string> Mesh::drift() {
   std::vector<std::string> sentences;
   for (const Placement& one : placements(hooks.devices())) {
     if (hooks.runs(one.device, one.direction, programs_.descriptor(one.program))) continue;
-    sentences.push_back("device " + std::to_string(one.device) + " lacks the program " +
-                        one.program);
+    const std::optional<std::string> name = device_name(one.device);
+    sentences.push_back(name ? "device " + *name + " lacks the program " + one.program
+                             : std::string("the device of program ") + one.program + " is gone");
+  }
+  if (!settings_.holds(0, *node_)) sentences.push_back("map skep_settings was changed");
+  if (addresses_.entries() != wanted_addresses_)
+    sentences.push_back("map skep_addresses was changed");
+  if (bare_links_.entries() != wanted_bare_links_)
+    sentences.push_back("map skep_bare_links was changed");
+  for (const char* const name : loopback_switches) {
+    if (!is_switched_on(name)) sentences.push_back(switch_path(name) + " is 0");
   }
   return sentences;
 }

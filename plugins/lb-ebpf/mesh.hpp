@@ -37,7 +37,7 @@ class Mesh {
   // The highest port that may be published. Without conntrack, replies to masqueraded connections
   // can't be told from requests, so the ephemeral ports are excluded.
   int64_t port_max() const;
-  // A sentence for each device that lacks its program.
+  // A sentence for each missing program, changed map and changed switch.
   std::vector<std::string> drift();
 
  private:
@@ -60,6 +60,8 @@ class Mesh {
   Descriptor stop_;
   std::mutex mutex_;              // held while the devices are read or changed
   std::optional<settings> node_;  // since attach()
+  std::map<uint32_t, uint8_t> wanted_addresses_;
+  std::map<uint32_t, uint8_t> wanted_bare_links_;
   std::thread follower_;
 };
 

@@ -22,15 +22,22 @@ std::optional<uint64_t> mac_number(const std::string& text) {
 }  // namespace
 
 Overlay::Overlay(const std::string& scope, const SharedMaps& maps)
-    : settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
+    : wanted_settings_{.scope = scope_number(scope)},
+      settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
       programs_(Programs::Object::overlay, maps,
                 {{"settings", settings_.descriptor()},
                  {"task_ports", task_ports_.descriptor()},
-                 {"remote_macs", remote_macs_.descriptor()}}) {
-  settings_.put(0, {.scope = scope_number(scope)});
+                 {"remote_macs", remote_macs_.descriptor()}}) {}
+
+std::map<uint64_t, uint32_t> Overlay::wanted_ports() const {
+  std::map<uint64_t, uint32_t> wanted;
+  for (const auto& [endpoint, port] : ports_) wanted[port.mac] = port.index;
+  if (bridge_mac_) wanted[*bridge_mac_] = 0;
+  return wanted;
 }
 
 void Overlay::attach(const sdk::LbEndpoint& endpoint) {
+  settings_.put(0, wanted_settings_);
   in_namespace(endpoint.netns, [&] {
     const uint32_t device = device_index(endpoint.interface);
     Hooks hooks;
@@ -40,9 +47,9 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
     for (const Device& one : hooks.devices()) {
       // A task that has changed its MAC must not get another task's frames.
       if (one.index != device || one.mac != mac_number(endpoint.mac)) continue;
-      task_ports_.put(one.mac, one.peer);
+      ports_[endpoint.endpoint] = {one.mac, one.peer};
+      task_ports_.assign(wanted_ports());
       remote_macs_.put(remote_slot(&one.mac), 0);  // It may have been on another node.
-      macs_[endpoint.endpoint] = one.mac;
     }
   });
 }
@@ -51,16 +58,16 @@ void Overlay::attach_fabric(const sdk::LbFabric& fabric, const std::string& endp
   in_namespace(fabric.netns, [&] {
     Hooks hooks;
     const uint32_t tunnel = device_index(fabric.device);
-    settings values = settings_.find(0).value();
-    if (std::exchange(values.tunnel_index, tunnel) != tunnel) {
+    if (std::exchange(wanted_settings_.tunnel_index, tunnel) != tunnel) {
       for (const Device& one : hooks.devices()) {
-        if (one.ethernet && !one.addresses.empty()) task_ports_.put(one.mac, 0);
+        if (one.ethernet && !one.addresses.empty()) bridge_mac_ = one.mac;
       }
-      settings_.put(0, values);
+      task_ports_.assign(wanted_ports());
+      settings_.put(0, wanted_settings_);
     }
     hooks.attach(tunnel, Direction::ingress, programs_.descriptor("skep_arrival"));
-    if (!macs_.contains(endpoint)) return;
-    hooks.attach(task_ports_.find(macs_.at(endpoint)).value_or(0), Direction::ingress,
+    if (!ports_.contains(endpoint)) return;
+    hooks.attach(ports_.at(endpoint).index, Direction::ingress,
                  programs_.descriptor("skep_departure"));
   });
 }
@@ -73,7 +80,26 @@ void Overlay::detach_fabric(const sdk::LbFabric& fabric) {
 }
 
 void Overlay::forget(const std::string& endpoint) {
-  if (const auto known = macs_.extract(endpoint)) task_ports_.erase(known.mapped());
+  ports_.erase(endpoint);
+  task_ports_.assign(wanted_ports());
+}
+
+void Overlay::compare(const std::optional<sdk::LbFabric>& fabric,
+                      std::vector<std::string>& drift) const {
+  if (!settings_.holds(0, wanted_settings_)) drift.push_back("map skep_settings was changed");
+  if (task_ports_.entries() != wanted_ports()) drift.push_back("map skep_task_ports was changed");
+  if (!fabric) return;
+  in_namespace(fabric->netns, [&] {
+    Hooks hooks;
+    const auto expect = [&](uint32_t device, const char* program) {
+      if (hooks.runs(device, Direction::ingress, programs_.descriptor(program))) return;
+      // A port goes with its task's namespace.
+      if (const auto name = device_name(device))
+        drift.push_back("device " + *name + " lacks the program " + program);
+    };
+    expect(device_index(fabric->device), "skep_arrival");
+    for (const auto& [endpoint, port] : ports_) expect(port.index, "skep_departure");
+  });
 }
 
 bool Overlay::is_attached(const sdk::LbEndpoint& endpoint) const {

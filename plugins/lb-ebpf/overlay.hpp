@@ -31,11 +31,22 @@ class Overlay {
   static void detach_fabric(const sdk::LbFabric& fabric);
   // Frames to this endpoint go through the overlay's bridge again.
   void forget(const std::string& endpoint);
+  // Adds a sentence for each changed map, and for each program that is missing on the fabric or on
+  // a task's port. Attaching the tasks again repairs them.
+  void compare(const std::optional<sdk::LbFabric>& fabric, std::vector<std::string>& drift) const;
 
  private:
   static constexpr uint32_t tasks_max = 1024;  // the ports of a Linux bridge
 
-  std::map<std::string, uint64_t> macs_;  // by endpoint
+  struct Port {
+    uint64_t mac;  // the task's
+    uint32_t index;
+  };
+  std::map<uint64_t, uint32_t> wanted_ports() const;
+
+  settings wanted_settings_;
+  std::map<std::string, Port> ports_;  // by endpoint
+  std::optional<uint64_t> bridge_mac_;
   Map<uint64_t, uint32_t> task_ports_{"skep_task_ports", BPF_MAP_TYPE_HASH, tasks_max};
   Map<uint32_t, uint64_t> remote_macs_{"skep_remote", BPF_MAP_TYPE_ARRAY, remote_slots};
   Map<uint32_t, settings> settings_;

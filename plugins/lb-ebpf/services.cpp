@@ -2,10 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "services.hpp"
 
+#include <arpa/inet.h>
 #include <netinet/ether.h>
 
 #include <algorithm>
+#include <array>
 #include <set>
+#include <tuple>
 
 #include "maglev.hpp"
 
@@ -123,6 +126,9 @@ std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, i
     }
   }
   for (const std::string& service : gone) remove(service);
+  if (step == sdk::LbApply::Step::replace) {
+    for (const frontend_key& key : stray_frontends()) maps_.frontends.erase(key);
+  }
   if (failed.empty()) generation_ = request.generation;
   return failed;
 }
@@ -132,9 +138,9 @@ void Services::upsert(Entries next) {
   const auto [place, added] = services_.try_emplace(service);
   Entries& present = place->second;
   try {
-    write(next);
+    write(next, present);
   } catch (const sdk::Failure&) {  // A map is full: the service stays as it was.
-    write(present);
+    write(present, present);
     erase(next, present);
     if (added) services_.erase(place);
     throw;
@@ -143,12 +149,13 @@ void Services::upsert(Entries next) {
   present = std::move(next);
 }
 
-void Services::write(const Entries& entries) {
+void Services::write(const Entries& entries, const Entries& before) {
   for (const auto& [id, member] : entries.backends) {
     const std::optional<backend> found = maps_.backends.find({entries.id, id});
     if (same_backend(found, member.value)) continue;
     backend value = member.value;
-    if (found || (maps_.adopted && generation_ == 0)) value.connections = connections_unknown;
+    if (found || before.backends.contains(id) || (maps_.adopted && generation_ == 0))
+      value.connections = connections_unknown;
     maps_.backends.put({entries.id, id}, value);
   }
   for (size_t i = 0; i < entries.pages.size(); ++i)
@@ -199,22 +206,38 @@ std::vector<backend_key> Services::take_backends(const std::string& task) {
   return keys;
 }
 
-bool Services::intact(const Entries& entries) const {
+std::optional<std::string> Services::damaged_map(const Entries& entries) const {
   for (const auto& [id, member] : entries.backends) {
-    if (!same_backend(maps_.backends.find({entries.id, id}), member.value)) return false;
+    if (!same_backend(maps_.backends.find({entries.id, id}), member.value)) return "skep_backends";
   }
   for (size_t i = 0; i < entries.pages.size(); ++i) {
-    if (!maps_.pages.holds({entries.id, i}, entries.pages[i])) return false;
+    if (!maps_.pages.holds({entries.id, i}, entries.pages[i])) return "skep_pages";
   }
-  return std::ranges::all_of(entries.frontends, [&](const auto& entry) {
-    return maps_.frontends.holds(entry.first, entry.second);
+  for (const auto& [key, value] : entries.frontends) {
+    if (!maps_.frontends.holds(key, value)) return "skep_frontends";
+  }
+  return std::nullopt;
+}
+
+std::vector<frontend_key> Services::stray_frontends() const {
+  std::set<std::tuple<uint32_t, uint16_t, uint16_t>> wanted;
+  for (const auto& [id, entries] : services_) {
+    for (const auto& [key, value] : entries.frontends)
+      wanted.emplace(key.address, key.port, key.protocol);
+  }
+  const uint32_t scope = scope_number(scope_);
+  std::vector<frontend_key> strays;
+  maps_.frontends.for_each([&](const frontend_key& key, const frontend&) {
+    if (key.scope == scope && !wanted.contains({key.address, key.port, key.protocol}))
+      strays.push_back(key);
   });
+  return strays;
 }
 
 std::vector<sdk::LbService> Services::in_force() const {
   std::vector<sdk::LbService> services;
   for (const auto& [id, entries] : services_) {
-    if (intact(entries)) services.push_back(entries.applied);
+    if (!damaged_map(entries)) services.push_back(entries.applied);
   }
   return services;
 }
@@ -222,7 +245,14 @@ std::vector<sdk::LbService> Services::in_force() const {
 std::vector<std::string> Services::drift() const {
   std::vector<std::string> sentences;
   for (const auto& [id, entries] : services_) {
-    if (!intact(entries)) sentences.push_back("the kernel's entries of service " + id + " differ");
+    if (const auto map = damaged_map(entries))
+      sentences.push_back("map " + *map + " has missing or wrong entries for service " + id);
+  }
+  for (const frontend_key& key : stray_frontends()) {
+    std::array<char, INET_ADDRSTRLEN> text{};
+    const std::string address = inet_ntop(AF_INET, &key.address, text.data(), text.size());
+    sentences.push_back("entry " + address + ":" + std::to_string(ntohs(key.port)) +
+                        " of map skep_frontends belongs to no service");
   }
   return sentences;
 }

@@ -38,8 +38,9 @@ class Services {
   std::vector<backend_key> take_backends(const std::string& task);
 
   int64_t generation() const { return generation_; }
-  // The services whose entries the kernel has as they were applied, and a sentence for each other.
+  // The services whose entries the kernel has as they were applied.
   std::vector<sdk::LbService> in_force() const;
+  // A sentence for each other service, and for each stray frontend. A full apply repairs both.
   std::vector<std::string> drift() const;
 
  private:
@@ -57,10 +58,13 @@ class Services {
 
   Entries entries_of(const sdk::LbService& service, int64_t port_max) const;
   void upsert(Entries next);
-  void write(const Entries& entries);
+  void write(const Entries& entries, const Entries& before);
   void erase(const Entries& stale, const Entries& kept);
   void remove(const std::string& service);
-  bool intact(const Entries& entries) const;
+  // The name of a map that doesn't hold these entries.
+  std::optional<std::string> damaged_map(const Entries& entries) const;
+  // This scope's frontends that no service has. Stray pages and backends are never looked up.
+  std::vector<frontend_key> stray_frontends() const;
 
   const std::string scope_;
   SharedMaps& maps_;

@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <unistd.h>
 
+#include <array>
 #include <fstream>
 #include <future>
 #include <system_error>
@@ -46,6 +47,12 @@ uint32_t device_index(const std::string& name) {
   const uint32_t index = if_nametoindex(name.c_str());
   if (index == 0) throw sdk::Failure(SKEP_E_NOTFOUND, "there is no interface \"" + name + "\"");
   return index;
+}
+
+std::optional<std::string> device_name(uint32_t index) {
+  std::array<char, IF_NAMESIZE> name{};
+  if (if_indextoname(index, name.data()) == nullptr) return std::nullopt;
+  return name.data();
 }
 
 void in_namespace(const std::string& path, const std::function<void()>& work) {

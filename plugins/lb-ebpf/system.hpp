@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,6 +35,9 @@ uint32_t ipv4_address(const std::string& text);
 
 // The index of a device in the thread's namespace, or SKEP_E_NOTFOUND.
 uint32_t device_index(const std::string& name);
+
+// Its name, or nothing if it is gone.
+std::optional<std::string> device_name(uint32_t index);
 
 // Runs `work` on a thread of its own in that namespace, and waits for it; the host's threads never
 // change theirs. SKEP_E_NOTFOUND if the namespace is gone.

@@ -29,8 +29,7 @@
 #include "firewall.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
-#include "sdk/net/namespace_file.hpp"
-#include "sdk/net/netlink.hpp"
+#include "sdk/net/veth_pairs.hpp"
 #include "skep/abi.h"
 #include "skep/cpp/driver.hpp"
 #include "skep/network.h"
@@ -40,7 +39,6 @@ namespace {
 
 using net::link_group;
 using net::LinkInfo;
-using net::NamespaceFile;
 using net::Netlink;
 using sdk::Failure;
 using sdk::json;
@@ -90,6 +88,18 @@ std::string port_name(const std::string& endpoint) {
 // The alias of a network's bridge.
 std::string alias_of(const std::string& network) {
   return "skep:" + network;
+}
+
+net::LinkSpec bridge_spec(const NetworkEntry& network) {
+  return {network.device, network.mtu, mac_of(network.gateway),
+          to_text(network.gateway) + "/" + std::to_string(network.subnet.prefix)};
+}
+
+// Without the task's end, which only join knows.
+net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) {
+  return {network.id,
+          endpoint,
+          {.name = port_name(endpoint), .mtu = network.mtu, .bridge = network.device}};
 }
 
 // A member that names an object.
@@ -222,12 +232,12 @@ class BridgeDriver : public sdk::Driver {
   void remove_bridge(const LinkInfo& bridge);  // under shape_
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
-  bool joined(const EndpointEntry& endpoint, const std::string& interface, Netlink& inside);
 
   std::unique_ptr<Node> node_;  // set once, by configure
   std::atomic<bool> draining_ = false;
   std::mutex shape_;
   Networks networks_;
+  net::JoinedPairs joined_;
 };
 
 BridgeDriver::Node& BridgeDriver::node() {
@@ -292,10 +302,8 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
 
 void BridgeDriver::raise(const NetworkEntry& network) {
   Netlink& netlink = node().netlink;
-  const int bridge = netlink.make_bridge(network.device, mac_of(network.gateway), network.mtu,
-                                         alias_of(network.id));
-  netlink.add_address(bridge,
-                      to_text(network.gateway) + "/" + std::to_string(network.subnet.prefix));
+  netlink.make_bridge(network.device, mac_of(network.gateway), alias_of(network.id));
+  net::correct_link(netlink, bridge_spec(network));
   switch_forwarding_on();
   apply_firewall();
 }
@@ -417,16 +425,9 @@ json BridgeDriver::endpoint_create(const json& request) {
 
 json BridgeDriver::endpoint_remove(const json& request) {
   // A port that was never left would keep the address alive on the bridge.
-  node().netlink.remove_link(port_name(id_of(request, "endpoint")));
+  leave(request);
   networks_.remove_endpoint(id_of(request, "network"), id_of(request, "endpoint"));
   return json::object();
-}
-
-// Whether the endpoint's interface is already in that namespace.
-bool BridgeDriver::joined(const EndpointEntry& endpoint, const std::string& interface,
-                          Netlink& inside) {
-  const std::optional<LinkInfo> there = inside.link(interface);
-  return there && there->mac == endpoint.mac && node().netlink.link(port_name(endpoint.id));
 }
 
 json BridgeDriver::join(const json& request) {
@@ -440,65 +441,41 @@ json BridgeDriver::join(const json& request) {
   const NetworkEntry network = networks_.require_network(network_id);
   const std::string path = text_of(request, "netns");
   if (path.empty()) throw Failure(SKEP_E_INVALID, "netns: missing");
-  const NamespaceFile netns(path);
-  Netlink inside(netns.descriptor());
-  Netlink& outside = node().netlink;
-
-  const std::string port = port_name(endpoint.id);
-  if (!joined(endpoint, interface, inside)) {
-    const std::optional<LinkInfo> bridge = outside.link(network.device);
-    if (!bridge) throw Failure(SKEP_E_UNAVAILABLE, "bridge " + network.device + " is gone");
-    outside.remove_link(port);  // left over from another namespace
-    net::VethRequest pair;
-    pair.name = port;
-    pair.bridge = bridge->index;
-    pair.peer_name = interface;
-    pair.peer_mac = endpoint.mac;
-    pair.netns = netns.descriptor();
-    pair.mtu = network.mtu;
-    outside.make_veth(pair);
-  }
-  Rollback rollback([&] { outside.remove_link(port); },
-                    [this](std::string_view worse) { log(SKEP_LOG_WARNING, worse); });
-  if (isolated)
-    outside.set_port_switch(outside.link(port).value().index, IFLA_BRPORT_ISOLATED, /*on=*/true);
-  const std::optional<LinkInfo> loopback = inside.link("lo");
-  if (loopback && !loopback->up) inside.set_up(loopback->index);
-  const std::optional<LinkInfo> there = inside.link(interface);
-  if (!there) throw Failure(SKEP_E_INTERNAL, interface + " vanished from the namespace");
-  if (!there->up) inside.set_up(there->index);
-  inside.add_address(there->index,
-                     to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix));
-  if (default_route) inside.add_default_route(there->index, to_text(network.gateway));
+  net::VethPair pair = pair_of(network, endpoint.id);
+  if (isolated) pair.port.switches[IFLA_BRPORT_ISOLATED] = true;
+  pair.netns = path;
+  pair.interface = {interface, network.mtu, endpoint.mac,
+                    to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix)};
+  if (default_route) pair.interface.gateway = to_text(network.gateway);
+  net::connect_pair(node().netlink, pair);
+  joined_.remember(pair);
   json reply = json::object();
   reply["interface"] = interface;
-  rollback.keep();
   return reply;
 }
 
 json BridgeDriver::leave(const json& request) {
-  node().netlink.remove_link(port_name(id_of(request, "endpoint")));
+  const std::string endpoint = id_of(request, "endpoint");
+  joined_.forget(endpoint);
+  node().netlink.remove_link(port_name(endpoint));
   return json::object();
 }
 
 json BridgeDriver::check(const json& request) {
   const std::string network_id = id_of(request, "network");
-  const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
+  const std::string endpoint = request.contains("endpoint") ? id_of(request, "endpoint") : "";
+  if (!endpoint.empty()) networks_.require_endpoint(network_id, endpoint);
+  const std::lock_guard lock(shape_);
   const NetworkEntry network = networks_.require_network(network_id);
-  json drift = json::array();
-  const std::optional<LinkInfo> bridge = node().netlink.link(network.device);
-  if (!bridge) drift.push_back("bridge " + network.device + " is missing");
-  if (bridge && !bridge->up) drift.push_back("bridge " + network.device + " is down");
-  const std::optional<LinkInfo> port = node().netlink.link(port_name(endpoint.id));
-  if (!port) drift.push_back("the endpoint has no link on the node");
-  if (port && !port->up) drift.push_back("link " + port->name + " is down");
-  if (port && bridge && port->master != bridge->index) {
-    drift.push_back("link " + port->name + " is no port of bridge " + network.device);
-  }
+  net::Drift drift = net::confirmed([&](net::Drift& found) {
+    const std::vector<net::VethPair> pairs = joined_.select(pair_of(network, endpoint));
+    const net::LinkSnapshot links(node().netlink);
+    links.compare(bridge_spec(network), "bridge " + network.device, found);
+    for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
+  });
   if (!forwarding()) drift.push_back(std::string(forward_switch) + " is 0");
-  if (node().firewall.dump().find(to_text(network.subnet)) == std::string::npos) {
-    drift.push_back(node().firewall.table() + " does not translate " + to_text(network.subnet));
-  }
+  if (!node().firewall.intact())
+    drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
   return {{"drift", drift}};
 }
 
@@ -568,8 +545,9 @@ json BridgeDriver::restore_done(const json& request) {
   const std::lock_guard lock(shape_);
   std::set<std::string> ports;
   for (const EndpointEntry& endpoint : networks_.endpoints()) {
-    if (ids.contains(endpoint.id)) ports.insert(port_name(endpoint.id));
-    if (!ids.contains(endpoint.id)) networks_.remove_endpoint(endpoint.network, endpoint.id);
+    if (ids.contains(endpoint.id)) continue;
+    joined_.forget(endpoint.id);
+    networks_.remove_endpoint(endpoint.network, endpoint.id);
   }
   // Handles may have been lost between an endpoint's creation and its storing: a named id keeps its
   // port.

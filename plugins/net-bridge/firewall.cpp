@@ -21,6 +21,7 @@ void Firewall::apply(const std::vector<Rule>& rules) {
     commands += " }\n}\n";
   }
   nftables_.run(commands);
+  applied_ = dump();
 }
 
 std::string Firewall::dump() {

@@ -4,7 +4,7 @@
 // One table for each plugin of this driver, replaced as a whole in one transaction whenever the set
 // of networks changes; nothing else in the rule set is touched. Existing flows do not notice,
 // because the kernel's connection table remembers their translation. Throws sdk::Failure.
-// Thread-safe.
+// Only dump() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,12 +29,15 @@ class Firewall {
   void apply(const std::vector<Rule>& rules);
   // The table as the kernel has it; empty when there is none.
   std::string dump();
+  // Whether the kernel's table is as apply() left it.
+  bool intact() { return dump() == applied_; }
   // "table ip NAME".
   const std::string& table() const { return table_; }
 
  private:
   const std::string table_;
   net::Nftables nftables_;
+  std::string applied_;  // as the kernel lists it
 };
 
 }  // namespace skep::net_bridge

@@ -14,12 +14,13 @@
 
 namespace skep::net_vxlan {
 
+template <class Entry>
 class Claims {
  public:
   // Calls `add(entry)` for each upsert, then `remove(address)` for each that is left unclaimed. For
   // a full set those come from `in_kernel()`. Gives the generation in force. After a throw only a
   // full set is accepted.
-  template <class Entry, class List, class Add, class Remove>
+  template <class List, class Add, class Remove>
   int64_t apply(const sdk::Apply<Entry>& change, List in_kernel, Add add, Remove remove) {
     using Step = typename sdk::Apply<Entry>::Step;
     const Step step = change.step(generation_);
@@ -36,7 +37,7 @@ class Claims {
       const auto [id, addresses] = claim_of(entry);
       release(id, loose);
       claimed_.insert(addresses.begin(), addresses.end());
-      by_id_[id] = addresses;
+      by_id_[id] = entry;
     }
     for (const std::string& id : change.remove) release(id, loose);
     for (const std::string& address : loose) {
@@ -47,6 +48,9 @@ class Claims {
 
   // Whether a whole set was applied.
   bool known() const { return generation_ != 0; }
+  // Refuses differences until a full set has come.
+  void demand_full_set() { generation_ = 0; }
+  const std::map<std::string, Entry>& entries() const { return by_id_; }
   std::set<std::string> addresses() const { return {claimed_.begin(), claimed_.end()}; }
 
  private:
@@ -57,14 +61,14 @@ class Claims {
   void release(const std::string& id, std::set<std::string>& loose) {
     const auto claim = by_id_.extract(id);
     if (!claim) return;
-    for (const std::string& address : claim.mapped()) {
+    for (const std::string& address : claim_of(claim.mapped()).second) {
       claimed_.erase(claimed_.find(address));
       loose.insert(address);
     }
   }
 
   int64_t generation_ = 0;
-  std::map<std::string, std::vector<std::string>> by_id_;
+  std::map<std::string, Entry> by_id_;
   std::multiset<std::string> claimed_;
 };
 

@@ -52,6 +52,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
           std::min(mtu_at(*node_, settings.tunnel.local), ethernet_mtu) - tunnel_overhead_bytes;
     }
     const bool existed = in_kernel(settings);
+    // A sandbox whose file was unmounted lives on, and its VXLAN would block the tunnel's id.
+    if (!existed && known && known->sandbox) known->sandbox->remove_links();
     try {
       build(settings, known && existed ? known->sandbox : nullptr);
     } catch (const Failure&) {
@@ -101,22 +103,31 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   std::string join(const sdk::JoinEndpoint& request) override {
     const Network network = overlay(request.network);
-    network.sandbox->join(network.settings, endpoint(request.network, request.endpoint), request);
+    const sdk::ListedEndpoint joining = endpoint(request.network, request.endpoint);
+    net::VethPair pair = Sandbox::pair_of(network.settings, request.endpoint);
+    pair.netns = request.netns;
+    pair.interface = {request.interface, network.settings.mtu, joining.mac, joining.address};
+    if (request.default_route)
+      pair.interface.gateway = sdk::Ipv4Subnet::text_of(network.settings.gateway);
+    network.sandbox->join(pair);
+    joined_.remember(pair);
     return request.interface;
   }
 
   // On a socket of its own: removing a link takes tens of milliseconds, and joins must not wait.
   void leave(const sdk::LeaveEndpoint& request) override {
+    joined_.forget(request.endpoint);
     const std::string path = path_of(request.network);
     if (net::is_namespace(path)) Sandbox(path).leave(request.endpoint);
   }
 
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
-    const Network network = overlay(endpoint(network_id, id).network);
-    std::vector<std::string> drift = network.sandbox->check(network.settings, id);
-    const std::scoped_lock lock(shape_);
-    if (!guard_->exists()) drift.push_back("the rules that guard the tunnel are missing");
-    return drift;
+    if (!id.empty()) endpoint(network_id, id);
+    return net::confirmed([&](net::Drift& drift) {
+      compare(known_network(network_id), id, drift);
+      const std::scoped_lock lock(shape_);
+      guard_->compare(drift);
+    });
   }
 
   sdk::NetworkList list() override {
@@ -146,10 +157,9 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
   sdk::Fabric fabric(const std::string& id) override {
-    const std::optional<Network> network = find(id);
-    if (!network) throw Failure(SKEP_E_NOTFOUND, "there is no network " + id);
-    const NetworkSettings& settings = network->settings;
-    if (network->sandbox) {
+    const Network network = known_network(id);
+    const NetworkSettings& settings = network.settings;
+    if (network.sandbox) {
       return {"vxlan-bridged", settings.device(), settings.tunnel.local, settings.mtu, path_of(id)};
     }
     return {"vxlan-external", settings.device(), settings.tunnel.local, settings.mtu};
@@ -213,6 +223,20 @@ class VxlanDriver final : public sdk::NetworkDriver {
     networks_[settings.id] = {settings, std::move(sandbox)};
   }
 
+  void compare(const Network& network, const std::string& endpoint, net::Drift& drift) {
+    const NetworkSettings& settings = network.settings;
+    const std::string device = settings.device();
+    if (settings.is_ingress()) {
+      if (net::LinkSnapshot(*node_).compare({device, settings.mtu}, "VXLAN " + device, drift))
+        compare_tunnel(*node_, device, settings.tunnel, drift);
+    } else if (in_kernel(settings)) {
+      network.sandbox->compare(settings, joined_.select(Sandbox::pair_of(settings, endpoint)),
+                               drift);
+    } else {
+      drift.push_back("network namespace " + path_of(settings.id) + " is missing");
+    }
+  }
+
   // A sandbox's file has the name of its VXLAN.
   std::string path_of(const std::string& id) const {
     return folder_ / NetworkSettings{id}.device();
@@ -251,6 +275,12 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return found == networks_.end() ? std::nullopt : std::optional(found->second);
   }
 
+  Network known_network(const std::string& id) {
+    const std::optional<Network> network = find(id);
+    if (!network) throw Failure(SKEP_E_NOTFOUND, "there is no network " + id);
+    return *network;
+  }
+
   Network overlay(const std::string& id) {
     const std::optional<Network> network = find(id);
     if (!network || !network->sandbox)
@@ -270,6 +300,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::optional<net::Netlink> node_;
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
+  net::JoinedPairs joined_;
   std::mutex book_;
   std::map<std::string, Network> networks_;
   std::map<std::string, sdk::ListedEndpoint> endpoints_;

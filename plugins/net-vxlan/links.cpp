@@ -68,11 +68,11 @@ void each_address(net::Netlink& netlink, Visit visit) {
   });
 }
 
-bool is_as_asked(nl_sock* socket, const VxlanRequest& request) {
+bool has_tunnel(nl_sock* socket, const std::string& name, const sdk::Tunnel& tunnel) {
   rtnl_link* found = nullptr;
-  const int error = rtnl_link_get_kernel(socket, 0, request.name.c_str(), &found);
+  const int error = rtnl_link_get_kernel(socket, 0, name.c_str(), &found);
   if (net::absent(error)) return false;
-  require(error, "the link ", request.name);
+  require(error, "the link ", name);
   const net::Link link(found);
   nl_addr* local = nullptr;
   if (!rtnl_link_is_vxlan(found) || rtnl_link_vxlan_get_local(found, &local) < 0) return false;
@@ -80,8 +80,8 @@ bool is_as_asked(nl_sock* socket, const VxlanRequest& request) {
   uint32_t id = 0;
   uint32_t port = 0;
   return rtnl_link_vxlan_get_id(found, &id) == 0 && rtnl_link_vxlan_get_port(found, &port) == 0 &&
-         sdk::Tunnel{id, port, net::text_of(local)} == request.tunnel &&
-         rtnl_link_get_mtu(found) == request.mtu;
+         sdk::Tunnel{id, port, net::text_of(local)} == tunnel &&
+         rtnl_link_vxlan_get_learning(found) == 0;
 }
 
 void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
@@ -107,20 +107,25 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
 }  // namespace
 
 int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request) {
-  if (!home.request([&](nl_sock* socket) { return is_as_asked(socket, request); })) {
+  if (!home.request(
+          [&](nl_sock* socket) { return has_tunnel(socket, request.name, request.tunnel); })) {
     home.remove_link(request.name);
     node.request([&](nl_sock* socket) { add_vxlan(socket, request); });
   }
-  const int index = home.link(request.name).value().index;
   try {
-    home.set_up(index);
+    return net::correct_link(home, {request.name, request.mtu});
   } catch (const sdk::Failure& failure) {
     if (failure.code() != SKEP_E_EXISTS) throw;
     throw sdk::Failure(
         SKEP_E_UNAVAILABLE,
         "the tunnel's UDP port " + std::to_string(request.tunnel.port) + " is in use on this node");
   }
-  return index;
+}
+
+void compare_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel,
+                    net::Drift& drift) {
+  if (!home.request([&](nl_sock* socket) { return has_tunnel(socket, name, tunnel); }))
+    drift.push_back("VXLAN " + name + " has wrong tunnel settings");
 }
 
 uint32_t mtu_at(net::Netlink& netlink, const std::string& address) {
@@ -163,18 +168,35 @@ void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
   add_entry(netlink, {vxlan, peer.address, peer.mac});
 }
 
-std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan) {
-  std::set<std::string> found;
+EntryTables read_entries(net::Netlink& netlink, int vxlan) {
+  EntryTables found;
   netlink.request([&](nl_sock* socket) {
     nl_cache* list = nullptr;
     require(rtnl_neigh_alloc_cache_flags(socket, &list, NL_CACHE_AF_ITER), "the list of peers");
     net::consume<rtnl_neigh>(list, [&](rtnl_neigh* entry) {
-      if (rtnl_neigh_get_ifindex(entry) != vxlan || !rtnl_neigh_get_dst(entry)) return;
-      const bool forwarding = rtnl_neigh_get_family(entry) == AF_BRIDGE;
-      found.insert(
-          net::text_of(forwarding ? rtnl_neigh_get_lladdr(entry) : rtnl_neigh_get_dst(entry)));
+      if (!rtnl_neigh_get_lladdr(entry)) return;
+      const std::string mac = net::text_of(rtnl_neigh_get_lladdr(entry));
+      const int link = rtnl_neigh_get_ifindex(entry);
+      const nl_addr* const address = rtnl_neigh_get_dst(entry);
+      if (address == nullptr) {
+        // The kernel keeps a copy for the default VLAN, which this bridge doesn't use.
+        if (rtnl_neigh_get_state(entry) == NUD_NOARP && rtnl_neigh_get_vlan(entry) <= 0)
+          found.ports[mac] = link;
+      } else if (link == vxlan && rtnl_neigh_get_family(entry) == AF_BRIDGE) {
+        found.nodes[mac] = net::text_of(address);
+      } else if (link == vxlan && rtnl_neigh_get_family(entry) == AF_INET) {
+        found.neighbours[net::text_of(address)] = mac;
+      }
     });
   });
+  return found;
+}
+
+std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan) {
+  const EntryTables tables = read_entries(netlink, vxlan);
+  std::set<std::string> found;
+  for (const auto& [address, mac] : tables.neighbours) found.insert(address);
+  for (const auto& [mac, node] : tables.nodes) found.insert(mac);
   return found;
 }
 

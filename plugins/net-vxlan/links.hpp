@@ -8,7 +8,7 @@
 #include <set>
 #include <string>
 
-#include "sdk/net/netlink.hpp"
+#include "sdk/net/drift.hpp"
 #include "skep/cpp/network.hpp"
 
 namespace skep::net_vxlan {
@@ -22,8 +22,11 @@ struct VxlanRequest {
 };
 
 // Creates the device through `node`, where its UDP socket stays. `home` is where the device is.
-// Keeps one that is as asked, and replaces any other. Gives its index; it is up.
+// Corrects one with the same tunnel, and replaces any other. Gives its index; it is up.
 int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request);
+// Adds a sentence unless the device has this id, port and local address, and doesn't learn.
+void compare_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel,
+                    net::Drift& drift);
 
 // The MTU of the link that has this address. UNAVAILABLE when none has.
 uint32_t mtu_at(net::Netlink& netlink, const std::string& address);
@@ -36,6 +39,14 @@ void remove_single_address(net::Netlink& netlink, int link, const std::string& a
 void pin_to_port(net::Netlink& netlink, int port, const std::string& mac);
 // The VXLAN answers ARP for the peer, and tunnels its frames to its node.
 void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer);
+
+// The static entries of an overlay.
+struct EntryTables {
+  std::map<std::string, std::string> neighbours;  // the VXLAN's: address to MAC
+  std::map<std::string, std::string> nodes;       // the VXLAN's: MAC to a node's address
+  std::map<std::string, int> ports;               // the bridge's: MAC to a port's index
+};
+EntryTables read_entries(net::Netlink& netlink, int vxlan);
 // The addresses and MACs for which the VXLAN has entries.
 std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan);
 void remove_peer_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac);

@@ -7,8 +7,6 @@
 #include <filesystem>
 #include <fstream>
 
-#include "links.hpp"
-
 namespace skep::net_vxlan {
 namespace {
 
@@ -16,6 +14,33 @@ constexpr const char* bridge_name = "br0";
 
 std::string port_name(const std::string& endpoint) {
   return sdk::interface_name("skv", endpoint);
+}
+
+net::LinkSpec bridge_spec(const NetworkSettings& network) {
+  return {bridge_name, network.mtu, mac_of(network.gateway),
+          network.subnet.text_of_host(network.gateway)};
+}
+
+net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name) {
+  return {.name = name,
+          .mtu = network.mtu,
+          .bridge = bridge_name,
+          .switches = {{IFLA_BRPORT_LEARNING, false}, {IFLA_BRPORT_UNICAST_FLOOD, false}}};
+}
+
+// A key has several wanted values while two endpoints claim one address. Any of them is right.
+void compare_table(const std::string& noun,
+                   const std::map<std::string, std::set<std::string>>& wanted,
+                   const std::map<std::string, std::string>& present, net::Drift& drift) {
+  for (const auto& [key, values] : wanted) {
+    const auto found = present.find(key);
+    if (found == present.end()) {
+      drift.push_back(noun + " " + key + " is missing");
+    } else if (!values.contains(found->second)) {
+      drift.push_back(noun + " " + key + " leads to " + found->second + " instead of " +
+                      *values.begin());
+    }
+  }
 }
 
 // A kernel without the feature has no such setting.
@@ -39,23 +64,27 @@ void Sandbox::create(const std::string& path) {
 
 // The kernel clears a namespace away later, and until then its VXLAN id would be taken (moby 28559).
 void Sandbox::remove(const std::string& path) {
-  if (net::is_namespace(path)) {
-    Sandbox sandbox(path);
-    for (const net::LinkInfo& link : sandbox.netlink_.links()) {
-      if (link.kind == "vxlan" || link.kind == "veth") sandbox.netlink_.remove_link(link.name);
-    }
-  }
+  if (net::is_namespace(path)) Sandbox(path).remove_links();
   net::remove_namespace(path);
+}
+
+void Sandbox::remove_links() {
+  for (const net::LinkInfo& link : netlink_.links()) {
+    if (link.kind == "vxlan" || link.kind == "veth") netlink_.remove_link(link.name);
+  }
 }
 
 void Sandbox::build(net::Netlink& node, const NetworkSettings& network) {
   const std::scoped_lock lock(sets_);
-  const int bridge = netlink_.make_bridge(bridge_name, mac_of(network.gateway), network.mtu, "");
-  netlink_.add_address(bridge, network.subnet.text_of_host(network.gateway));
+  const int bridge = netlink_.make_bridge(bridge_name, mac_of(network.gateway), "");
+  net::correct_link(netlink_, bridge_spec(network));
   ensure_vxlan(node, netlink_,
                {network.device(), network.tunnel, network.mtu, {}, file_.descriptor()});
-  if (netlink_.link(network.device()).value().master != bridge) peers_ = virtual_ips_ = Claims();
-  plug_in(network.device());
+  if (netlink_.link(network.device()).value().master != bridge) {
+    peers_.demand_full_set();
+    virtual_ips_.demand_full_set();
+  }
+  net::correct_link(netlink_, port_spec(network, network.device()));
 }
 
 int Sandbox::index_of(const std::string& link) {
@@ -64,32 +93,12 @@ int Sandbox::index_of(const std::string& link) {
   return found->index;
 }
 
-int Sandbox::plug_in(const std::string& link) {
-  const int port = index_of(link);
-  netlink_.make_port(port, index_of(bridge_name));
-  netlink_.set_port_switch(port, IFLA_BRPORT_LEARNING, /*on=*/false);
-  netlink_.set_port_switch(port, IFLA_BRPORT_UNICAST_FLOOD, /*on=*/false);
-  netlink_.set_up(port);
-  return port;
+net::VethPair Sandbox::pair_of(const NetworkSettings& network, const std::string& endpoint) {
+  return {network.id, endpoint, port_spec(network, port_name(endpoint))};
 }
 
-void Sandbox::join(const NetworkSettings& network, const sdk::ListedEndpoint& endpoint,
-                   const sdk::JoinEndpoint& request) {
-  const net::NamespaceFile netns(request.netns);
-  net::Netlink inside(netns.descriptor());
-  const std::string port = port_name(endpoint.endpoint);
-  const std::optional<net::LinkInfo> before = inside.link(request.interface);
-  if (!before || before->mac != endpoint.mac || !netlink_.link(port)) {
-    netlink_.remove_link(port);  // left over from another namespace
-    netlink_.make_veth({port, index_of(bridge_name), request.interface, endpoint.mac,
-                        netns.descriptor(), network.mtu});
-  }
-  const int interface = inside.link(request.interface).value().index;
-  inside.set_up(interface);
-  inside.add_address(interface, endpoint.address);
-  if (request.default_route)
-    inside.add_default_route(interface, sdk::Ipv4Subnet::text_of(network.gateway));
-  pin_to_port(netlink_, plug_in(port), endpoint.mac);
+void Sandbox::join(const net::VethPair& pair) {
+  pin_to_port(netlink_, net::connect_pair(netlink_, pair), pair.interface.mac);
 }
 
 void Sandbox::leave(const std::string& endpoint) {
@@ -104,21 +113,59 @@ void Sandbox::keep_only(const std::vector<std::string>& endpoints) {
   }
 }
 
-std::vector<std::string> Sandbox::check(const NetworkSettings& network,
-                                        const std::string& endpoint) {
-  std::vector<std::string> drift;
-  for (const std::string& name :
-       {std::string(bridge_name), network.device(), port_name(endpoint)}) {
-    const std::optional<net::LinkInfo> link = netlink_.link(name);
-    if (!link) {
-      drift.push_back("link " + name + " is missing");
-    } else if (!link->up) {
-      drift.push_back("link " + name + " is down");
-    } else if (link->master == 0 && name != bridge_name) {
-      drift.push_back("link " + name + " is no port of the overlay's bridge");
-    }
+void Sandbox::compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
+                      net::Drift& drift) {
+  const net::LinkSnapshot links(netlink_);
+  if (!links.compare(bridge_spec(network), std::string("bridge ") + bridge_name, drift)) return;
+  // By MAC. An address that is moving to or from this node has two.
+  std::map<std::string, std::set<int>> ports;
+  for (const net::VethPair& pair : pairs) {
+    if (net::compare_pair(links, pair, drift) && !pair.netns.empty())
+      ports[pair.interface.mac].insert(links.index_of(pair.port.name));
   }
-  return drift;
+  const std::scoped_lock lock(sets_);
+  compare_virtual_ips(links.index_of(bridge_name), drift);
+  const std::string device = network.device();
+  const int vxlan = links.index_of(device);
+  const EntryTables present = read_entries(netlink_, vxlan);
+  if (links.compare(port_spec(network, device), "VXLAN " + device, drift)) {
+    compare_tunnel(netlink_, device, network.tunnel, drift);
+    compare_peers(present, drift);
+    for (const auto& [id, peer] : peers_.entries()) ports[peer.mac].insert(vxlan);
+  }
+  for (const auto& [mac, wanted] : ports) {
+    if (present.ports.contains(mac) && wanted.contains(present.ports.at(mac))) continue;
+    drift.push_back("the bridge's forwarding entry " + mac + " is missing or on a wrong port");
+  }
+}
+
+void Sandbox::compare_peers(const EntryTables& present, net::Drift& drift) const {
+  std::map<std::string, std::set<std::string>> neighbours;
+  std::map<std::string, std::set<std::string>> nodes;
+  for (const auto& [id, peer] : peers_.entries()) {
+    neighbours[peer.address].insert(peer.mac);
+    nodes[peer.mac].insert(peer.node_address);
+  }
+  compare_table("neighbour", neighbours, present.neighbours, drift);
+  compare_table("forwarding entry", nodes, present.nodes, drift);
+  if (!peers_.known()) return;  // The entries of an earlier driver stay until a full set comes.
+  for (const auto& [address, mac] : present.neighbours) {
+    if (!neighbours.contains(address))
+      drift.push_back("neighbour " + address + " belongs to no peer");
+  }
+  for (const auto& [mac, node] : present.nodes) {
+    if (!nodes.contains(mac)) drift.push_back("forwarding entry " + mac + " belongs to no peer");
+  }
+}
+
+void Sandbox::compare_virtual_ips(int bridge, net::Drift& drift) {
+  std::set<std::string> present = single_addresses(netlink_, bridge);
+  for (const std::string& address : virtual_ips_.addresses()) {
+    if (present.erase(address) == 0) drift.push_back("virtual IP " + address + " is missing");
+  }
+  if (!virtual_ips_.known()) return;
+  for (const std::string& address : present)
+    drift.push_back("virtual IP " + address + " belongs to no service");
 }
 
 int64_t Sandbox::apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change) {

@@ -13,8 +13,9 @@
 #include <mutex>
 
 #include "claims.hpp"
+#include "links.hpp"
 #include "sdk/net/namespace_file.hpp"
-#include "sdk/net/netlink.hpp"
+#include "sdk/net/veth_pairs.hpp"
 #include "settings.hpp"
 
 namespace skep::net_vxlan {
@@ -32,13 +33,18 @@ class Sandbox {
   // Creates or corrects bridge and VXLAN. After one of them was replaced, peers and virtual IPs
   // must come as full sets.
   void build(net::Netlink& node, const NetworkSettings& network);
-  void join(const NetworkSettings& network, const sdk::ListedEndpoint& endpoint,
-            const sdk::JoinEndpoint& request);
+  // Removes the VXLAN and all ports.
+  void remove_links();
+  // An endpoint's pair without the task's end.
+  static net::VethPair pair_of(const NetworkSettings& network, const std::string& endpoint);
+  // Creates or corrects the pair.
+  void join(const net::VethPair& pair);
   void leave(const std::string& endpoint);
   // Removes the ports of all other endpoints.
   void keep_only(const std::vector<std::string>& endpoints);
-  // What isn't as it should be, as sentences.
-  std::vector<std::string> check(const NetworkSettings& network, const std::string& endpoint);
+  // Adds the differences of devices, peers, virtual IPs and these pairs.
+  void compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
+               net::Drift& drift);
 
   // Each gives the generation in force.
   int64_t apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change);
@@ -46,13 +52,14 @@ class Sandbox {
 
  private:
   int index_of(const std::string& link);
-  int plug_in(const std::string& link);
+  void compare_peers(const EntryTables& present, net::Drift& drift) const;
+  void compare_virtual_ips(int bridge, net::Drift& drift);
 
   net::NamespaceFile file_;
   net::Netlink netlink_;
   std::mutex sets_;  // guards the next two
-  Claims peers_;
-  Claims virtual_ips_;
+  Claims<sdk::Peer> peers_;
+  Claims<sdk::NamedAddress> virtual_ips_;
 };
 
 }  // namespace skep::net_vxlan

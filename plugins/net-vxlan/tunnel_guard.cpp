@@ -8,10 +8,18 @@ TunnelGuard::TunnelGuard(net::LinkGroup owner)
     : table_("inet skep_vxlan_" + std::to_string(owner.number)) {}
 
 void TunnelGuard::protect(int64_t port) {
+  ports_.insert(port);
+  write();
+}
+
+void TunnelGuard::write() {
   const std::string not_from_bridge = "iifgroup & " + std::to_string(net::group_family_mask) +
                                       " != " + std::to_string(net::group_family);
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
+  // A table that was changed may have chains, policies and flags that survive a flush.
+  if (nodes_.known() && !written_.empty() && listing() != written_)
+    commands += "delete table " + table_ + "\n";
   commands += "table " + table_ + R"( {
     set nodes { type ipv4_addr; }
     set ports { type inet_service; }
@@ -29,10 +37,19 @@ void TunnelGuard::protect(int64_t port) {
       type filter hook output priority raw
       udp dport @ports notrack
     }
-  })";
-  commands += "\nadd element " + table_ + " ports { " + std::to_string(port) + " }\n";
+  }
+  )";
+  for (const int64_t port : ports_)
+    commands += "add element " + table_ + " ports { " + std::to_string(port) + " }\n";
   if (nodes_.known()) commands += node_commands();
   nftables_.run(commands);
+  written_ = listing();
+}
+
+void TunnelGuard::compare(net::Drift& drift) {
+  const std::string present = listing();
+  if (present.empty() || (!written_.empty() && present != written_))
+    drift.push_back("nftables table " + table_ + " is missing or was changed");
 }
 
 // Nodes change rarely, so the kernel's set is replaced as a whole.
@@ -40,7 +57,7 @@ int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
   const int64_t generation = nodes_.apply(nodes, none, later, later);
-  if (exists()) nftables_.run(node_commands());
+  if (!ports_.empty() || exists()) write();
   return generation;
 }
 
@@ -54,6 +71,8 @@ std::string TunnelGuard::node_commands() const {
 
 void TunnelGuard::remove() {
   if (exists()) nftables_.run("delete table " + table_);
+  ports_.clear();
+  written_.clear();
 }
 
 }  // namespace skep::net_vxlan

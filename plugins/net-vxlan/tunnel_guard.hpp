@@ -8,7 +8,7 @@
 #pragma once
 
 #include "claims.hpp"
-#include "sdk/net/netlink.hpp"
+#include "sdk/net/drift.hpp"
 #include "sdk/net/nftables.hpp"
 
 namespace skep::net_vxlan {
@@ -24,14 +24,20 @@ class TunnelGuard {
   int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
   // Call it after the last tunnel has gone. The nodes are remembered.
   void remove();
-  bool exists() { return !nftables_.list("set " + table_ + " ports").empty(); }
+  // Adds a sentence if the table isn't as it was written. protect() and apply() repair it.
+  void compare(net::Drift& drift);
 
  private:
+  std::string listing() { return nftables_.list("table " + table_); }
+  bool exists() { return !listing().empty(); }
+  void write();
   std::string node_commands() const;
 
   const std::string table_;
   net::Nftables nftables_;
-  Claims nodes_;
+  Claims<sdk::NamedAddress> nodes_;
+  std::set<int64_t> ports_;
+  std::string written_;  // as the kernel listed it; empty before this process has written it
 };
 
 }  // namespace skep::net_vxlan

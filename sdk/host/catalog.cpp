@@ -91,7 +91,7 @@ constexpr std::array network_operations{
     NETWORK(endpoint_remove, "endpoint", changes, required, network_ms),
     NETWORK(join, "endpoint", changes, required, network_ms),
     NETWORK(leave, "endpoint", changes, required, network_ms),
-    NETWORK(check, "endpoint", reads, required, network_ms),
+    NETWORK(check, "network", reads, required, network_ms),
     NETWORK(list, "", reads, required, network_ms),
     NETWORK(peers_apply, "network", changes, optional, network_ms),
     NETWORK(nodes_apply, "", changes, optional, network_ms),

@@ -98,14 +98,13 @@ std::vector<LinkInfo> Netlink::own_bridges() {
   return found;
 }
 
-int Netlink::make_bridge(const std::string& name, const std::string& mac, uint32_t mtu,
+int Netlink::make_bridge(const std::string& name, const std::string& mac,
                          const std::string& alias) {
   std::optional<LinkInfo> existing = link(name);
   if (!existing) {
     const std::lock_guard lock(mutex_);
     const Link bridge(checked(rtnl_link_bridge_alloc()));
     rtnl_link_set_name(bridge.get(), name.c_str());
-    rtnl_link_set_mtu(bridge.get(), mtu);
     rtnl_link_set_group(bridge.get(), own_.number);
     // A bridge with a MAC of its own keeps it; else it would change with each port.
     const Address address = parse(mac, AF_LLC);

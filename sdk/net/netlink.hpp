@@ -72,9 +72,8 @@ class Netlink {
 
   // An up bridge with a fixed MAC; takes over one that exists, and refuses another kind of link
   // (EXISTS) and another maker's bridge (PRECONDITION). One that it makes is marked as ours, and
-  // gets the alias.
-  int make_bridge(const std::string& name, const std::string& mac, uint32_t mtu,
-                  const std::string& alias);
+  // gets the alias. Set its MTU afterwards: one given at creation would be lost with the last port.
+  int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
   // The near end is up and marked as ours at once, the far one is not. EXISTS when `name` or
   // `peer_name` is taken.
   void make_veth(const VethRequest& request);

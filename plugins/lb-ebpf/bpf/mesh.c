@@ -9,7 +9,7 @@
  *
  * A tunnelled request names its backend: the tunnel id is the port, and the inner destination MAC
  * holds the address. So B needs no knowledge of the service, and nodes may learn of a change at
- * different times. The inner source MAC holds the version of this format.
+ * different times. The inner source MAC holds the version of this format (docs/drivers/tunnel.md).
  *
  * The node's own processes (skep_loopback) and containers (skep_bridge) take the same path with the
  * node's address as source, because loopback and bridge addresses mean something else on B.
@@ -26,7 +26,7 @@ char program_license[] SEC("license") = "Dual BSD/GPL";
 SKEP_MAP(addresses, HASH, __be32, __u8);
 SKEP_MAP(bare_links, HASH, __u32, __u8);
 
-enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64 };
+enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
 enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242 };
 /* What kernels before 5.19 know of a tunnel key. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
@@ -237,8 +237,10 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN};
   if (envelope.version != bpf_htonl(tunnel_version) || !parse(skb, &packet)) return drop;
   const struct target target = {bpf_htonl(key.remote_ipv4), envelope.backend, key.tunnel_id};
-  if (key.tunnel_id == reply_tunnel_id) return to_client(skb, node, &packet, target.node);
-  return to_backend(skb, node, &packet, &target);
+  if (key.tunnel_id != reply_tunnel_id) return to_backend(skb, node, &packet, &target);
+  /* During a swap the other balancer of this node gets the replies to its own requests. */
+  if (bpf_ntohl(packet.tuple.source) >> 24 == alias_network) return pass;
+  return to_client(skb, node, &packet, target.node);
 }
 
 /* Ingress of the bridge: what containers send to their gateway. */

@@ -164,6 +164,7 @@ bool is_up(const std::string& interface) {
 struct Endpoint {
   uint32_t address = 0;
   std::string mac;
+  bool joined = false;
 };
 
 struct Network {
@@ -304,21 +305,28 @@ class Bridges : public NetworkDriver {
     if (request.default_route) {
       ip_({"route", "replace", "default", "via", Ipv4Subnet::text_of(network.gateway)});
     }
+    needed(request.network).endpoints.at(request.endpoint).joined = true;
     return request.interface;
   }
 
   void leave(const LeaveEndpoint& request) override {
     const std::scoped_lock lock(lock_);
     delete_link(interface_name(port_mark, request.endpoint));  // the other end goes with it
+    auto& endpoints = needed(request.network).endpoints;
+    if (endpoints.contains(request.endpoint)) endpoints.at(request.endpoint).joined = false;
   }
 
   std::vector<std::string> check(const std::string& id, const std::string& endpoint) override {
     const std::scoped_lock lock(lock_);
     const Network& network = needed(id);
-    (void)needed(network, endpoint);
+    if (!endpoint.empty()) (void)needed(network, endpoint);
+    std::vector<std::string> links = {network.device()};
+    for (const auto& [name, one] : network.endpoints) {
+      if (endpoint.empty() ? one.joined : name == endpoint)
+        links.push_back(interface_name(port_mark, name));
+    }
     std::vector<std::string> drift;
-    const std::string port = interface_name(port_mark, endpoint);
-    for (const std::string& link : {network.device(), port}) {
+    for (const std::string& link : links) {
       if (!exists(link)) {
         drift.push_back("there is no interface " + link);
       } else if (!is_up(link)) {

@@ -14,6 +14,9 @@
  * adopts what stands; only release takes it away. probe tries the kernel's feature for real and answers
  * "broken" with the name of what is missing, so that the host takes the next driver of its list.
  *
+ * Repair: check only reads. After drift the host repeats fabric_set and endpoint_attach, and sends the full state
+ * with a newer generation. These calls must correct the kernel, and must not disturb what is right.
+ *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
  * "needs_fabric"?: BOOL, "max_backends"?: N}.
@@ -56,7 +59,8 @@ typedef struct skep_lb_1 {
   /* {"scope"} -> {"generation": N, "services": [SERVICE..]}: what is in force now, read from where it acts.
    * SKEP_E_NOTFOUND when nothing was ever applied. */
   skep_call dump;
-  /* {"scope"} -> {"drift": [TEXT..]}: where what is in force differs from what was applied. */
+  /* {"scope"} -> {"drift": [TEXT..]}: a sentence for each difference between what is in force and what was
+   * applied, in the scope's tables, hooks and attached endpoints. The host calls it every few seconds. */
   skep_call check;
   /* {"scope"} -> {"services": [{"service", "packets"?: N, "bytes"?: N, "connections"?: N}]}. */
   skep_call stats;

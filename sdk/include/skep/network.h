@@ -12,6 +12,9 @@
  * skep/lb.h: base 0 is the full set and may come in pages. All have the form
  * {"base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [ENTRY..], "remove"?: [KEY..]}
  * -> {"generation": N (the one in force now)}. After a restart the kernel's entries stay until a full set comes.
+ *
+ * Repair: check only reads. After drift the host repeats create, endpoint_create and join, and sends each set in
+ * full with a newer generation. These calls must correct the kernel, and must not disturb what is right.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_NETWORK_H
 #define SKEP_NETWORK_H
@@ -46,7 +49,9 @@ typedef struct skep_network_1 {
   skep_call join;
   /* {"network", "endpoint", "netns"?: PATH} -> {}. The namespace being gone already is success. */
   skep_call leave;
-  /* {"network", "endpoint"} -> {"drift": [TEXT..]}: what in the kernel is not as it should be. */
+  /* {"network", "endpoint"?} -> {"drift": [TEXT..]}: a sentence for each difference between the kernel and what
+   * was asked for. Without an endpoint it covers the whole network: devices, peers, virtual IPs, rules and all joined
+   * endpoints. The host calls it every few seconds; an endpoint that is joining or leaving is no drift. */
   skep_call check;
   /* {} -> {"networks": [{"network", "subnet", "gateway", "device"}], "endpoints": [{"network", "endpoint",
    * "address", "mac"}]}. */

@@ -90,11 +90,16 @@ class Driver:
         self("configure", config=config, run_dir=folder, data_dir=folder, plugin_dir=str(PLUGINS), node=node.name)
 
     def __call__(self, operation, **request):
-        print(json.dumps([operation, request]), file=self.process.stdin, flush=True)
-        status, reply, error = json.loads(self.process.stdout.readline())
-        if status != 0:
-            raise RuntimeError(f"{operation}: {error}")
-        return reply
+        return self.concurrently([(operation, request)])[0]
+
+    def concurrently(self, calls):
+        """The replies to a list of (operation, request), in the order in which the calls ended."""
+        print(json.dumps(calls), file=self.process.stdin, flush=True)
+        outcomes = [json.loads(self.process.stdout.readline()) for _ in calls]
+        for status, _, error in outcomes:
+            if status != 0:
+                raise RuntimeError(f"{' or '.join(dict(calls))}: {error}")
+        return [reply for _, reply, _ in outcomes]
 
     def replace(self, operation, entries, **request):
         self(operation, base_generation=0, generation=next(numbers), upsert=entries, **request)
@@ -105,9 +110,12 @@ class Node(Namespace):
         super().__init__()
         self.plug(switch, address)
         self.bridge, self.vxlan, self.balancer = (Driver(self, name) for name in ("net-bridge", "net-vxlan", balancer))
+        self.create_networks()
+
+    def create_networks(self):
         self.bridge("create", network="bridge", name="bridge")
         self.vxlan("create", network="ingress", name="ingress", subnet="10.0.0.0/24", gateway="10.0.0.1", ingress=True,
-                   tunnel={"id": 0, "port": 4790, "local": address})
+                   tunnel={"id": 0, "port": 4790, "local": self.address})
         self.fabric = self.vxlan("fabric", network="ingress")
 
     def restart_balancer(self, **config):

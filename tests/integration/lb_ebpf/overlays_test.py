@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 import socket
 import unittest
 
-from cluster import VIP, Cluster, Driver, Task, isolate, numbers
+from cluster import VIP, Cluster, Driver, Namespace, Task, isolate, numbers
 
 PING = "busybox ping -c 1 -W 5 "
 
@@ -64,6 +64,24 @@ class Overlays(unittest.TestCase):
         self.node.vxlan("restore_done", ids=[])
         self.assertEqual(list(self.node.vxlan.folder.iterdir()), [])
         self.assertNotRegex(self.node.run("nft list tables; ip -d link"), "vxlan")
+
+    def test_fifty_tasks_join_and_leave_at_once_and_checks_between_them_see_no_drift(self):
+        tasks = {f"10.0.1.{100 + i}": Namespace() for i in range(50)}
+
+        def for_all(operation):
+            calls = []
+            for address, task in tasks.items():
+                calls.append((operation, {"network": "overlay", "endpoint": task.name, "address": f"{address}/24",
+                                          "netns": task.path, "interface": "eth0"}))
+                if len(calls) % 5 == 0:
+                    calls.append(("check", {"network": "overlay"}))
+            self.assertEqual([reply for reply in self.node.vxlan.concurrently(calls) if reply.get("drift")], [])
+
+        for_all("endpoint_create")
+        for_all("join")
+        self.near.run(";".join(PING + address for address in tasks))
+        for_all("leave")
+        self.assertEqual(self.inside("ip link").count("skv"), 1)
 
     def test_only_nodes_send_into_a_tunnel(self):
         protocol = 0x88b5  # for experiments

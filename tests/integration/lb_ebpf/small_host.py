@@ -1,6 +1,7 @@
 """The smallest host of a driver: one process that a test can place in a namespace, and kill.
 
-Usage: small_host.py DRIVER. Each line of input is [operation, request], each line of output [status, reply, error].
+Usage: small_host.py DRIVER. Each line of input is a list of [operation, request]; several run concurrently.
+Each call ends with a line of output, [status, reply, error].
 The order of the operations in a table is read from the SDK's headers. Drivers must answer before they return.
 SPDX-License-Identifier: Apache-2.0
 """
@@ -8,12 +9,14 @@ import json
 import pathlib
 import re
 import sys
+import threading
 from ctypes import (CDLL, CFUNCTYPE, POINTER, Structure, addressof, c_char_p, c_int32, c_int64, c_size_t, c_uint32,
                     c_void_p, cast, sizeof, string_at)
 
 HEADERS = pathlib.Path(__file__).resolve().parents[3] / "sdk/include/skep"
 TABLES = {"skep.base/1": "abi.h", "skep.network/1": "network.h", "skep.lb/1": "lb.h"}
 LOG_WARNING = 2
+OUTPUT = threading.Lock()
 
 
 class Text(Structure):
@@ -44,7 +47,8 @@ def log(_host, _operation, level, message):
 
 @CFUNCTYPE(None, c_void_p, c_void_p, c_int32, Text, Text)
 def complete(_host, _operation, status, reply, error):
-    print(json.dumps([status, json.loads(str(reply) or "{}"), str(error)]), flush=True)
+    with OUTPUT:
+        print(json.dumps([status, json.loads(str(reply) or "{}"), str(error)]), flush=True)
 
 
 def constant(value):
@@ -62,12 +66,18 @@ def main(path):
         if table := instance.table(instance.self, interface.encode()):
             names = re.findall(r"^  skep_call (\w+);", (HEADERS / header).read_text(), re.M)
             places |= {name: (table, index) for index, name in enumerate(names, start=1)}
-    for line in sys.stdin:
-        name, request = json.loads(line)
+
+    def perform(name, request):
         table, index = places[name]
         text = json.dumps(request).encode()
         call = CFUNCTYPE(c_int32, c_void_p, c_void_p, Text)(table[index])
         call(instance.self, addressof(host), Text(cast(text, c_void_p), len(text)))
+
+    for line in sys.stdin:
+        *others, last = json.loads(line)
+        for other in others:
+            threading.Thread(target=perform, args=other).start()
+        perform(*last)
 
 
 if __name__ == "__main__":

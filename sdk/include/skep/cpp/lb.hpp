@@ -150,7 +150,8 @@ class BalancerDriver : public BaseDriver {
   }
   // What is in force, read from where it acts. SKEP_E_NOTFOUND when nothing was ever applied.
   virtual LbState in_force(const std::string& scope) = 0;
-  // Where what is in force differs from what was applied, as sentences.
+  // Where what is in force differs from what was applied, as sentences. Only reads: the host
+  // repairs by repeating fabric_set, endpoint_attach and a full apply.
   virtual std::vector<std::string> check(const std::string& scope) = 0;
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
   // SKEP_E_NOTFOUND counts as done, here and in endpoint_detach.

@@ -206,7 +206,8 @@ class NetworkDriver : public BaseDriver {
   // The name of the interface in the namespace.
   virtual std::string join(const JoinEndpoint& request) = 0;
   virtual void leave(const LeaveEndpoint& request) = 0;
-  // What in the kernel is not as it should be, as sentences.
+  // A sentence for each difference in the kernel. An empty `endpoint` means the whole network with
+  // all its joined endpoints. Only reads: the host repairs by repeating the other calls.
   virtual std::vector<std::string> check(const std::string& network,
                                          const std::string& endpoint) = 0;
   virtual NetworkList list() = 0;
@@ -350,7 +351,7 @@ class NetworkDriver : public BaseDriver {
     check_in_service();
     const Members members(document);
     const std::string network = members.id("network");
-    return {{"drift", check(network, members.id("endpoint"))}};
+    return {{"drift", check(network, members.has("endpoint") ? members.id("endpoint") : "")}};
   }
   json call_list(const json&) {
     check_in_service();

@@ -1,0 +1,210 @@
+// A snapshot costs four netlink dumps, whatever the number of links.
+// SPDX-License-Identifier: Apache-2.0
+#include "sdk/net/drift.hpp"
+
+#include <arpa/inet.h>
+#include <netlink/msg.h>
+#include <netlink/route/rtnl.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "sdk/net/libnl.hpp"
+
+namespace skep::net {
+namespace {
+
+// 10.1.2.0/24 for "10.1.2.3/24".
+Address subnet_of(const std::string& cidr) {
+  Address subnet = parse(cidr, AF_INET);
+  uint32_t number = 0;
+  std::memcpy(&number, nl_addr_get_binary_addr(subnet.get()), sizeof number);
+  number &=
+      htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - nl_addr_get_prefixlen(subnet.get()))));
+  require(nl_addr_set_binary_addr(subnet.get(), &number, sizeof number), "the subnet of ", cidr);
+  return subnet;
+}
+
+// The same route that the kernel adds with a new address.
+void add_subnet_route(nl_sock* socket, int link, const std::string& cidr) {
+  const Route route(checked(rtnl_route_alloc()));
+  const Address source = parse(cidr.substr(0, cidr.find('/')), AF_INET);
+  require(rtnl_route_set_dst(route.get(), subnet_of(cidr).get()), "the route of ", cidr);
+  require(rtnl_route_set_pref_src(route.get(), source.get()), "the route of ", cidr);
+  rtnl_route_set_protocol(route.get(), RTPROT_KERNEL);
+  rtnl_route_set_scope(route.get(), RT_SCOPE_LINK);
+  rtnl_nexthop* hop = checked(rtnl_route_nh_alloc());
+  rtnl_route_nh_set_ifindex(hop, link);
+  rtnl_route_add_nexthop(route.get(), hop);  // takes over `hop`
+  const int error = rtnl_route_add(socket, route.get(), NLM_F_CREATE);
+  if (-error != NLE_EXIST) require(error, "the route of ", cidr);
+}
+
+bool has_wrong_mac(const LinkInfo& link, const LinkSpec& spec) {
+  return !spec.mac.empty() && strcasecmp(link.mac.c_str(), spec.mac.c_str()) != 0;
+}
+
+void set_mtu_and_mac(nl_sock* socket, const LinkInfo& present, const LinkSpec& spec) {
+  const Link link(checked(rtnl_link_alloc()));
+  const Link change(checked(rtnl_link_alloc()));
+  rtnl_link_set_ifindex(link.get(), present.index);
+  rtnl_link_set_mtu(change.get(), spec.mtu);
+  if (has_wrong_mac(present, spec)) rtnl_link_set_addr(change.get(), parse(spec.mac, AF_LLC).get());
+  require(rtnl_link_change(socket, link.get(), change.get(), 0), "MTU and MAC of ", spec.name);
+}
+
+LinkInfo existing_link(Netlink& netlink, const std::string& name) {
+  const std::optional<LinkInfo> link = netlink.link(name);
+  if (!link) throw Failure(SKEP_E_UNAVAILABLE, "link " + name + " is gone");
+  return *link;
+}
+
+std::string switch_name(int attribute) {
+  if (attribute == IFLA_BRPORT_ISOLATED) return "isolation";
+  if (attribute == IFLA_BRPORT_LEARNING) return "learning";
+  if (attribute == IFLA_BRPORT_UNICAST_FLOOD) return "flooding";
+  return "port attribute " + std::to_string(attribute);
+}
+
+using Messages = std::vector<std::unique_ptr<nl_msg, Freer<nlmsg_free>>>;
+
+int keep_message(nl_msg* message, void* messages) try {
+  static_cast<Messages*>(messages)->emplace_back(message);
+  nlmsg_get(message);
+  return NL_OK;
+} catch (const std::bad_alloc&) {
+  return -NLE_NOMEM;
+}
+
+// A list of the kernel, not parsed. An interrupted one is left to confirmed().
+Messages dump(nl_sock* socket, int type, int family, const char* what) {
+  Messages messages;
+  const std::unique_ptr<nl_cb, Freer<nl_cb_put>> reader(checked(nl_cb_alloc(NL_CB_DEFAULT)));
+  nl_cb_set(reader.get(), NL_CB_VALID, NL_CB_CUSTOM, keep_message, &messages);
+  require(nl_rtgen_request(socket, type, family, NLM_F_DUMP), what);
+  const int error = nl_recvmsgs(socket, reader.get());
+  if (-error != NLE_DUMP_INTR) require(error, what);
+  return messages;
+}
+
+}  // namespace
+
+Drift confirmed(const std::function<void(Drift&)>& read) {
+  Drift drift;
+  read(drift);
+  if (drift.empty()) return drift;
+  const std::set<std::string> first(drift.begin(), drift.end());
+  drift.clear();
+  read(drift);
+  std::erase_if(drift, [&](const std::string& sentence) { return !first.contains(sentence); });
+  return drift;
+}
+
+int correct_link(Netlink& netlink, const LinkSpec& spec) {
+  const LinkInfo link = existing_link(netlink, spec.name);
+  if (link.mtu != spec.mtu || has_wrong_mac(link, spec))
+    netlink.request([&](nl_sock* socket) { set_mtu_and_mac(socket, link, spec); });
+  if (!spec.bridge.empty()) {
+    const int bridge = existing_link(netlink, spec.bridge).index;
+    if (link.master != bridge) netlink.make_port(link.index, bridge);
+  }
+  for (const auto& [attribute, on] : spec.switches)
+    netlink.set_port_switch(link.index, attribute, on);
+  if (!link.up) netlink.set_up(link.index);
+  if (!spec.address.empty()) {
+    netlink.add_address(link.index, spec.address);
+    netlink.request([&](nl_sock* socket) { add_subnet_route(socket, link.index, spec.address); });
+  }
+  if (!spec.gateway.empty()) netlink.add_default_route(link.index, spec.gateway);
+  return link.index;
+}
+
+LinkSnapshot::LinkSnapshot(Netlink& netlink) {
+  bool has_ports = false;
+  for (const LinkInfo& link : netlink.links()) {
+    links_[link.name] = link;
+    has_ports |= link.master != 0;
+  }
+  netlink.request([&](nl_sock* socket) {
+    read_addresses(socket);
+    read_routes(socket);
+    if (has_ports) read_switches(socket);
+  });
+}
+
+void LinkSnapshot::read_addresses(nl_sock* socket) {
+  nl_cache* list = nullptr;
+  require(rtnl_addr_alloc_cache(socket, &list), "the list of addresses");
+  consume<rtnl_addr>(list, [&](rtnl_addr* address) {
+    if (rtnl_addr_get_family(address) != AF_INET) return;
+    addresses_.emplace(rtnl_addr_get_ifindex(address), text_of(rtnl_addr_get_local(address)));
+  });
+}
+
+// libnl's own list fails as a whole on one route with an encapsulation that it doesn't know.
+void LinkSnapshot::read_routes(nl_sock* socket) {
+  for (const auto& message : dump(socket, RTM_GETROUTE, AF_INET, "the list of routes")) {
+    rtnl_route* route = nullptr;
+    if (rtnl_route_parse(nlmsg_hdr(message.get()), &route) < 0) continue;
+    const Route owner(route);
+    if (rtnl_route_get_table(route) != RT_TABLE_MAIN || rtnl_route_get_nnexthops(route) != 1)
+      continue;
+    rtnl_nexthop* const hop = rtnl_route_nexthop_n(route, 0);
+    const nl_addr* const gateway = rtnl_route_nh_get_gateway(hop);
+    if (gateway == nullptr) {
+      subnets_.emplace(rtnl_route_nh_get_ifindex(hop), text_of(rtnl_route_get_dst(route)));
+    } else if (nl_addr_get_prefixlen(rtnl_route_get_dst(route)) == 0) {
+      gateways_.emplace(rtnl_route_nh_get_ifindex(hop), text_of(gateway));
+    }
+  }
+}
+
+// libnl 3.7 doesn't parse the switch for isolation.
+void LinkSnapshot::read_switches(nl_sock* socket) {
+  for (const auto& message : dump(socket, RTM_GETLINK, AF_BRIDGE, "the list of ports")) {
+    nlmsghdr* const header = nlmsg_hdr(message.get());
+    const int link = static_cast<const ifinfomsg*>(nlmsg_data(header))->ifi_index;
+    const nlattr* const port = nlmsg_find_attr(header, sizeof(ifinfomsg), IFLA_PROTINFO);
+    if (port == nullptr) continue;
+    int left = nla_len(port);
+    for (auto* at = static_cast<nlattr*>(nla_data(port)); nla_ok(at, left);
+         at = nla_next(at, &left)) {
+      if (nla_len(at) == 1 && nla_get_u8(at) != 0) switches_on_.emplace(link, nla_type(at));
+    }
+  }
+}
+
+int LinkSnapshot::index_of(const std::string& name) const {
+  return links_.contains(name) ? links_.at(name).index : 0;
+}
+
+bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Drift& drift) const {
+  const auto report = [&](const std::string& difference) {
+    drift.push_back(subject + " " + difference);
+    return false;
+  };
+  if (!links_.contains(spec.name)) return report("is missing");
+  const LinkInfo& link = links_.at(spec.name);
+  if (!link.up) return report("is down");
+  if (!spec.bridge.empty() && (link.master == 0 || link.master != index_of(spec.bridge)))
+    return report("is not a port of bridge " + spec.bridge);
+  if (link.mtu != spec.mtu)
+    report("has MTU " + std::to_string(link.mtu) + " instead of " + std::to_string(spec.mtu));
+  if (has_wrong_mac(link, spec)) report("has MAC " + link.mac + " instead of " + spec.mac);
+  for (const auto& [attribute, on] : spec.switches) {
+    if (switches_on_.contains({link.index, attribute}) != on)
+      report("has " + switch_name(attribute) + (on ? " off" : " on"));
+  }
+  if (spec.address.empty()) return true;
+  const std::string subnet = text_of(subnet_of(spec.address).get());
+  if (!addresses_.contains({link.index, spec.address})) {
+    report("lacks the address " + spec.address);
+  } else if (!subnets_.contains({link.index, subnet})) {
+    report("lacks the route to " + subnet);
+  } else if (!spec.gateway.empty() && !gateways_.contains({link.index, spec.gateway})) {
+    report("lacks the default route via " + spec.gateway);
+  }
+  return true;
+}
+
+}  // namespace skep::net

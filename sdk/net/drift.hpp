@@ -1,0 +1,61 @@
+// What a link should look like: compared with the kernel, and corrected.
+//
+// Both start from one description, so every difference that is reported can also be repaired.
+// Further addresses and routes are not differences. Every function throws sdk::Failure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <map>
+#include <set>
+
+#include "sdk/net/netlink.hpp"
+
+namespace skep::net {
+
+// A sentence for each difference.
+using Drift = std::vector<std::string>;
+
+// The differences that two calls of `read` in a row both find. A single reading may be wrong: the
+// kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
+Drift confirmed(const std::function<void(Drift&)>& read);
+
+// A link that is up. Members that are empty may be anything.
+struct LinkSpec {
+  std::string name;
+  uint32_t mtu = 0;
+  std::string mac = {};
+  std::string address = {};           // with prefix; includes the route to its subnet
+  std::string gateway = {};           // of the default route
+  std::string bridge = {};            // that it is a port of
+  std::map<int, bool> switches = {};  // of the port, by IFLA_BRPORT_*
+};
+
+// Makes an existing link match, and gives its index. UNAVAILABLE when it or its bridge is gone.
+int correct_link(Netlink& netlink, const LinkSpec& spec);
+
+// The links of one namespace, read once for any number of comparisons.
+class LinkSnapshot {
+ public:
+  explicit LinkSnapshot(Netlink& netlink);
+
+  // Adds sentences that begin with `subject`. False if the link is missing, down or off its bridge:
+  // the kernel drops routes and entries then, and only the cause is reported.
+  bool compare(const LinkSpec& spec, const std::string& subject, Drift& drift) const;
+  // 0 when there is no such link.
+  int index_of(const std::string& name) const;
+
+ private:
+  void read_addresses(nl_sock* socket);
+  void read_routes(nl_sock* socket);
+  void read_switches(nl_sock* socket);
+
+  std::map<std::string, LinkInfo> links_;
+  // These begin with a link's index.
+  std::set<std::pair<int, std::string>> addresses_;
+  std::set<std::pair<int, std::string>> subnets_;
+  std::set<std::pair<int, std::string>> gateways_;
+  std::set<std::pair<int, int>> switches_on_;
+};
+
+}  // namespace skep::net
