@@ -9,6 +9,9 @@ Each path has its own two nodes, A and B, and ends in a container on B. The base
   direct, hooked  the same with the balancer's programs on both tasks, as in a running cluster
   virtual IP      the same through the service's address
 Figures are medians of shuffled rounds; ratios are taken within each round. Exits with 1 if a goal is missed.
+
+Where the kernel has IPVS, both balanced paths are also measured with lb-ipvs. `--guest` runs in such a kernel
+(tests/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged.
 SPDX-License-Identifier: Apache-2.0
 """
 import os
@@ -22,9 +25,10 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/integration/lb_ebpf"))
 from cluster import CLIENT, VIP, Cluster, isolate
 
+EMULATED = "--emulated" in sys.argv
 ROUNDS = 9
-TURNS = 10  # of each path in a round: a shared machine's speed changes within a second
-CONNECTIONS = 200  # in a turn
+TURNS = 2 if EMULATED else 10  # of each path in a round: a shared machine's speed changes within a second
+CONNECTIONS = 30 if EMULATED else 200  # in a turn
 
 
 def routed(cluster):
@@ -94,6 +98,9 @@ PATHS = {
     "direct, hooked": (direct_hooked, "direct", None),
     "virtual IP": (virtual_ip, "direct", (1.08, 1.05)),
 }
+IPVS_PATHS = {"port, IPVS": (published_port, "routed", None), "virtual IP, IPVS": (virtual_ip, "direct", None)}
+if os.path.exists("/proc/net/ip_vs"):
+    PATHS |= IPVS_PATHS
 
 
 def measure(server, client, address, port):
@@ -102,8 +109,10 @@ def measure(server, client, address, port):
 
 
 def main():
+    if sys.argv[1:] == ["--guest"]:
+        return subprocess.call([ROOT / "tests/vm/run", "--timeout", "900", sys.executable, "-B", __file__, "--emulated"])
     isolate()
-    clusters = {name: Cluster(2) for name in PATHS}
+    clusters = {name: Cluster(2, ["lb-ipvs" if name in IPVS_PATHS else "lb-ebpf"]) for name in PATHS}
     ways = {name: PATHS[name][0](cluster) for name, cluster in clusters.items()}
     os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
     times = {name: [] for name in PATHS}
@@ -119,7 +128,7 @@ def main():
     for name, (_, baseline, goals) in PATHS.items():
         ratios = [median(own[i] / base[i] for own, base in zip(times[name], times[baseline])) for i in (0, 1)]
         line = "".join(f"{median(own[i] for own in times[name]):11.1f}{ratios[i]:7.3f}" for i in (0, 1))
-        if goals:
+        if goals and not EMULATED:
             met = all(ratio <= goal for ratio, goal in zip(ratios, goals))
             missed |= not met
             line += f"   goals {goals[0]:.2f} and {goals[1]:.2f}: {'met' if met else 'MISSED'}"

@@ -1,0 +1,149 @@
+// Everything is built from the backends towards the clients, and removed in the other direction.
+// SPDX-License-Identifier: Apache-2.0
+#include "director.hpp"
+
+#include <chrono>
+#include <thread>
+
+#include "ingress.hpp"
+#include "overlay.hpp"
+#include "sdk/net/netlink.hpp"
+#include "switches.hpp"
+
+namespace skep::lb_ipvs {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr int loopback_index = 1;
+// As long as conntrack keeps an idle connection. IPVS's own 15 minutes cut pooled connections.
+constexpr uint32_t idle_s_max = 5 * 24 * 3600;
+// The kernel ends the flows of a removed server one tick later, and tells no one.
+constexpr std::chrono::milliseconds cut_poll{2};
+constexpr std::chrono::seconds cut_limit{2};
+
+Switches director_switches(const Director::Place& place) {
+  return {{"ip_forward", 1},
+          {"icmp_ratemask", 0},  // a service without backends refuses by ICMP
+          {"vs/expire_nodest_conn", 1},
+          {"vs/expire_quiescent_template", 1},
+          {"vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
+}
+
+// Replies leave by the link they came from. A redirect would lead them past IPVS.
+void stop_redirects() {
+  for (const fs::path& link : fs::directory_iterator(fs::path(switch_folder) / "conf")) {
+    try {
+      set_switches({{"conf" / link.filename() / "send_redirects", 0}});
+    } catch (const sdk::Failure&) {
+      if (fs::exists(link)) throw;  // A task's link may go at any moment.
+    }
+  }
+}
+
+const fs::path& prepared_file(const Director::Place& place) {
+  if (place.is_ingress() || !place.fabric) {
+    if (net::is_namespace(place.file)) return place.file;
+    fs::remove(place.file);
+    // Without any route, IPVS takes every real server's address for a broadcast address.
+    net::create_namespace(place.file, [] { net::Netlink(net::LinkGroup()).set_up(loopback_index); });
+  } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.fabric->netns) {
+    Director::remove(place.file);
+    fs::create_symlink(place.fabric->netns, place.file);
+  }
+  return place.file;
+}
+
+Elements elements_of(const Entries& entries) {
+  Elements all = entries.backends;
+  all.insert(entries.frontends.begin(), entries.frontends.end());
+  return all;
+}
+
+}  // namespace
+
+Director::Director(Place place, const Entries& all)
+    : place_(std::move(place)), netns_(prepared_file(place_)) {
+  const bool overlay = place_.fabric && !place_.is_ingress();
+  inside([&] {
+    ipvs_.emplace();
+    stop_redirects();
+    set_switches(director_switches(place_));
+    if (overlay) rules_.emplace();
+  });
+  ipvs_->set_idle_limit(idle_s_max);
+  ipvs_->change(ipvs_->read(), all.table);
+  if (overlay) {
+    rules_->install(overlay_tables(*place_.fabric), elements_of(all));
+  } else if (place_.fabric && place_.bridge) {
+    connect_director(netns_.descriptor(), *place_.fabric);
+    rules_.emplace().install(ingress_tables(*place_.fabric, *place_.bridge), elements_of(all));
+  }
+}
+
+void Director::remove(const fs::path& file) {
+  if (!fs::is_symlink(file)) {
+    if (file.filename() == ingress_scope && fs::exists(file)) {
+      Rules().uninstall();
+      disconnect_director();
+    }
+    return net::remove_namespace(file);
+  }
+  if (net::is_namespace(file)) {
+    net::in_namespace(net::NamespaceFile(file).descriptor(), [] {
+      Rules().uninstall();
+      Ipvs ipvs;
+      ipvs.change(ipvs.read(), {});
+      set_switches({{"ip_forward", 0}});
+    });
+  }
+  fs::remove(file);
+}
+
+void Director::inside(const std::function<void()>& work) const {
+  net::in_namespace(netns_.descriptor(), work);
+}
+
+void Director::change(const Entries& before, const Entries& after) {
+  if (rules_) rules_->add(after.backends, before.backends);
+  ipvs_->change(before.table, after.table);
+  if (!rules_) return;
+  rules_->add(after.frontends, before.frontends);
+  rules_->remove(elements_of(before), elements_of(after));
+}
+
+// IPVS ends flows only with their server, so the server is removed and added again.
+int64_t Director::cut(const Table& services, const std::set<RealServer>& servers) {
+  const auto flows = [&] {
+    int64_t count = 0;
+    inside([&] { count = count_flows(servers); });
+    return count;
+  };
+  const int64_t before = flows();
+  if (before == 0) return 0;
+  Table without = services;
+  for (auto& [frontend, service] : without) {
+    for (const RealServer& server : servers) service.weights.erase(server);
+  }
+  ipvs_->change(services, without);
+  const auto deadline = std::chrono::steady_clock::now() + cut_limit;
+  int64_t left = 0;
+  while ((left = flows()) != 0 && std::chrono::steady_clock::now() < deadline)
+    std::this_thread::sleep_for(cut_poll);
+  ipvs_->change(without, services);
+  return std::max<int64_t>(before - left, 0);
+}
+
+std::vector<std::string> Director::drift(const Entries& all) {
+  std::vector<std::string> sentences;
+  const auto add = [&](const std::vector<std::string>& more) {
+    sentences.insert(sentences.end(), more.begin(), more.end());
+  };
+  if (!net::is_namespace(place_.file)) add({"the namespace of the IPVS table is missing"});
+  inside([&] { add(switch_drift(director_switches(place_))); });
+  if (rules_) add(rules_->drift(elements_of(all)));
+  if (rules_ && place_.is_ingress()) add(director_drift(netns_.descriptor(), *place_.fabric));
+  return sentences;
+}
+
+}  // namespace skep::lb_ipvs

@@ -1,0 +1,111 @@
+// The names of the sets are those of ingress_rules.cpp and overlay.cpp.
+// SPDX-License-Identifier: Apache-2.0
+#include "entries.hpp"
+
+#include "ingress.hpp"
+#include "skep/cpp/network.hpp"
+
+namespace skep::lb_ipvs {
+namespace {
+
+constexpr uint32_t alias_first = 0xf0000100;  // 240.0.1.0
+constexpr uint32_t alias_count = 0xffff00;    // up to 240.255.255.255
+constexpr int64_t weight_max = 65'535;
+constexpr int64_t affinity_s_max = 86'400;
+
+void refuse_if(bool asked, const std::string& what) {
+  if (asked) throw sdk::Failure(SKEP_E_INVALID, "lb-ipvs doesn't support " + what);
+}
+
+uint32_t ipv4(const std::string& text) {
+  const std::optional<uint32_t> number = sdk::Ipv4Subnet::number_of(text);
+  refuse_if(number.value_or(0) == 0, "the address " + text);
+  return *number;
+}
+
+Frontend frontend_of(const std::string& address, const sdk::LbPort& port) {
+  refuse_if(port.protocol == "sctp", "sctp");
+  refuse_if(port.mode == "host", "host-mode ports");
+  const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+  return {0, protocol, ipv4(address), static_cast<uint16_t>(port.published)};
+}
+
+std::string hex(uint32_t number, int digits_min) {
+  std::array<char, 9> text = {};
+  std::snprintf(text.data(), text.size(), "%0*x", digits_min, number);
+  return text.data();
+}
+
+// The tunnel id, a reserved byte and both inner MACs as one number (docs/drivers/tunnel.md).
+std::string envelope_of(const RealServer& backend) {
+  return "0x" + hex(backend.port, 1) + "000242" + hex(backend.address, 8) + "024200000001";
+}
+
+}  // namespace
+
+void Entries::add(const Entries& other) {
+  table.insert(other.table.begin(), other.table.end());
+  frontends.insert(other.frontends.begin(), other.frontends.end());
+  backends.insert(other.backends.begin(), other.backends.end());
+}
+
+Entries Translator::entries_of(const sdk::LbService& service) {
+  refuse_if(service.affinity_s > affinity_s_max, "an affinity of more than a day");
+  Entries entries;
+  if (options_.ingress) {
+    for (const sdk::LbPort& port : service.ports) {
+      add_frontend(entries, service, frontend_of(director_address, port), port.target);
+      entries.frontends.insert({port.protocol + "_ports", std::to_string(port.published)});
+    }
+    return entries;
+  }
+  for (const std::string& vip : service.vips) {
+    for (const sdk::LbPort& port : service.ports)
+      add_frontend(entries, service, frontend_of(vip, port), port.target);
+    if (service.ports.empty()) add_frontend(entries, service, {.mark = ipv4(vip)}, 0);
+    entries.frontends.insert({"marks", vip + " : 0x" + hex(ipv4(vip), 8)});
+  }
+  return entries;
+}
+
+void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
+                              const Frontend& frontend, int64_t target) {
+  VirtualService& made = entries.table[frontend];
+  made.scheduler = service.policy == "maglev" ? options_.scheduler : service.policy;
+  made.affinity_s = static_cast<uint32_t>(service.affinity_s);
+  for (const sdk::LbBackend& backend : service.backends) {
+    refuse_if(backend.weight > weight_max, "weights above 65535");
+    RealServer server = {ipv4(backend.address),
+                         static_cast<uint16_t>(backend.port.value_or(target))};
+    const std::string& node = backend.node_address;
+    if (options_.ingress && !node.empty() && node != options_.node_address) {
+      const std::string envelope = envelope_of(server);
+      // One client port may be connected to several nodes and ports. The aliases differ then, so
+      // the backend's node can tell the flows apart.
+      server.address = alias_of(options_.node_address + hex(frontend.port, 4) + backend.task +
+                                hex(ipv4(node), 8) + envelope);
+      const std::string key = sdk::Ipv4Subnet::text_of(server.address) + " : ";
+      entries.backends.insert({{"nodes", key + node}, {"envelopes", key + envelope}});
+    }
+    made.weights[server] += backend.draining ? 0 : static_cast<uint32_t>(backend.weight);
+    entries.servers_by_task[backend.task].insert(server);
+  }
+}
+
+uint32_t Translator::alias_of(const std::string& identity) {
+  const uint64_t hash = std::stoull(sdk::interface_name("", identity), nullptr, 16);
+  for (uint32_t step = 0; step < alias_count; ++step) {
+    const uint32_t alias = alias_first + static_cast<uint32_t>((hash + step) % alias_count);
+    if (aliases_.try_emplace(alias, identity).first->second == identity) return alias;
+  }
+  throw sdk::Failure(SKEP_E_EXHAUSTED, "lb-ipvs has no address left for a backend");
+}
+
+void Translator::free_aliases(const Entries& before, const Entries& after) {
+  for (const Element& element : before.backends) {
+    if (after.backends.contains(element)) continue;
+    aliases_.erase(ipv4(element.text.substr(0, element.text.find(' '))));
+  }
+}
+
+}  // namespace skep::lb_ipvs

@@ -1,0 +1,54 @@
+// What a service becomes in the kernel: virtual services for IPVS, and elements for nftables.
+//
+//   a published port               a virtual service at the director's address
+//   a virtual IP with ports        a virtual service for each port
+//   a virtual IP for all ports     a virtual service for a firewall mark, which is the address
+//
+// Behind a published port, the address of a backend means something on its own node only. So IPVS
+// knows a backend on another node by an alias out of 240.0.0.0/8, and two maps lead from the alias
+// to the node and to the tunnel's header. Aliases are hashes, so a restarted driver finds the same.
+//
+// No I/O. Throws SKEP_E_INVALID for a service that IPVS can't serve.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "ipvs.hpp"
+#include "rules.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ipvs {
+
+inline constexpr const char* ingress_scope = "ingress";
+
+struct Entries {
+  Table table;
+  Elements frontends;  // lead packets to IPVS
+  Elements backends;   // lead packets from IPVS to other nodes
+  std::map<std::string, std::set<RealServer>> servers_by_task;
+
+  void add(const Entries& other);
+};
+
+class Translator {
+ public:
+  struct Options {
+    bool ingress = false;
+    std::string scheduler;          // for services with the default policy
+    std::string node_address = {};  // this node's end of the tunnels
+  };
+  explicit Translator(Options options) : options_(std::move(options)) {}
+
+  Entries entries_of(const sdk::LbService& service);
+  // Frees the aliases that only `before` uses.
+  void free_aliases(const Entries& before, const Entries& after);
+
+ private:
+  void add_frontend(Entries& entries, const sdk::LbService& service, const Frontend& frontend,
+                    int64_t target);
+  uint32_t alias_of(const std::string& identity);
+
+  Options options_;
+  std::map<uint32_t, std::string> aliases_;  // with the identity that each stands for
+};
+
+}  // namespace skep::lb_ipvs

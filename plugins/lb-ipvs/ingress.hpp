@@ -1,0 +1,47 @@
+// Published ports: the links, routes and rules that lead through IPVS to a container on any node.
+//
+// IPVS runs in a namespace of its own, the director, behind a veth. There it can serve 127.0.0.1,
+// and neither its table nor its time-outs are shared with other software. A connection is up to
+// three flows for conntrack, and the container sees the client's address:
+//
+//   1  client -> A:8080     node A translates the destination to the director.
+//   2  client -> alias:80   IPVS has chosen. A sends it to a container, or through the tunnel to B.
+//   3  client -> alias:80   B translates the destination to the container that the tunnel's header
+//                           names, and keeps A in the flow's mark for the replies.
+//
+// The tunnel's format is that of lb-ebpf (docs/drivers/tunnel.md), so A and B may run either. One
+// route sends every tunnelled packet to the node itself; a rule then fills in header and receiver.
+//
+// Flows 2 and 3 must return by the device they came from, wherever the client is. So while such a
+// packet is routed, a placeholder behind that device stands in for the client's address. Policy
+// routing can't do that: the client may be this very node (decisions/0020).
+//
+// Throws sdk::Failure. Works in the namespace of the calling thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "rules.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ipvs {
+
+// The driver's own addresses are out of a reserved range (RFC 1112).
+inline constexpr const char* alias_subnet = "240.0.0.0/8";
+inline constexpr const char* veth_name = "skep-ipvs";
+inline constexpr const char* veth_address = "240.0.0.1";
+inline constexpr const char* director_address = "240.0.0.2";
+// The two placeholders.
+inline constexpr const char* behind_veth = "240.0.0.4";
+inline constexpr const char* behind_tunnel = "240.0.0.5";
+
+// `bridge` is the node's own endpoint.
+Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge);
+
+// Creates or corrects links and routes. `director` is the descriptor of its namespace, borrowed.
+void connect_director(int director, const sdk::LbFabric& fabric);
+// What connect_director() would have to correct, as sentences.
+std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabric);
+// Needs no memory of connect_director(). Gone already is success.
+void disconnect_director();
+
+}  // namespace skep::lb_ipvs

@@ -1,0 +1,83 @@
+// The kernel's IPVS table of one network namespace, over generic netlink.
+//
+// A virtual service is what IPVS matches: an address and a port, or a firewall mark. Its real
+// servers are always reached by masquerading. All numbers are in host byte order.
+//
+// Throws sdk::Failure. One thread at a time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+
+struct nl_msg;
+struct nl_sock;
+struct nlattr;
+
+namespace skep::lb_ipvs {
+
+// Either a mark, or the three other members.
+struct Frontend {
+  uint32_t mark = 0;
+  uint16_t protocol = 0;
+  uint32_t address = 0;
+  uint16_t port = 0;
+
+  auto operator<=>(const Frontend&) const = default;
+};
+
+struct RealServer {
+  uint32_t address = 0;
+  uint16_t port = 0;  // 0: the port that the client asked for
+
+  auto operator<=>(const RealServer&) const = default;
+};
+
+struct VirtualService {
+  std::string scheduler = {};
+  uint32_t affinity_s = 0;
+  std::map<RealServer, uint32_t> weights = {};  // weight 0 keeps flows and takes no new ones
+
+  bool operator==(const VirtualService&) const = default;
+};
+
+using Table = std::map<Frontend, VirtualService>;
+
+class Ipvs {
+ public:
+  // In the namespace of the calling thread. SKEP_E_PRECONDITION if the kernel has no IPVS.
+  Ipvs();
+
+  Table read();
+  // The established TCP connections of each real server.
+  std::map<RealServer, uint32_t> connections(const Frontend& frontend);
+  // Turns `before`, which is in the kernel, into `after`. Within a virtual service weights rise
+  // before any falls, so there is always a server to choose. Equal entries are not touched.
+  void change(const Table& before, const Table& after);
+  // Sets how long an idle TCP connection is kept.
+  void set_idle_limit(uint32_t seconds);
+
+ private:
+  using Fill = std::function<void(nl_msg*)>;
+  using Visit = std::function<void(nlattr* entry)>;
+
+  void change_service(const Frontend& frontend, const VirtualService& before,
+                      const VirtualService& after);
+  std::map<RealServer, uint32_t> read_servers(const Frontend& frontend, int attribute);
+  // With `visit` the request is a dump.
+  void request(uint8_t command, const std::string& action, const Fill& fill,
+               const Visit& visit = {});
+
+  std::unique_ptr<nl_sock, void (*)(nl_sock*)> socket_;
+  int family_ = 0;
+};
+
+// The flows of the calling thread's namespace that lead to one of these servers.
+int64_t count_flows(const std::set<RealServer>& servers);
+
+}  // namespace skep::lb_ipvs

@@ -1,0 +1,22 @@
+// Virtual IPs: the rules in an overlay's own namespace, whose bridge has these addresses.
+//
+// A request to a virtual IP arrives at the bridge, where IPVS gives it a backend's address. It keeps
+// the client's address, so the reply is an ordinary frame to the client. A bridge rule hands such
+// frames to the IP stack, where IPVS restores the virtual IP. That needs neither an overlay address
+// for the node nor br_netfilter, which would change every bridge of the machine.
+//
+// The client's port is moved below the ephemeral range. That tells replies from most other frames,
+// and keeps a balanced flow apart from a direct one with the same port. A frame that is taken for a
+// reply by mistake is routed instead of bridged, and arrives all the same.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "rules.hpp"
+#include "skep/cpp/lb.hpp"
+
+namespace skep::lb_ipvs {
+
+// Looks for the bridge in the fabric's namespace. Throws sdk::Failure.
+Tables overlay_tables(const sdk::LbFabric& fabric);
+
+}  // namespace skep::lb_ipvs

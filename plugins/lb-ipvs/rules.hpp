@@ -1,0 +1,58 @@
+// The driver's nftables tables in one network namespace.
+//
+// The rules are the same for any number of services. What depends on a service is an element of a
+// set or a map, so a change costs its own size. Sets with the flag `dynamic` are filled by packets;
+// they are flow state, and are neither compared nor flushed.
+//
+// Throws sdk::Failure. One thread at a time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sdk/net/nftables.hpp"
+
+namespace skep::lb_ipvs {
+
+struct Element {
+  std::string set;   // in the table of the family ip
+  std::string text;  // exactly as nftables lists it: "80", or "KEY : VALUE"
+
+  auto operator<=>(const Element&) const = default;
+};
+using Elements = std::set<Element>;
+
+// The bodies of the tables, by family.
+using Tables = std::map<std::string, std::string>;
+
+// Replaces each $NAME in `text`.
+std::string filled(std::string text, const std::map<std::string, std::string>& values);
+
+// Works in the namespace of the thread that creates it.
+class Rules {
+ public:
+  // Replaces all rules and elements in one transaction.
+  void install(const Tables& tables, const Elements& elements);
+  // Each takes those of `elements` that are not in `except`. Requires: install() was called.
+  void add(const Elements& elements, const Elements& except);
+  void remove(const Elements& elements, const Elements& except);
+  // How the kernel differs from the installed rules and these elements, as sentences.
+  std::vector<std::string> drift(const Elements& elements);
+  // Also removes the tables of an earlier driver.
+  void uninstall();
+
+ private:
+  struct Listing {
+    std::string rules;
+    Elements elements;
+  };
+  Listing list(const std::string& family);
+
+  net::Nftables nftables_;
+  Tables installed_;  // as the kernel listed them, without elements
+};
+
+}  // namespace skep::lb_ipvs

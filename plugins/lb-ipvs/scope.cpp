@@ -1,0 +1,158 @@
+// The services of one change are merged, so a port may pass from one to another without a gap.
+// SPDX-License-Identifier: Apache-2.0
+#include "scope.hpp"
+
+namespace skep::lb_ipvs {
+namespace {
+
+bool includes(const Table& whole, const Table& part) {
+  return std::ranges::all_of(part, [&](const auto& entry) {
+    return whole.contains(entry.first) && whole.at(entry.first) == entry.second;
+  });
+}
+
+}  // namespace
+
+Scope::Scope(std::filesystem::path file, std::string scheduler)
+    : place_{std::move(file)},
+      scheduler_(std::move(scheduler)),
+      translator_({place_.is_ingress(), scheduler_}) {}
+
+void Scope::set_fabric(const sdk::LbFabric& fabric) {
+  const std::string kind = place_.is_ingress() ? "vxlan-external" : "vxlan-bridged";
+  if (fabric.kind != kind) {
+    throw sdk::Failure(SKEP_E_PRECONDITION,
+                       "lb-ipvs needs a fabric of kind " + kind + ", not " + fabric.kind);
+  }
+  if (!place_.is_ingress() && fabric.netns.empty())
+    throw sdk::Failure(SKEP_E_PRECONDITION, "lb-ipvs needs an overlay in a namespace of its own");
+  if (std::exchange(place_.fabric, fabric) == fabric) return;
+  translator_ = Translator({place_.is_ingress(), scheduler_, fabric.address});
+  for (auto& [id, service] : services_) service.entries = translator_.entries_of(service.applied);
+  rebuild();
+}
+
+void Scope::attach(const sdk::LbEndpoint& endpoint) {
+  const bool has_ipv4 =
+      !endpoint.addresses.empty() && endpoint.addresses[0].find(':') == std::string::npos;
+  if (place_.is_ingress() && !has_ipv4)
+    throw sdk::Failure(SKEP_E_INVALID, "the node's endpoint needs IPv4 \"addresses\"");
+  if (endpoints_.try_emplace(endpoint.endpoint, endpoint).first->second != endpoint) {
+    throw sdk::Failure(SKEP_E_EXISTS,
+                       "endpoint " + endpoint.endpoint + " is attached with other arguments");
+  }
+  if (place_.is_ingress() && std::exchange(place_.bridge, endpoint) != endpoint) rebuild();
+}
+
+void Scope::detach(const std::string& endpoint) {
+  endpoints_.erase(endpoint);
+  if (!place_.bridge || place_.bridge->endpoint != endpoint) return;
+  place_.bridge.reset();
+  Director::remove(place_.file);
+  rebuild();
+}
+
+int64_t Scope::apply(const sdk::LbApply& request) {
+  const sdk::LbApply::Step step = request.step(generation_);
+  if (step == sdk::LbApply::Step::nothing) return generation_;
+  std::set<std::string> gone(request.remove.begin(), request.remove.end());
+  if (step == sdk::LbApply::Step::replace) {
+    for (const auto& [id, service] : services_) gone.insert(id);
+    for (const sdk::LbService& service : request.upsert) gone.erase(service.service);
+    director_.reset();
+  }
+  std::map<std::string, Service> changed;
+  std::vector<sdk::LbFailedService> failed;
+  for (const sdk::LbService& service : request.upsert) {
+    if (gone.contains(service.service)) continue;
+    try {
+      changed[service.service] = {service, translator_.entries_of(service)};
+    } catch (const sdk::Failure& failure) {
+      failed.push_back({service.service, failure.what()});
+    }
+  }
+  Entries before;
+  Entries after;
+  for (const auto& [id, service] : changed) {
+    gone.insert(id);
+    after.add(service.entries);
+  }
+  for (const std::string& id : gone) {
+    if (const auto old = services_.extract(id)) before.add(old.mapped().entries);
+  }
+  services_.merge(changed);
+  translator_.free_aliases(before, after);
+  applied_ = true;
+  try {
+    if (director_) director_->change(before, after);
+  } catch (const sdk::Failure&) {
+    director_.reset();  // The kernel wasn't as remembered. If the reason lasts, it is thrown below.
+  }
+  if (!director_) rebuild();
+  if (!failed.empty()) throw sdk::some_services_failed(failed);
+  return generation_ = request.generation;
+}
+
+// The kernel has ended the flows of a backend that is no longer listed.
+int64_t Scope::cut(const std::string& task) {
+  int64_t count = 0;
+  for (const auto& [id, service] : services_) {
+    const auto servers = service.entries.servers_by_task.find(task);
+    if (servers == service.entries.servers_by_task.end()) continue;
+    count += director().cut(service.entries.table, servers->second);
+  }
+  return count;
+}
+
+int64_t Scope::connections(const std::string& service, const std::string& task) {
+  if (!services_.contains(service)) return 0;
+  const Entries& entries = services_.at(service).entries;
+  if (!task.empty() && !entries.servers_by_task.contains(task)) return 0;
+  int64_t sum = 0;
+  for (const auto& [frontend, settings] : entries.table) {
+    for (const auto& [server, count] : director().ipvs().connections(frontend)) {
+      if (task.empty() || entries.servers_by_task.at(task).contains(server)) sum += count;
+    }
+  }
+  return sum;
+}
+
+sdk::LbState Scope::in_force() {
+  const Table found = director().ipvs().read();
+  sdk::LbState state = {generation_};
+  for (const auto& [id, service] : services_) {
+    if (includes(found, service.entries.table)) state.services.push_back(service.applied);
+  }
+  return state;
+}
+
+std::vector<std::string> Scope::drift() {
+  if (!director_) return {"the IPVS table could not be set up"};
+  const Entries all = all_entries();
+  std::vector<std::string> sentences = director_->drift(all);
+  const Table found = director_->ipvs().read();
+  for (const auto& [id, service] : services_) {
+    if (!includes(found, service.entries.table))
+      sentences.push_back("the IPVS entries of service " + id + " differ");
+  }
+  if (std::ranges::any_of(found, [&](const auto& one) { return !all.table.contains(one.first); }))
+    sentences.push_back("the IPVS table has entries of no service");
+  return sentences;
+}
+
+Entries Scope::all_entries() const {
+  Entries all;
+  for (const auto& [id, service] : services_) all.add(service.entries);
+  return all;
+}
+
+Director& Scope::director() {
+  if (!director_) throw sdk::Failure(SKEP_E_UNAVAILABLE, "the IPVS table could not be set up");
+  return *director_;
+}
+
+void Scope::rebuild() {
+  if (applied_) director_.emplace(place_, all_entries());
+}
+
+}  // namespace skep::lb_ipvs

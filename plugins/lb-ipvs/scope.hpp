@@ -1,0 +1,53 @@
+// What the host wants of one scope, and the director that has it in the kernel.
+//
+// A difference is applied to what the driver remembers. A full state, a new fabric, and the first
+// call after a failure build the director again from what the kernel really has. Nothing is touched
+// before the first full state, so an earlier driver's entries serve until then.
+//
+// The functions are those of skep/lb.h. Throws sdk::Failure. One thread at a time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "director.hpp"
+
+namespace skep::lb_ipvs {
+
+class Scope {
+ public:
+  Scope(std::filesystem::path file, std::string scheduler);
+
+  void set_fabric(const sdk::LbFabric& fabric);
+  // Every task on an overlay's bridge is served, so only the node's own endpoint has an effect.
+  void attach(const sdk::LbEndpoint& endpoint);
+  void detach(const std::string& endpoint);
+  int64_t apply(const sdk::LbApply& request);
+
+  // Whether a full state has come. The functions below require it.
+  bool applied() const { return applied_; }
+  int64_t cut(const std::string& task);
+  // Of the whole service if `task` is empty.
+  int64_t connections(const std::string& service, const std::string& task);
+  sdk::LbState in_force();
+  std::vector<std::string> drift();
+
+ private:
+  struct Service {
+    sdk::LbService applied;
+    Entries entries;
+  };
+
+  Entries all_entries() const;
+  Director& director();
+  void rebuild();
+
+  Director::Place place_;
+  std::string scheduler_;
+  Translator translator_;
+  std::map<std::string, sdk::LbEndpoint> endpoints_;
+  std::map<std::string, Service> services_;
+  bool applied_ = false;
+  int64_t generation_ = 0;
+  std::optional<Director> director_;  // none while the kernel's state is unknown
+};
+
+}  // namespace skep::lb_ipvs
