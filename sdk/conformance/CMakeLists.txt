@@ -9,11 +9,12 @@ skep_library(skep_conformance
     process_engine.cpp report.cpp rule.cpp run.cpp schema.cpp
     generic/base_cases.cpp generic/config_cases.cpp generic/file_cases.cpp generic/fuzz.cpp
     generic/load_cases.cpp generic/raw_library.cpp generic/table_cases.cpp
-    lb/apply_cases.cpp lb/balancer.cpp lb/lb_kind.cpp lb/scope_cases.cpp
+    lb/apply_cases.cpp lb/balancer.cpp lb/lb_kind.cpp lb/scope_cases.cpp lb/testbed.cpp
+    lb/traffic_cases.cpp
     life/crash_cases.cpp life/life_cases.cpp life/mode_cases.cpp life/overlap_cases.cpp
     life/repeat_cases.cpp life/walk.cpp
     network/endpoint_cases.cpp network/network_kind.cpp network/probe.cpp network/restart_cases.cpp
-    network/traffic_cases.cpp
+    network/global_cases.cpp network/traffic.cpp network/traffic_cases.cpp network/wiring.cpp
     runtime/crash_cases.cpp runtime/exec_cases.cpp runtime/image_cases.cpp runtime/restart_cases.cpp
     runtime/run_cases.cpp runtime/runtime_kind.cpp runtime/stop_cases.cpp runtime/watch_cases.cpp
     volume/object_cases.cpp volume/publish_cases.cpp volume/restart_cases.cpp volume/volume_kind.cpp

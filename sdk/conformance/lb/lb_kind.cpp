@@ -93,6 +93,7 @@ class LbKind : public Kind {
   std::vector<Case> cases() const override {
     std::vector<Case> all = lb_apply_cases();
     for (Case& one : lb_scope_cases()) all.push_back(std::move(one));
+    for (Case& one : lb_traffic_cases()) all.push_back(std::move(one));
     return all;
   }
 };

@@ -8,9 +8,10 @@ namespace skep::conformance {
 
 const Kind& lb_kind();
 
-// The cases of lb.h that need no traffic, by part of the contract.
+// The cases of lb.h, by part of the contract.
 std::vector<Case> lb_apply_cases();
 std::vector<Case> lb_scope_cases();
+std::vector<Case> lb_traffic_cases();
 
 // An operation of skep.lb/1 by name.
 const host::Operation& lb(std::string_view name);

@@ -10,6 +10,7 @@
 
 #include "sdk/conformance/namespaces.hpp"
 #include "sdk/conformance/network/probe.hpp"
+#include "sdk/conformance/network/traffic.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -33,21 +34,9 @@ json handle_of(const Object& object, const std::string& operation) {
   return found == object.replies.end() ? json() : found->second.value("handle", json());
 }
 
-// Address number `host` in the subnet of a create request.
-std::string host_address(const json& create, size_t host) {
-  const std::string subnet = create.at("subnet");
-  return fmt::format("{}.{}", subnet.substr(0, subnet.rfind('.')), host);
-}
-
 std::string host_cidr(const json& create, size_t host) {
   const std::string subnet = create.at("subnet");
   return host_address(create, host) + subnet.substr(subnet.find('/'));
-}
-
-json with_tunnel(json create, int number) {
-  create.emplace("gateway", host_address(create, 1));
-  create["tunnel"] = {{"id", 4096 + number}, {"port", 4789}, {"local", "127.0.0.1"}};
-  return create;
 }
 
 // A full set of one entry for each of a global network's sets.
@@ -195,8 +184,8 @@ class NetworkKind : public Kind {
 
   std::vector<Case> cases() const override {
     std::vector<Case> all;
-    for (std::vector<Case> part :
-         {network_endpoint_cases(), network_traffic_cases(), network_restart_cases()}) {
+    for (std::vector<Case> part : {network_endpoint_cases(), network_traffic_cases(),
+                                   network_restart_cases(), network_global_cases()}) {
       std::ranges::move(part, std::back_inserter(all));
     }
     return all;
@@ -229,6 +218,17 @@ json network_request(const Run& run, int number, int prefix) {
   return request;
 }
 
+std::string host_address(const json& create, size_t host) {
+  const std::string subnet = create.at("subnet");
+  return fmt::format("{}.{}", subnet.substr(0, subnet.rfind('.')), host);
+}
+
+json with_tunnel(json create, int number) {
+  create.emplace("gateway", host_address(create, 1));
+  create["tunnel"] = {{"id", 4096 + number}, {"port", 4789}, {"local", "127.0.0.1"}};
+  return create;
+}
+
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix) {
   Net net{network_id(run, number), network_request(run, number, prefix), {}};
   if (is_global(driver)) net.create = with_tunnel(net.create, number);
@@ -244,10 +244,11 @@ json endpoint_request(const Driver& driver, const Net& net, const std::string& n
   return request;
 }
 
-Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name) {
+Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name,
+                               size_t first_host) {
   Endpoint endpoint;
   const size_t others = driver.call(network("list"), json::object()).member("endpoints").size();
-  endpoint.create = endpoint_request(driver, net, name, 2 + others);
+  endpoint.create = endpoint_request(driver, net, name, first_host + others);
   endpoint.id = endpoint.create.at("endpoint");
   const Outcome made = driver.call(network("endpoint_create"), endpoint.create);
   SKEP_TRY(run.ok(made));
@@ -259,8 +260,9 @@ Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const s
   return endpoint;
 }
 
-Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::string& name) {
-  SKEP_TRY_ASSIGN(Endpoint endpoint, make_endpoint(run, driver, net, name));
+Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::string& name,
+                        size_t first_host) {
+  SKEP_TRY_ASSIGN(Endpoint endpoint, make_endpoint(run, driver, net, name, first_host));
   SKEP_TRY(make_netns(endpoint.netns));
   const Outcome joined = driver.call(network("join"), join_request(net, endpoint));
   SKEP_TRY(run.ok(joined));
@@ -340,7 +342,8 @@ std::vector<std::string> interfaces_here() {
 }
 
 bool reaches(const Endpoint& from, const Endpoint& to) {
-  return tcp_echo(from.netns, to.netns, to.address);
+  Result<Servers> server = Servers::listen_at({{to.netns, to.address}}, Transport::tcp);
+  return server && server->call({from.netns, from.address}, to.address, Servers::port);
 }
 
 const Kind& network_kind() {

@@ -7,7 +7,7 @@
 // and further members of create.
 //
 // A global driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its endpoints'
-// addresses. All cases run on one node: traffic between nodes is not tested.
+// addresses. Only global_cases.cpp has a second node.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,6 +25,7 @@ const Kind& network_kind();
 std::vector<Case> network_endpoint_cases();
 std::vector<Case> network_traffic_cases();
 std::vector<Case> network_restart_cases();
+std::vector<Case> network_global_cases();
 
 // An operation of skep.network/1 by name.
 const host::Operation& network(std::string_view name);
@@ -55,13 +56,20 @@ struct Endpoint {
 
 // The request for network number `number`, on a subnet of its own: 10.213.NUMBER.0/PREFIX.
 json network_request(const Run& run, int number, int prefix = 24);
+// The same request for a global driver: with a gateway, and a tunnel that ends at 127.0.0.1.
+json with_tunnel(json create, int number);
+// Address number `host` in the subnet of a create request.
+std::string host_address(const json& create, size_t host);
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix = 24);
 // The request for an endpoint; for a global driver, with the subnet's address number `host`.
 json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host);
-// endpoint_create; `name` is unique within the case.
-Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name);
+// endpoint_create; `name` is unique within the case. A global driver's endpoints get the
+// addresses from number `first_host` on.
+Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name,
+                               size_t first_host = 2);
 // The same, a namespace, and join.
-Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::string& name);
+Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::string& name,
+                        size_t first_host = 2);
 json join_request(const Net& net, const Endpoint& endpoint);
 json named(const Net& net, const Endpoint& endpoint);
 // leave and endpoint_remove for each, then remove.

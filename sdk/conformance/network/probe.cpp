@@ -13,7 +13,6 @@
 #include <netpacket/packet.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/time.h>
 #include <unistd.h>
 
 #include <array>
@@ -24,57 +23,13 @@
 #include <sstream>
 #include <utility>
 
-#include "sdk/conformance/namespaces.hpp"
+#include "sdk/conformance/network/traffic.hpp"
 
 namespace skep::conformance {
 namespace {
 
-constexpr int patience_s = 3;
 constexpr int quiet_ms = 300;  // nothing for so long: nothing is under way any more
 constexpr auto send_interval = std::chrono::milliseconds(5);
-
-sockaddr_in address_of(const std::string& text) {
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  inet_pton(AF_INET, text.c_str(), &address.sin_addr);
-  return address;
-}
-
-class Socket {
- public:
-  explicit Socket(int descriptor = -1) : descriptor_(descriptor) {}
-  ~Socket() {
-    if (descriptor_ >= 0) close(descriptor_);
-  }
-  Socket(const Socket&) = delete;
-  Socket& operator=(const Socket&) = delete;
-  int get() const { return descriptor_; }
-  void set(int descriptor) { descriptor_ = descriptor; }
-  int release() { return std::exchange(descriptor_, -1); }
-
- private:
-  int descriptor_;
-};
-
-Status errno_status(const std::string& what) {
-  return fail(ErrorKind::internal, fmt::format("{}: {}", what, std::strerror(errno)));
-}
-
-// A socket in that namespace, bound to `address` and any port; the port goes into `address`.
-Status bound(const std::string& netns, int type, sockaddr_in& address, Socket& made) {
-  return inside_netns(netns, [&]() -> Status {
-    made.set(socket(AF_INET, type | SOCK_CLOEXEC, 0));
-    const timeval patience{patience_s, 0};
-    setsockopt(made.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-    setsockopt(made.get(), SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
-    auto* const raw = reinterpret_cast<sockaddr*>(&address);
-    socklen_t size = sizeof address;
-    if (bind(made.get(), raw, size) != 0 || getsockname(made.get(), raw, &size) != 0) {
-      return errno_status("binding a socket");
-    }
-    return {};
-  });
-}
 
 std::string mac_text(const sockaddr_ll& link) {
   std::string text;
@@ -180,44 +135,11 @@ std::string default_gateway(const std::string& interface) {
   return {};
 }
 
-bool tcp_echo(const std::string& from_netns, const std::string& to_netns,
-              const std::string& address) {
-  sockaddr_in target = address_of(address);
-  Socket listener;
-  if (!bound(to_netns, SOCK_STREAM, target, listener)) return false;
-  if (listen(listener.get(), 1) != 0) return false;
-  std::thread echo([&listener] {
-    const Socket peer(accept(listener.get(), nullptr, nullptr));
-    char byte = 0;
-    if (peer.get() >= 0 && recv(peer.get(), &byte, 1, 0) == 1) {
-      send(peer.get(), &byte, 1, MSG_NOSIGNAL);
-    }
-  });
-  bool came_back = false;
-  sockaddr_in any = address_of("0.0.0.0");
-  Socket caller;
-  if (bound(from_netns, SOCK_STREAM, any, caller) &&
-      connect(caller.get(), reinterpret_cast<sockaddr*>(&target), sizeof target) == 0) {
-    char byte = 'x';
-    came_back = send(caller.get(), &byte, 1, MSG_NOSIGNAL) == 1 &&
-                recv(caller.get(), &byte, 1, 0) == 1 && byte == 'x';
-  }
-  shutdown(listener.get(), SHUT_RDWR);  // accept() returns
-  echo.join();
-  return came_back;
-}
-
 Result<std::unique_ptr<Flow>> Flow::begin(const std::string& from_netns,
                                           const std::string& to_netns, const std::string& address) {
-  sockaddr_in target = address_of(address);
-  Socket receiver;
-  SKEP_TRY(bound(to_netns, SOCK_DGRAM, target, receiver));
-  sockaddr_in any = address_of("0.0.0.0");
-  Socket sender;
-  SKEP_TRY(bound(from_netns, SOCK_DGRAM, any, sender));
-  if (connect(sender.get(), reinterpret_cast<sockaddr*>(&target), sizeof target) != 0) {
-    SKEP_TRY(errno_status("connecting a socket"));
-  }
+  SKEP_TRY_ASSIGN(Socket receiver, Socket::bound({to_netns, address}, Transport::udp));
+  SKEP_TRY_ASSIGN(Socket sender, Socket::bound({from_netns, "0.0.0.0"}, Transport::udp));
+  SKEP_TRY(sender.connect_to(address, receiver.port()));
   return std::unique_ptr<Flow>(new Flow(sender.release(), receiver.release()));
 }
 

@@ -28,10 +28,6 @@ std::vector<std::string> made_here();
 // The gateway of the default route through `interface`; empty when there is none.
 std::string default_gateway(const std::string& interface);
 
-// A TCP connection from namespace to namespace: connects, sends a byte, and gets it back.
-bool tcp_echo(const std::string& from_netns, const std::string& to_netns,
-              const std::string& address);
-
 // Datagrams from one namespace to another every few milliseconds, counted on arrival.
 class Flow {
  public:

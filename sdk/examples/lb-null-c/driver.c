@@ -441,9 +441,10 @@ static skep_status release(struct driver* self, const cJSON* request, cJSON* rep
 static skep_status capabilities(struct driver* self, const cJSON* request, cJSON* reply,
                                 skep_failure* why) {
   (void)request, (void)why;
-  static const char* const yes[] = {"ingress", "east_west", "ipv6", "draining"};
+  /* A real one adds "ingress" or "east_west", and the kit then sends traffic through it. */
+  static const char* const yes[] = {"ipv6", "draining"};
   static const char* const protocols[] = {"tcp", "udp", "sctp"};
-  for (int i = 0; i < 4; ++i) cJSON_AddTrueToObject(reply, yes[i]);
+  for (int i = 0; i < 2; ++i) cJSON_AddTrueToObject(reply, yes[i]);
   cJSON_AddItemToObject(reply, "protocols", cJSON_CreateStringArray(protocols, 3));
   cJSON_AddNumberToObject(reply, "max_backends", (double)self->max_backends);
   return SKEP_OK;

@@ -45,7 +45,8 @@ class NullBalancer final : public BalancerDriver {
 
   BalancerCapabilities capabilities() override {
     BalancerCapabilities has;
-    has.ingress = has.east_west = has.ipv6 = has.draining = true;
+    // A real one adds `ingress` or `east_west`, and the kit then sends traffic through it.
+    has.ipv6 = has.draining = true;
     has.protocols = {"tcp", "udp", "sctp"};
     has.max_backends = max_backends_;
     return has;

@@ -9,12 +9,17 @@ add_library(wrong_volumes OBJECT volumes.cpp volumes_kept.cpp)
 add_library(wrong_balancer OBJECT balancer.cpp)
 add_library(wrong_networks OBJECT networks.cpp)
 add_library(wrong_containers OBJECT containers.cpp container_watch.cpp execs.cpp images.cpp keeper.cpp)
-foreach(body volumes balancer networks containers)
+add_library(wrong_ebpf OBJECT ebpf.cpp)
+add_library(wrong_vxlan OBJECT vxlan.cpp)
+target_compile_definitions(wrong_ebpf PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:lb-ebpf>")
+target_compile_definitions(wrong_vxlan PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:net-vxlan>")
+foreach(body volumes balancer networks containers ebpf vxlan)
   target_include_directories(wrong_${body} PRIVATE ${CMAKE_SOURCE_DIR})
   target_link_libraries(wrong_${body} PRIVATE skep::sdk nlohmann_json::nlohmann_json)
   target_compile_options(wrong_${body} PRIVATE -O2 -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
 endforeach()
 add_custom_target(wrong_drivers)
+add_dependencies(wrong_drivers lb-ebpf net-vxlan)
 
 # wrong_driver(body mistake [OPEN] [DEFINE MACRO] [LINK OPTION]): OPEN: without the version script.
 function(wrong_driver body mistake)
@@ -33,6 +38,8 @@ function(wrong_driver body mistake)
   set(interfaces_volumes skep.volume/1)
   set(interfaces_balancer skep.lb/1)
   set(interfaces_networks skep.network/1)
+  set(interfaces_ebpf skep.lb/1)
+  set(interfaces_vxlan skep.network/1)
   set(interfaces_containers "skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1")
   set(interfaces "skep.base/1 ${interfaces_${body}}")
   target_compile_definitions(${name} PRIVATE SKEP_WRONG="${mistake}" SKEP_WRONG_ID="wrong-${body}"
@@ -96,6 +103,14 @@ foreach(mistake
     sweeps-what-was-named never-sweeps null-is-a-value ports-are-isolated removes-only-what-it-remembers
     join-always-routes)
   wrong_driver(networks ${mistake})
+endforeach()
+foreach(mistake
+    starves-a-backend draining-is-active never-removes never-cuts never-releases forgets-flows-at-start
+    only-claims-weights second-attach-detaches)
+  wrong_driver(ebpf ${mistake})
+endforeach()
+foreach(mistake never-removes invents-a-fabric adopts-nothing)
+  wrong_driver(vxlan ${mistake})
 endforeach()
 foreach(mistake
     nothing

@@ -10,6 +10,15 @@
 
 namespace wrong_driver {
 
+// The request with every `from` replaced by `to`.
+inline std::string replaced(skep_str request, std::string_view from, std::string_view to) {
+  std::string text(request.ptr == nullptr ? "" : request.ptr, request.len);
+  for (size_t at = 0; (at = text.find(from, at)) != std::string::npos; at += to.size()) {
+    text.replace(at, from.size(), to);
+  }
+  return text;
+}
+
 // A copy of `instance` whose operation `Slot` of `interface` reads every `from` as `to`. There is
 // one such copy in a process; the three texts must be literals.
 template <class Table, skep_call Table::*Slot>
@@ -20,10 +29,7 @@ const skep_instance* rewritten(const skep_instance* instance, const char* interf
   static const Table right = *static_cast<const Table*>(right_interface(instance->self, interface));
   static Table table = right;
   table.*Slot = [](void* self, skep_op* op, skep_str request) {
-    std::string text(request.ptr == nullptr ? "" : request.ptr, request.len);
-    for (size_t at = 0; (at = text.find(old_text, at)) != std::string::npos;) {
-      text.replace(at, old_text.size(), new_text);
-    }
+    const std::string text = replaced(request, old_text, new_text);
     return (right.*Slot)(self, op, {text.data(), text.size()});
   };
   static skep_instance changed;

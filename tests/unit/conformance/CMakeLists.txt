@@ -16,7 +16,7 @@ if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
 else()
   set(fakes wrong_drivers)
   list(APPEND parts loading base requests completion life restart volume create lb network network-restart
-    streams runtime runtime-calls exec runtime-restart runtime-crash rows)
+    traffic streams runtime runtime-calls exec runtime-restart runtime-crash rows)
 endif()
 foreach(name kit wrong_drivers)
   target_link_libraries(conformance_${name}_test PRIVATE skep_conformance skep_test_main)

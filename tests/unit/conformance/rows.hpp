@@ -376,6 +376,28 @@ inline Group traffic_group() {
           {{"networks-ports-are-isolated", {"network.traffic.node"}, {}}}};
 }
 
+// The shipped drivers, tampered with. Each case builds a network, so only those that must fail run.
+inline Group tampered_group() {
+  const auto row = [](std::string fake, std::vector<std::string> must) {
+    return alone(std::move(fake), std::move(must), {}, Mode::process, /*patience_ms=*/0);
+  };
+  return {"",
+          {
+              row("ebpf-starves-a-backend", {"lb.vip.spread", "lb.port.spread"}),
+              row("ebpf-only-claims-weights", {"lb.vip.weights", "lb.port.weights"}),
+              row("ebpf-draining-is-active", {"lb.vip.draining", "lb.port.draining"}),
+              row("ebpf-never-removes", {"lb.vip.removed", "lb.port.removed"}),
+              row("ebpf-never-cuts", {"lb.vip.cut", "lb.port.cut"}),
+              row("ebpf-second-attach-detaches", {"lb.vip.reapply", "lb.port.reapply"}),
+              row("ebpf-forgets-flows-at-start", {"lb.vip.restart", "lb.port.restart"}),
+              row("ebpf-never-releases", {"lb.vip.release", "lb.port.release"}),
+              row("vxlan-never-removes",
+                  {"network.global.peers", "network.global.nodes", "network.global.vips"}),
+              row("vxlan-invents-a-fabric", {"network.global.fabric"}),
+              row("vxlan-adopts-nothing", {"network.global.restart"}),
+          }};
+}
+
 inline Group network_restart_group() {
   constexpr const char* all = "network.restart.*";
   return {"network.restart.*",
@@ -561,6 +583,7 @@ inline std::vector<Group> all_groups() {
       balancer_restart_group(),
       network_group(),
       traffic_group(),
+      tampered_group(),
       network_restart_group(),
       stream_group(),
       made_group(),
@@ -574,14 +597,14 @@ inline std::vector<Group> all_groups() {
   };
 }
 
-// Cases that no fake fails, with the reason; none at present.
+// Cases that no fake fails, with the reason.
 struct Exception {
   std::string cases;  // glob
   std::string reason;
 };
 
 inline std::vector<Exception> exceptions() {
-  return {};
+  return {{"lb.*.source", "the test of docs/drivers/balancer.md fails it, by masquerading"}};
 }
 
 }  // namespace skep::conformance::test

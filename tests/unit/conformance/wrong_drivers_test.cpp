@@ -214,6 +214,9 @@ TEST_CASE("mistakes of networks are caught", "[network]") {
   check_network_group(network_group());
   check_network_group(traffic_group());
 }
+TEST_CASE("mistakes that only traffic shows are caught", "[traffic]") {
+  check_network_group(tampered_group());
+}
 TEST_CASE("mistakes of networks around restarts are caught", "[network-restart]") {
   check_network_group(network_restart_group());
 }

@@ -1,0 +1,326 @@
+// Connections through a balancer: which backend they reach, and which changes they survive.
+//
+// Each case is written once and runs on both testbeds (testbed.hpp), as lb.vip.* and lb.port.*,
+// with TCP and UDP as far as the driver has them. Nothing waits for a change to settle: it must be
+// in force when apply returns.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <numeric>
+
+#include "sdk/conformance/lb/lb_kind.hpp"
+#include "sdk/conformance/lb/testbed.hpp"
+#include "sdk/conformance/network/wiring.hpp"
+
+namespace skep::conformance {
+namespace {
+
+// The tolerance is six standard deviations for a driver that chooses at random.
+constexpr int spread_flows = 300;
+constexpr int spread_tolerance = 50;
+// So many flows miss one of three backends once in ten million times.
+constexpr int sample_flows = 40;
+// These cases don't measure speed. The first apply may load kernel modules, on an emulated CPU.
+constexpr int64_t traffic_apply_ms = 30'000;
+constexpr int traffic_limit_s = 180;
+
+// A driver with one service on a testbed.
+class TrafficRun {
+ public:
+  TrafficRun(Run& run, Driver& driver, Testbed bed)
+      : run_(run), driver_(driver), bed_(std::move(bed)) {}
+
+  Status begin(const json& protocols) {
+    for (const std::string name : protocols) {
+      if (name != "tcp" && name != "udp") continue;
+      const Transport transport = name == "tcp" ? Transport::tcp : Transport::udp;
+      SKEP_TRY_ASSIGN(servers_[name], Servers::listen_at(bed_.backends, transport));
+    }
+    if (servers_.empty()) return run_.skip("the kit sends only TCP and UDP");
+    return tell_everything();
+  }
+
+  Outcome end() { return driver_.call(lb("release"), {{"scope", bed_.scope}}); }
+
+  Status spread() { return check_shares({1, 1, 1}); }
+
+  Status weights() {
+    bed_.service["policy"] = "wrr";
+    backends()[2]["weight"] = 8;
+    SKEP_TRY(apply(generation_));
+    return check_shares({1, 1, 8});
+  }
+
+  Status source() {
+    SKEP_TRY(hold_flows());
+    for (const auto& [protocol, flow] : held_) {
+      SKEP_TRY(run_.that(flow.source == bed_.client.address,
+                         protocol + " from the client's address " + bed_.client.address,
+                         "from " + flow.source));
+    }
+    return {};
+  }
+
+  Status removed() {
+    SKEP_TRY(hold_flows());
+    run_.when("the first backend was removed");
+    take_first_backend();
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(check_first_is_avoided());
+    SKEP_TRY(check_held_flows());
+    run_.when("the service was removed");
+    SKEP_TRY(apply(generation_, {{"remove", {bed_.service.at("service")}}}));
+    return check_closed();
+  }
+
+  Status draining() {
+    SKEP_TRY(hold_flows());
+    run_.when("the first backend is draining");
+    backends()[0]["state"] = "draining";
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(check_first_is_avoided());
+    return check_held_flows();
+  }
+
+  // As a host does it: the backend is removed first.
+  Status cut() {
+    SKEP_TRY(hold_flows());
+    run_.when("the first backend was removed and cut");
+    const json request{{"scope", bed_.scope}, {"task", backends()[0].at("task")}};
+    const std::map<std::string, Conversation> doomed = take_first_backend();
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(run_.ok(driver_.call(lb("cut"), request)));
+    SKEP_TRY(check_held_flows());
+    for (const auto& [protocol, flow] : doomed) {
+      SKEP_TRY(run_.that(!flow.exchange(packet_silence), "the end of its " + protocol + " flows",
+                         "the backend still answers"));
+    }
+    return {};
+  }
+
+  Status reapplied() {
+    SKEP_TRY(hold_flows());
+    run_.when("the service was upserted unchanged");
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(check_held_flows());
+    run_.when("fabric, endpoints and the full state were sent again");
+    SKEP_TRY(tell_everything());
+    SKEP_TRY(check_held_flows());
+    const Outcome checked = driver_.call(lb("check"), {{"scope", bed_.scope}});
+    return run_.that(checked.member("drift") == json::array(), "no drift while traffic flows",
+                     described(checked), checked);
+  }
+
+  Status restarted() {
+    SKEP_TRY(hold_flows());
+    run_.when("no driver is running");
+    if (driver_.mode() == Mode::process) driver_.kill();
+    driver_.drop();
+    SKEP_TRY(check_held_flows());
+    run_.when("the next driver has not had the full state yet");
+    SKEP_TRY(driver_.load());
+    SKEP_TRY(run_.ok(driver_.configure()));
+    SKEP_TRY(run_.ok(driver_.restore_done({bed_.scope})));
+    SKEP_TRY(driver_.until_ready());
+    SKEP_TRY(hold_flows());
+    run_.when("the next driver has had a full state without the first backend");
+    take_first_backend();
+    SKEP_TRY(tell_everything());
+    SKEP_TRY(check_held_flows());
+    return check_first_is_avoided();
+  }
+
+  Status released() {
+    SKEP_TRY(hold_flows());
+    run_.when("the scope was released");
+    SKEP_TRY(run_.ok(end()));
+    SKEP_TRY(check_closed());
+    run_.when("the scope was set up again after its release");
+    SKEP_TRY(tell_everything());
+    return hold_flows();
+  }
+
+ private:
+  json& backends() { return bed_.service["backends"]; }
+
+  // Takes it out of the service and its flows out of `held_`. Returns one flow of each protocol.
+  std::map<std::string, Conversation> take_first_backend() {
+    backends().erase(0);
+    std::map<std::string, Conversation> taken;
+    for (auto& [protocol, flow] : held_) {
+      if (flow.server == 0) taken[protocol] = std::move(flow);
+    }
+    std::erase_if(held_, [](const auto& entry) { return entry.second.server == 0; });
+    return taken;
+  }
+
+  Status apply(int64_t base) { return apply(base, {{"upsert", json::array({bed_.service})}}); }
+  Status apply(int64_t base, json change) {
+    change.update(
+        {{"scope", bed_.scope}, {"base_generation", base}, {"generation", ++generation_}});
+    return run_.ok(driver_.call(lb("apply"), change, {traffic_apply_ms, {}}));
+  }
+
+  Status tell_everything() {
+    if (!bed_.fabric.is_null()) {
+      const json request{{"scope", bed_.scope}, {"fabric", bed_.fabric}};
+      SKEP_TRY(run_.ok(driver_.call(lb("fabric_set"), request)));
+    }
+    for (const json& endpoint : bed_.endpoints) {
+      SKEP_TRY(run_.ok(driver_.call(lb("endpoint_attach"), endpoint)));
+    }
+    return apply(0);
+  }
+
+  std::string flow_text(const std::string& protocol) const {
+    return fmt::format("{} flow to {}:{}", protocol, bed_.address, bed_.port);
+  }
+
+  Result<Conversation> open(const std::string& protocol) {
+    Result<Conversation> flow = servers_.at(protocol).call(bed_.client, bed_.address, bed_.port);
+    SKEP_TRY(run_.that(flow.has_value(), "a backend answers a new " + flow_text(protocol),
+                       flow ? "" : flow.error().message));
+    return flow;
+  }
+
+  // How many of `flows` new flows each backend gets.
+  Result<std::vector<int>> tally(const std::string& protocol, int flows) {
+    std::vector<int> counts(bed_.backends.size());
+    for (int i = 0; i < flows; ++i) {
+      SKEP_TRY_ASSIGN(const Conversation flow, open(protocol));
+      ++counts[flow.server];
+    }
+    return counts;
+  }
+
+  Status hold_flows() {
+    for (const auto& [protocol, servers] : servers_) {
+      for (int i = 0; i < sample_flows; ++i) {
+        SKEP_TRY_ASSIGN(Conversation flow, open(protocol));
+        held_.emplace(protocol, std::move(flow));
+      }
+    }
+    return {};
+  }
+
+  Status check_held_flows() {
+    for (const auto& [protocol, flow] : held_) {
+      const Status answered = flow.exchange();
+      SKEP_TRY(run_.that(answered.has_value(),
+                         fmt::format("an open {} stays with its backend {}", flow_text(protocol),
+                                     bed_.backends[flow.server].address),
+                         answered ? "" : answered.error().message));
+    }
+    return {};
+  }
+
+  Status check_shares(std::vector<int> shares) {
+    const int sum = std::accumulate(shares.begin(), shares.end(), 0);
+    for (int& share : shares) share = share * spread_flows / sum;
+    const auto close = [](int count, int share) {
+      return std::abs(count - share) <= spread_tolerance;
+    };
+    for (const auto& [protocol, servers] : servers_) {
+      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, spread_flows));
+      SKEP_TRY(run_.that(
+          std::ranges::equal(counts, shares, close),
+          fmt::format("the backends get about {} {} flows", fmt::join(shares, ", "), protocol),
+          fmt::format("they got {}", fmt::join(counts, ", "))));
+    }
+    return {};
+  }
+
+  Status check_first_is_avoided() {
+    for (const auto& [protocol, servers] : servers_) {
+      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, sample_flows));
+      SKEP_TRY(run_.that(counts[0] == 0, "that backend gets no new " + flow_text(protocol),
+                         fmt::format("it got {} of {}", counts[0], sample_flows)));
+    }
+    return {};
+  }
+
+  Status check_closed() {
+    for (auto& [protocol, servers] : servers_) {
+      SKEP_TRY(run_.that(!servers.call(bed_.client, bed_.address, bed_.port, packet_silence),
+                         "no backend answers a new " + flow_text(protocol), "one did"));
+    }
+    return {};
+  }
+
+  Run& run_;
+  Driver& driver_;
+  Testbed bed_;
+  int64_t generation_ = 0;
+  std::map<std::string, Servers> servers_;         // by protocol
+  std::multimap<std::string, Conversation> held_;  // open flows, by protocol
+};
+
+struct TrafficPath {
+  const char* name;
+  const char* capability;
+  Result<Testbed> (*build)(const Run&, const json&);
+};
+
+struct TrafficCase {
+  const char* name;
+  Status (TrafficRun::*check)();
+  Rule upheld;
+  const char* capability = nullptr;
+};
+
+constexpr TrafficPath traffic_paths[] = {{"vip", "east_west", virtual_ip_testbed},
+                                         {"port", "ingress", published_port_testbed}};
+
+constexpr TrafficCase traffic_table[] = {
+    {"spread", &TrafficRun::spread, {"lb.h apply", "new flows are spread evenly"}},
+    {"weights", &TrafficRun::weights, {"lb.h weights", "flows are shared by weight"}, "weights"},
+    {"source",
+     &TrafficRun::source,
+     {"lb.h keep_source", "backends see the client's address"},
+     "keep_source"},
+    {"removed", &TrafficRun::removed, {"lb.h apply", "what is removed gets no new flow"}},
+    {"draining",
+     &TrafficRun::draining,
+     {"lb.h draining", "a draining backend keeps its flows and gets no new one"},
+     "draining"},
+    {"cut", &TrafficRun::cut, {"lb.h cut", "the flows of one backend end, and no others"}},
+    {"reapply", &TrafficRun::reapplied, {"lb.h apply", "unchanged entries keep their flows"}},
+    {"restart", &TrafficRun::restarted, {"lb.h restart", "flows outlive the driver"}},
+    {"release", &TrafficRun::released, {"lb.h release", "a released scope balances nothing"}},
+};
+
+Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  const Outcome capabilities = driver->call(base("capabilities"), json::object());
+  SKEP_TRY(run.ok(capabilities));
+  for (const char* const needed : {path.capability, one.capability}) {
+    if (needed == nullptr || capabilities.reply.value(needed, false)) continue;
+    return run.skip(fmt::format("the driver lacks the capability {}", needed));
+  }
+  SKEP_TRY(wiring_possible(run));
+  SKEP_TRY_ASSIGN(Testbed bed, path.build(run, capabilities.reply));
+  TrafficRun traffic(run, *driver, std::move(bed));
+  SKEP_TRY(traffic.begin(capabilities.member("protocols")));
+  SKEP_TRY((traffic.*one.check)());
+  return run.ok(traffic.end());
+}
+
+}  // namespace
+
+std::vector<Case> lb_traffic_cases() {
+  std::vector<Case> all;
+  for (const TrafficPath& path : traffic_paths) {
+    for (const TrafficCase& one : traffic_table) {
+      all.push_back({fmt::format("lb.{}.{}", path.name, one.name),
+                     std::string(one.upheld.sentence),
+                     {one.upheld},
+                     [path, one](Run& run) { return run_traffic(run, path, one); }});
+      all.back().limit_s = traffic_limit_s;
+    }
+  }
+  return all;
+}
+
+}  // namespace skep::conformance

@@ -1,0 +1,207 @@
+// A global network across two nodes, each with an instance of the driver and one endpoint.
+//
+// The near node is the case's own namespace. The far one is the neighbour on its uplink, and its
+// driver runs in a helper process in both modes. Every case begins with a network that works, and
+// changes something on the near node.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sdk/conformance/network/network_kind.hpp"
+#include "sdk/conformance/network/wiring.hpp"
+
+namespace skep::conformance {
+namespace {
+
+struct GlobalNode {
+  Driver& driver;
+  std::string name;
+  std::string address;
+  Net net = {};
+  Endpoint endpoint = {};
+
+  Station station() const { return {endpoint.netns, endpoint.address}; }
+  json as_node() const { return {{"node", name}, {"address", address}}; }
+  json as_peer() const {
+    return {{"endpoint", endpoint.id},
+            {"address", endpoint.address},
+            {"mac", endpoint.mac},
+            {"node_address", address}};
+  }
+  Outcome apply(std::string_view set, int64_t base, int64_t generation,
+                const std::vector<json>& upsert, const std::vector<std::string>& remove = {}) {
+    json request{{"base_generation", base},
+                 {"generation", generation},
+                 {"upsert", upsert},
+                 {"remove", remove}};
+    if (set != "nodes_apply") request["network"] = net.id;
+    return driver.call(network(set), request);
+  }
+};
+
+using GlobalCase = Status (*)(Run&, GlobalNode& near, GlobalNode& far);
+
+Status join_network(Run& run, GlobalNode& node, size_t host) {
+  node.net.create = with_tunnel(network_request(run, 0), 0);
+  node.net.create["tunnel"]["local"] = node.address;
+  node.net.id = node.net.create.at("network");
+  const Outcome made = node.driver.call(network("create"), node.net.create);
+  SKEP_TRY(run.ok(made));
+  node.net.handle = made.member("handle");
+  SKEP_TRY_ASSIGN(node.endpoint, attach(run, node.driver, node.net, node.name, host));
+  return {};
+}
+
+Status introduce(Run& run, GlobalNode& node, const GlobalNode& other, int64_t generation) {
+  SKEP_TRY(run.ok(node.apply("nodes_apply", 0, generation, {node.as_node(), other.as_node()})));
+  return run.ok(node.apply("peers_apply", 0, generation, json::array({other.as_peer()})));
+}
+
+Status check_reached(Run& run, const GlobalNode& from, const GlobalNode& to) {
+  for (const Transport transport : {Transport::tcp, Transport::udp}) {
+    SKEP_TRY_ASSIGN(Servers server, Servers::listen_at({to.station()}, transport));
+    const auto called = server.call(from.station(), to.endpoint.address, Servers::port);
+    SKEP_TRY(run.that(called && called->source == from.endpoint.address,
+                      fmt::format("{} reaches {} on the other node by TCP and UDP",
+                                  from.endpoint.address, to.endpoint.address),
+                      called ? "it came from " + called->source : called.error().message));
+  }
+  return {};
+}
+
+Status check_unreached(Run& run, const GlobalNode& from, const GlobalNode& to) {
+  SKEP_TRY_ASSIGN(Servers server, Servers::listen_at({to.station()}, Transport::tcp));
+  return run.that(!server.call(from.station(), to.endpoint.address, Servers::port, packet_silence),
+                  "no connection between the nodes' endpoints", "a connection");
+}
+
+Status peers_come_and_go(Run& run, GlobalNode& near, GlobalNode& far) {
+  run.when("a peer was removed with a generation that is not newer, and with a wrong base");
+  SKEP_TRY(run.ok(near.apply("peers_apply", 0, 1, {})));
+  SKEP_TRY(
+      run.fails(near.apply("peers_apply", 7, 8, {}, {far.endpoint.id}), {SKEP_E_PRECONDITION}));
+  SKEP_TRY(check_reached(run, far, near));
+  run.when("the address passed from a removed peer to an upserted one");
+  json successor = far.as_peer();
+  successor["endpoint"] = "successor";
+  SKEP_TRY(run.ok(near.apply("peers_apply", 1, 2, json::array({successor}), {far.endpoint.id})));
+  SKEP_TRY(check_reached(run, near, far));
+  run.when("the peer was removed");
+  SKEP_TRY(run.ok(near.apply("peers_apply", 2, 3, {}, {"successor"})));
+  return check_unreached(run, near, far);
+}
+
+Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
+  run.when("the sender's node was removed by nodes_apply");
+  SKEP_TRY(run.ok(near.apply("nodes_apply", 1, 2, {}, {far.name})));
+  SKEP_TRY(check_unreached(run, far, near));
+  run.when("the node was added again");
+  SKEP_TRY(run.ok(near.apply("nodes_apply", 2, 3, json::array({far.as_node()}))));
+  return check_reached(run, far, near);
+}
+
+// A refusal also shows that ARP was answered.
+Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
+  const std::string vip = host_address(near.net.create, 100);
+  const auto refuses = [&](std::chrono::milliseconds patience) {
+    const auto called = Servers().call(near.station(), vip, Servers::port, patience);
+    return !called && called.error().kind == ErrorKind::unavailable;
+  };
+  const json entry{{"service", "web"}, {"address", vip}};
+  SKEP_TRY(run.ok(near.apply("vips_apply", 0, 1, json::array({entry}))));
+  SKEP_TRY(run.that(refuses(packet_patience), vip + " refuses a connection", "no refusal"));
+  SKEP_TRY(run.ok(near.apply("vips_apply", 1, 2, {}, {"web"})));
+  return run.that(!refuses(packet_silence), "no answer from a removed virtual IP", "a refusal");
+}
+
+Status check_fabric(Run& run, GlobalNode& node, const std::string& id) {
+  const Outcome fabric = node.driver.call(network("fabric"), {{"network", id}});
+  SKEP_TRY(run.ok(fabric));
+  SKEP_TRY(run.that(fabric.text("address") == node.address, "the address " + node.address,
+                    described(fabric), fabric));
+  return inside_netns(fabric.reply.value("netns", node_netns), [&] {
+    return run.that(std::ranges::count(interfaces_here(), fabric.text("device")) == 1,
+                    "a device that exists in that namespace", described(fabric), fabric);
+  });
+}
+
+Status fabrics_exist(Run& run, GlobalNode& near, GlobalNode&) {
+  SKEP_TRY(check_fabric(run, near, near.net.id));
+  json ingress = with_tunnel(network_request(run, 1), 1);
+  ingress["ingress"] = true;
+  ingress["tunnel"] = {{"id", 0}, {"port", 4790}, {"local", near.address}};
+  const json of_ingress{{"network", ingress.at("network")}};
+  SKEP_TRY(run.ok(near.driver.call(network("create"), ingress)));
+  SKEP_TRY(check_fabric(run, near, ingress.at("network")));
+  SKEP_TRY(run.ok(near.driver.call(network("remove"), of_ingress)));
+  return run.fails(near.driver.call(network("fabric"), of_ingress), {SKEP_E_NOTFOUND});
+}
+
+Status entries_outlive_the_driver(Run& run, GlobalNode& near, GlobalNode& far) {
+  run.when("the driver was killed and restored, and no set has come yet");
+  SKEP_TRY(restart(run, near.driver, {near.net}, {near.endpoint}));
+  SKEP_TRY(run.ok(near.driver.call(network("create"), near.net.create)));
+  SKEP_TRY(check_reached(run, near, far));
+  run.when("the first full set after the restart lacks the peer");
+  SKEP_TRY(run.ok(near.apply("peers_apply", 0, 2, {})));
+  SKEP_TRY(check_unreached(run, near, far));
+  run.when("the full sets have the peer again");
+  SKEP_TRY(introduce(run, near, far, 3));
+  return check_reached(run, near, far);
+}
+
+Status on_two_nodes(Run& run, GlobalCase check) {
+  SKEP_TRY(wiring_possible(run));
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (!is_global(*driver)) return run.skip("the driver's networks are local");
+  SKEP_TRY_ASSIGN(const Station neighbour, connect_neighbour(run));
+  Plugin far_plugin = run.plugin();
+  SKEP_TRY_ASSIGN(far_plugin.host_program, host_program_in(run, neighbour.netns));
+  std::vector<Observation> unreported;  // the near driver gets the same calls
+  Driver far_driver(far_plugin, Mode::process, run.scratch() + "/far", unreported);
+  SKEP_TRY(far_driver.start());
+
+  GlobalNode near{*driver, "near", node_address};
+  GlobalNode far{far_driver, "far", neighbour.address};
+  SKEP_TRY(join_network(run, near, 2));
+  SKEP_TRY(join_network(run, far, 3));
+  SKEP_TRY(introduce(run, near, far, 1));
+  SKEP_TRY(introduce(run, far, near, 1));
+  SKEP_TRY(check_reached(run, near, far));
+  return check(run, near, far);
+}
+
+Case global_case(const std::string& name, Rule upheld, GlobalCase check) {
+  return {"network.global." + name, std::string(upheld.sentence), {upheld}, [check](Run& run) {
+            return on_two_nodes(run, check);
+          }};
+}
+
+}  // namespace
+
+std::vector<Case> network_global_cases() {
+  Case restarted = global_case(
+      "restart", {"network.h sets", "after a restart the entries stay until a full set comes"},
+      entries_outlive_the_driver);
+  restarted.process_only = true;
+  return {
+      global_case(
+          "peers",
+          {"network.h peers_apply", "an endpoint on another node is reached while it is a peer"},
+          peers_come_and_go),
+      global_case("nodes",
+                  {"network.h nodes_apply", "only the cluster's nodes may send into the tunnels"},
+                  only_nodes_may_send),
+      global_case(
+          "vips",
+          {"network.h vips_apply", "a virtual IP refuses the connections that no balancer took"},
+          virtual_ips_refuse),
+      global_case("fabric",
+                  {"network.h fabric", "the fabric is a device of this node, with its address"},
+                  fabrics_exist),
+      restarted,
+  };
+}
+
+}  // namespace skep::conformance

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# lb-ipvs passes the conformance kit in a guest kernel that has IPVS. The guest's processor may be emulated, so the
+# profile skips the case that measures speed.
+# SPDX-License-Identifier: Apache-2.0
+source "$(dirname "$0")/../integration/lib.sh"
+# Loading these on demand would count against the deadline of the first apply.
+modules='ip_vs_wrr nf_tables nft_chain_nat nft_nat nft_ct nft_meta_bridge'
+exec "$tree/tests/vm/run" --timeout 1100 sh -c "modprobe -a $modules"' && exec "$@"' - \
+  "${SKEP%/*}/skep-plugin-test" "${SKEP%/*}/../lib/skep/plugins/lb-ipvs.so" \
+  --scratch /var/tmp --profile "$tree/tests/endurance/ipvs_profile.json" "$@"

@@ -1,0 +1,51 @@
+// lb-ebpf with one mistake, for the kit's traffic cases. The texts that it misreads are those of
+// the kit's testbeds (sdk/conformance/lb/testbed.cpp).
+// SPDX-License-Identifier: Apache-2.0
+#include <set>
+
+#include "skep/lb.h"
+#include "tests/fakes/wrong/tampered.hpp"
+
+namespace wrong_driver {
+
+const char* const interfaces = SKEP_BASE_1 " " SKEP_LB_1;
+const char* const config_schema = R"({"type": "object"})";
+
+const skep_instance* make(const skep_host* host) {
+  const skep_instance* const instance = Tampered::load(host);
+  if (instance == nullptr) return nullptr;
+  constexpr auto misapply = Tampered::misread<skep_lb_1, &skep_lb_1::apply>;
+  if (wrong("starves-a-backend"))
+    misapply(SKEP_LB_1, R"("task-13")", R"("task-13","state":"draining")");
+  if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "active");
+  if (wrong("never-removes")) misapply(SKEP_LB_1, "remove", "ignored");
+  if (wrong("never-cuts")) {
+    // The removal before the cut would end the flows too, so it is taken for a repetition.
+    misapply(SKEP_LB_1, R"("generation":2)", R"("generation":1)");
+    Tampered::pretend<skep_lb_1, &skep_lb_1::cut>(SKEP_LB_1, R"({"cut": 0})");
+  }
+  if (wrong("never-releases")) Tampered::pretend<skep_lb_1, &skep_lb_1::release>(SKEP_LB_1, "{}");
+  if (wrong("forgets-flows-at-start")) {
+    Tampered::misread<skep_base_1, &skep_base_1::restore_done>(SKEP_BASE_1, R"("ids")",
+                                                               R"("ids":[],"ignored")");
+  }
+  if (wrong("only-claims-weights")) {
+    misapply(SKEP_LB_1, "weight", "ignored");
+    misapply(SKEP_LB_1, "wrr", "maglev");
+    Tampered::pretend<skep_base_1, &skep_base_1::capabilities>(SKEP_BASE_1, R"({
+      "ingress": true, "east_west": true, "needs_fabric": true, "protocols": ["udp"],
+      "weights": true})");
+  }
+  if (wrong("second-attach-detaches")) {
+    static const skep_lb_1 right = Tampered::table<skep_lb_1>(SKEP_LB_1);
+    Tampered::table<skep_lb_1>(SKEP_LB_1).endpoint_attach = [](void* self, skep_op* op,
+                                                               skep_str request) {
+      static std::set<std::string> seen;
+      const bool first = seen.emplace(request.ptr, request.len).second;
+      return (first ? right.endpoint_attach : right.endpoint_detach)(self, op, request);
+    };
+  }
+  return instance;
+}
+
+}  // namespace wrong_driver
