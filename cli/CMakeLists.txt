@@ -16,10 +16,10 @@ skep_library(skep_engine_client SOURCES engine_client.cpp
 skep_library(skep_cli_outcome SOURCES outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
 
 skep_library(skep_playground
-  SOURCES playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp
+  SOURCES playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp playground/forward.cpp
     playground/image_builder.cpp playground/install.cpp playground/layout.cpp playground/network.cpp
     playground/node.cpp playground/node_config.cpp playground/node_init.cpp
-    playground/playground.cpp playground/process.cpp playground/registry.cpp
+    playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
   LINK skep_model skep_engine_client
   PRIVATE_LINK skep_cli_outcome CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)
@@ -53,7 +53,7 @@ skep_library(skep_cli_commands
   SOURCES clock.cpp converge.cpp daemon.cpp hijacked_connection.cpp registry_login.cpp terminal.cpp
     commands/container_options.cpp commands/containers.cpp commands/events.cpp
     commands/exec.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp
-    commands/endpoint_options.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp
+    commands/endpoint_options.cpp commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp
     commands/mount_option.cpp commands/service_edit.cpp commands/service_options.cpp
     commands/service_pretty.cpp commands/plugin.cpp commands/plugin_inspect.cpp
     commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp

@@ -21,6 +21,7 @@
 #include "daemon/advertise.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/docker_plugins.hpp"
 #include "daemon/drivers/plugin_log.hpp"
 #include "daemon/node_name.hpp"
 #include "daemon/transport/address.hpp"
@@ -112,9 +113,11 @@ std::string Node::path(std::string_view name) const {
 asio::awaitable<Status> Node::start() {
   SKEP_CO_TRY_ASSIGN(name_, lasting_name(path("node-name"), hostname_));
   SKEP_CO_TRY(co_await start_drivers());
+  co_await discover_volume_plugins();
   SKEP_CO_TRY(co_await start_agent());
   SKEP_CO_TRY(co_await come_back());
   asio::co_spawn(loop_, keep_probing(), asio::detached);
+  asio::co_spawn(loop_, keep_discovering(), asio::detached);
   asio::co_spawn(loop_, keep_role(), asio::detached);
   asio::co_spawn(loop_, keep_lock(), asio::detached);
   co_return Status{};
@@ -130,7 +133,15 @@ asio::awaitable<Status> Node::start_drivers() {
   place.helper = sibling_program("skep-plugin-host");
   SKEP_CO_TRY_ASSIGN(place.log_level, drivers::log_level_of(config_.log_level));
   drivers::DriverSetOptions options;
-  options.lb = config_.lb;
+  options.lb = config_.balancers;
+  options.fresh_lb = [this] {
+    return base::load_config(config_.path).map([](const auto& now) { return now.balancers; });
+  };
+  options.swap_lb = [this]() -> asio::awaitable<Status> {
+    const Status swapped = co_await agent_->swap_balancer();
+    describe_again();
+    co_return swapped;
+  };
   // Later, because whoever tells is in the middle of it.
   options.changed = [this] {
     asio::post(loop_, [this] {
@@ -149,10 +160,21 @@ asio::awaitable<Status> Node::start_drivers() {
   co_return Status{};
 }
 
+drivers::PluginConfig Node::bridge_to(const std::string& name, const base::Config& config) {
+  const auto own = config.volume_drivers.find(name);
+  base::PluginSection section;
+  section.name = name;
+  section.path = std::string(drivers::docker_volume_bridge) + ".so";
+  section.config_json = drivers::bridge_config(
+      name, config.volume_driver_dirs, own == config.volume_drivers.end() ? "{}" : own->second);
+  return plugin_config(section);
+}
+
 Result<drivers::PluginConfig> Node::fresh_config(const std::string& name) const {
   SKEP_TRY_ASSIGN(const base::Config now, base::load_config(config_.path));
   const auto section = now.plugins.find(name);
   if (section != now.plugins.end()) return plugin_config(section->second);
+  if (docker_plugins_.contains(name)) return bridge_to(name, now);
   return fail(ErrorKind::conflict, "plugin " + name + " is not in " +
                                        (now.path.empty() ? "the configuration" : now.path) +
                                        " any more: taking it away needs a restart of skepd");
@@ -185,7 +207,7 @@ asio::awaitable<Result<agent::NetworkDrivers>> Node::network_drivers() {
                    "[plugins.net-bridge]");
   }
   co_return agent::NetworkDrivers{*local, overlay, resolver_.get(),
-                                  [this] { return drivers_->lb(); }};
+                                  [this] { return drivers_->lb(); }, drivers_->balancers()};
 }
 
 asio::awaitable<Status> Node::start_agent() {
@@ -200,7 +222,8 @@ asio::awaitable<Status> Node::start_agent() {
   options.description_changed = [this] { describe_again(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
-    volumes.push_back({model::volume_driver_name(member.id), member.name, member.driver});
+    const std::string& name = member.id == drivers::docker_volume_bridge ? member.name : member.id;
+    volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
   }
   agent_ =
       std::make_unique<agent::Agent>(loop_.get_executor(), *runtime, networks, std::move(volumes),
@@ -465,6 +488,10 @@ model::NodeDescription Node::description() const {
       if (interface == "skep.runtime/1") has_runtime = true;
       if (interface.starts_with("skep.network/")) plugins.push_back({"Network", state.id});
       if (!interface.starts_with("skep.volume/")) continue;
+      if (state.id == drivers::docker_volume_bridge) {
+        if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
+        continue;
+      }
       // A user may name it either way.
       plugins.push_back({"Volume", model::volume_driver_name(state.id)});
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
@@ -518,6 +545,7 @@ agent::SessionEvents Node::session_events() {
   agent::SessionEvents events;
   events.on_assignments = [this](const agent::AssignmentSet& wanted) { agent_->assign(wanted); };
   events.on_networks = [this](const agent::NetworkNews& news) { agent_->take(news); };
+  events.check_networks = [this] { return agent_->check_networks(); };
   events.on_node = [this](const model::Node& row) {
     row_ = row;
     role_bell_.cancel();

@@ -26,6 +26,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -88,6 +89,7 @@ class Node final : public manager::Control {
   asio::awaitable<Status> remove_service(model::ServiceId id) override;
   asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override;
   asio::awaitable<Status> remove_network(model::NetworkId id) override;
+  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;
 
@@ -99,6 +101,10 @@ class Node final : public manager::Control {
   std::string path(std::string_view name) const;
   asio::awaitable<Status> start_drivers();
   Result<drivers::PluginConfig> fresh_config(const std::string& name) const;
+  // The driver for the Docker volume plugin `name`.
+  static drivers::PluginConfig bridge_to(const std::string& name, const base::Config& config);
+  asio::awaitable<void> discover_volume_plugins();
+  asio::awaitable<void> keep_discovering();
   model::NodeDescription description() const;
   void describe_again();
   asio::awaitable<Status> start_agent();
@@ -171,6 +177,7 @@ class Node final : public manager::Control {
   std::string hostname_;  // as people see it now
   std::string name_;      // by which drivers know this node, see node_name.hpp
   std::unique_ptr<drivers::DriverSet> drivers_;
+  std::set<std::string> docker_plugins_;     // the names found so far
   std::unique_ptr<dns::Resolver> resolver_;  // null without an overlay driver
   std::string overlay_driver_;               // its plugin's id
   std::unique_ptr<agent::Agent> agent_;

@@ -166,6 +166,12 @@ asio::awaitable<Status> Node::remove_network(model::NetworkId id) {
   co_return Status{};
 }
 
+asio::awaitable<Result<netcheck::Reports>> Node::check_networks(netcheck::NodeChoice nodes) {
+  if (manager_) co_return co_await manager_->check_networks(std::move(nodes));
+  netcheck::NodeReport own = co_await agent_->check_networks();
+  co_return netcheck::Reports{std::move(own)};
+}
+
 uint64_t Node::subscribe(std::function<void(const ClusterEvent&)> sink) {
   sinks_[++last_sink_] = std::move(sink);
   return last_sink_;

@@ -68,6 +68,13 @@ Result<int> reload(const std::string& name, const Session& session) {
   return 0;
 }
 
+Result<int> reload_balancers(const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post_patiently("/skep/v1/plugins/reload"));
+  std::printf("%s is the balancer in use\n", text_at(answer, "/lb/used").c_str());
+  return 0;
+}
+
 Result<int> set_log_level(const Words& words, const Session& session) {
   constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
   if (std::find(kLevels.begin(), kLevels.end(), words[1]) == kLevels.end()) {
@@ -88,9 +95,12 @@ void add_plugin_commands(Command root, const Session& session) {
   add_plugin_list(group, session);
   add_plugin_inspect(group, session);
   group
-      .command("reload", "Take up a plugin's file and configuration as they are now",
-               {.usage = "NAME", .min = 1, .max = 1})
-      .run([&](const Words& words) { return reload(words[0], session); });
+      .command("reload",
+               "Take up a plugin's file and configuration, or without NAME the list of balancers",
+               {.usage = "[NAME]", .min = 0, .max = 1})
+      .run([&](const Words& words) {
+        return words.empty() ? reload_balancers(session) : reload(words[0], session);
+      });
   group
       .command("log-level", "Hear more or less of a plugin: debug, info, warning or error",
                {.usage = "NAME LEVEL", .min = 2, .max = 2})

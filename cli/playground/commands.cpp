@@ -9,8 +9,10 @@
 #include <cstdlib>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "cli/outcome.hpp"
+#include "cli/playground/forward.hpp"
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/playground.hpp"
@@ -27,6 +29,8 @@ struct Options {
   bool no_skepd = false;
   std::string node;
   std::vector<std::string> command;
+  uint16_t port = 0;
+  std::optional<uint16_t> local_port;
 };
 
 using Shared = std::shared_ptr<Options>;
@@ -65,6 +69,8 @@ void add_up(CLI::App& family, const Shared& options) {
       ->capture_default_str();
   up->add_option("--hostname-prefix", settings.hostname_prefix, "Names are this and a number")
       ->capture_default_str();
+  up->add_flag("--shared-volumes", settings.shared_volumes,
+               "Run rclone on each node as the volume driver \"rexray\" (needs FUSE)");
   up->add_flag("--no-cluster", options->no_cluster, "Start the nodes, but don't join them");
   up->add_flag("--no-skepd", options->no_skepd, "Start containerd only")->group("");
   up->callback([options] {
@@ -134,6 +140,36 @@ void add_views(CLI::App& family, const Shared& options) {
   });
 }
 
+Status forward_port(const Options& options) {
+  SKEP_TRY_ASSIGN(const Layout layout, playground::load_layout(options.settings.dir));
+  const playground::Forward forward{.port = options.port,
+                                    .local_port = options.local_port.value_or(options.port)};
+  SKEP_TRY_ASSIGN(const uint16_t local_port, playground::start_forward(layout, forward));
+  std::printf("127.0.0.1:%d leads to port %d of the nodes, until `skep playground down`\n",
+              local_port, forward.port);
+  return {};
+}
+
+// The command that a person types, and the hidden one that it starts.
+void add_forward(CLI::App& family, const Shared& options) {
+  CLI::App* forward = add_command(family, options, "forward",
+                                  "Relay a TCP port of the nodes to this machine's 127.0.0.1");
+  forward->callback([options] { finish(forward_port(*options)); });
+  CLI::App* relay =
+      add_command(*family.get_parent(), options, playground::kRelayCommand, "")->group("");
+  relay->callback([options] {
+    const Result<Layout> layout = playground::load_layout(options->settings.dir);
+    finish(layout ? playground::run_relay(*layout, options->port) : Status(fail(layout.error())));
+  });
+  for (CLI::App* command : {forward, relay}) {
+    command->add_option("PORT", options->port, "A published port")
+        ->required()
+        ->check(CLI::Range(1, 65535));
+    command->add_option("LOCAL_PORT", options->local_port,
+                        "The same by default; 0 takes a free one");
+  }
+}
+
 // The process that a node hangs on is this same program; nobody types this.
 void add_hidden_init(CLI::App& app, const Shared& options) {
   CLI::App* init = app.add_subcommand("playground-node")->group("");
@@ -155,6 +191,7 @@ void add_playground_commands(CLI::App& app) {
   add_whole(*family, options);
   add_power(*family, options);
   add_views(*family, options);
+  add_forward(*family, options);
   add_hidden_init(app, options);
 }
 

@@ -147,6 +147,7 @@ Result<Layout> load_layout(const fs::path& dir) {
     layout.settings.net = json.at("net").get<std::string>();
     layout.settings.hostname_prefix = json.at("hostname_prefix").get<std::string>();
     layout.settings.nodes = json.at("nodes").get<int>();
+    layout.settings.shared_volumes = json.value("shared_volumes", false);
   } catch (const nlohmann::json::exception& error) {
     return fail(ErrorKind::internal, layout.state_file().string() + " is damaged: " + error.what());
   }
@@ -157,7 +158,8 @@ Result<Layout> load_layout(const fs::path& dir) {
 Status save_layout(const Layout& layout) {
   const nlohmann::json json = {{"net", layout.settings.net},
                                {"hostname_prefix", layout.settings.hostname_prefix},
-                               {"nodes", layout.settings.nodes}};
+                               {"nodes", layout.settings.nodes},
+                               {"shared_volumes", layout.settings.shared_volumes}};
   return write_file(layout.state_file(), json.dump(2) + "\n");
 }
 

@@ -1,4 +1,4 @@
-// Where everything of a playground is: folders, sockets, addresses and names, all from four
+// Where everything of a playground is: folders, sockets, addresses and names, all from its
 // settings.
 //
 // Nothing else in the playground spells a path or a name, so `down` finds what `up` made. The
@@ -22,7 +22,8 @@ struct Settings {
   std::filesystem::path dir = "/var/lib/skep-playground";  // absolute
   std::string net = "10.77.0";                             // first three bytes of a /24
   std::string hostname_prefix = "node";
-  int nodes = 3;  // 1 to kNodesMax
+  int nodes = 3;                // 1 to kNodesMax
+  bool shared_volumes = false;  // see shared_volumes.hpp
 };
 
 // Each node's containerd and skepd take about 100 MB.
@@ -47,6 +48,7 @@ struct Node {
   std::filesystem::path skepd_config() const { return dir / "skepd.toml"; }
   std::filesystem::path certs_dir() const { return dir / "certs.d"; }
   std::filesystem::path run_dir() const { return dir / "run"; }
+  std::filesystem::path rclone_dir() const { return dir / "rclone"; }
   std::filesystem::path log(std::string_view program) const {
     return dir / (std::string(program) + ".log");
   }
@@ -65,6 +67,8 @@ struct Layout {
   std::filesystem::path plugin_dir() const { return settings.dir / "plugins"; }
   std::filesystem::path registry_dir() const { return settings.dir / "registry"; }
   std::filesystem::path registry_config() const { return registry_dir() / "config.yml"; }
+  std::filesystem::path store_dir() const { return settings.dir / "store"; }
+  std::filesystem::path forward_log() const { return settings.dir / "forward.log"; }
   std::string gateway() const { return settings.net + ".1"; }
 };
 

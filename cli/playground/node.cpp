@@ -26,6 +26,7 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_config.hpp"
 #include "cli/playground/node_init.hpp"
+#include "cli/playground/shared_volumes.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -65,7 +66,8 @@ bool is_shim(const Process& process) {
 std::string label_of(const Process& process, const Process& init, const Process* parent) {
   const std::string name = base_name(process);
   const bool outermost = process.pid_namespace == init.pid_namespace;
-  if (outermost && process.parent == init.pid && (name == "containerd" || name == "skepd"))
+  if (outermost && process.parent == init.pid &&
+      (name == "containerd" || name == "rclone" || name == "skepd"))
     return name;
   if (is_shim(process)) return "shim:" + value_after(process, "-id");
   if (!outermost && parent != nullptr && is_shim(*parent)) {
@@ -191,6 +193,14 @@ Status boot_node(const Layout& layout, const Node& node) {
 Status start_containerd(const Node& node) {
   SKEP_TRY(ask_node_init(node, "start containerd"));
   return await_program(node, "containerd", [&] { return answers(node.containerd_socket()); });
+}
+
+Status start_rclone(const Layout& layout, const Node& node) {
+  const std::optional<Process> init = find_init(layout, node);
+  if (!init) return fail(ErrorKind::conflict, node.name + " is down");
+  SKEP_TRY(ask_node_init(node, "start rclone"));
+  const fs::path socket_path = "/proc/" + std::to_string(init->pid) + "/root" + kRcloneSocket;
+  return await_program(node, "rclone", [&] { return answers(socket_path); });
 }
 
 Status start_skepd(const Node& node) {

@@ -18,7 +18,7 @@
 namespace skep::cli::playground {
 
 struct LabelledProcess {
-  std::string label;  // init, containerd, skepd, shim:ID, container:ID, or process:NAME
+  std::string label;  // init, containerd, rclone, skepd, shim:ID, container:ID, or process:NAME
   Process process;
 };
 
@@ -44,6 +44,7 @@ Status boot_node(const Layout& layout, const Node& node);
 
 // Starts what is missing and waits until it answers; on failure the end of its log goes to stderr.
 Status start_containerd(const Node& node);
+Status start_rclone(const Layout& layout, const Node& node);
 Status start_skepd(const Node& node);
 
 // The power cut: silence on the wire first, then the death of all, then the namespace.

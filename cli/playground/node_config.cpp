@@ -4,6 +4,8 @@
 
 #include <initializer_list>
 
+#include "cli/playground/shared_volumes.hpp"
+
 namespace skep::cli::playground {
 namespace {
 
@@ -61,6 +63,7 @@ std::string skepd_toml(const Layout& layout, const Node& node) {
          "hostname = \"" +
          node.name +
          "\"\n"
+         "balancers = [\"ebpf\", \"ipvs\"]\n"
          "[api]\n"
          "socket = " +
          quoted(node.api_socket()) +
@@ -88,10 +91,6 @@ std::string skepd_toml(const Layout& layout, const Node& node) {
          "path = " +
          quoted(plugin_file(layout, "net-vxlan")) +
          "\n"
-         "[plugins.lb-ebpf]\n"
-         "path = " +
-         quoted(plugin_file(layout, "lb-ebpf")) +
-         "\n"
          "[plugins.volume-local]\n"
          "path = " +
          quoted(plugin_file(layout, "volume-local")) + "\n";
@@ -113,7 +112,8 @@ Status write_node_config(const Layout& layout, const Node& node) {
   if (error) return fail(ErrorKind::internal, node.dir.string() + ": " + error.message());
   SKEP_TRY(write_file(node.containerd_config(), containerd_toml(node)));
   SKEP_TRY(write_file(mirror / "hosts.toml", hosts_toml(layout)));
-  return write_file(node.skepd_config(), skepd_toml(layout, node));
+  const std::string volumes = layout.settings.shared_volumes ? shared_volumes_toml(layout) : "";
+  return write_file(node.skepd_config(), skepd_toml(layout, node) + volumes);
 }
 
 }  // namespace skep::cli::playground

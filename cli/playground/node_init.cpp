@@ -23,6 +23,7 @@
 #include <system_error>
 
 #include "cli/playground/process.hpp"
+#include "cli/playground/shared_volumes.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -127,6 +128,7 @@ class Init {
  public:
   Init(const Layout& layout, const Node& node) : node_(node) {
     commands_["containerd"] = {"containerd", "--config", node.containerd_config()};
+    commands_["rclone"] = rclone_command(node);
     commands_["skepd"] = {layout.bin_dir() / "skepd", "--config", node.skepd_config()};
   }
 

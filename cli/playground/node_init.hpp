@@ -7,7 +7,7 @@
 // kernel ends every process of the node, and its mounts go with its mount namespace.
 //
 // Control protocol, one line each way on DIR/NODE/control.sock: "start PROGRAM", "kill PROGRAM" or
-// "alive PROGRAM", where PROGRAM is containerd or skepd, answered by "ok" or "error REASON".
+// "alive PROGRAM", where PROGRAM is containerd, rclone or skepd, answered by "ok" or "error REASON".
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -13,11 +13,13 @@
 
 #include "cli/playground/cgroups.hpp"
 #include "cli/playground/cluster.hpp"
+#include "cli/playground/forward.hpp"
 #include "cli/playground/image_builder.hpp"
 #include "cli/playground/install.hpp"
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/registry.hpp"
+#include "cli/playground/shared_volumes.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -96,6 +98,11 @@ Status claim(const Layout& layout) {
                                            std::to_string(was.nodes) + " nodes named " +
                                            was.hostname_prefix + "...); take it down first");
     }
+    if (was.shared_volumes != layout.settings.shared_volumes) {
+      return fail(ErrorKind::conflict, "the playground in " + dir + " was made " +
+                                           (was.shared_volumes ? "with" : "without") +
+                                           " --shared-volumes; take it down first to change that");
+    }
   } else if (fs::exists(dir, error) && !fs::is_empty(dir, error)) {
     return fail(ErrorKind::conflict, dir + " is not empty and not a playground");
   }
@@ -125,9 +132,12 @@ void say_what_next(const Layout& layout, const UpOptions& options) {
   say("  eval \"$(skep playground env 1" + dir + ")\"     # skep and docker now speak to " +
       layout.node(1).name);
   say("  skep node ls");
-  say("  skep service create --name web_server --replicas 3 httpd");
-  say("  skep playground crash 2" + dir + "            # pull the plug of " +
-      layout.node(layout.settings.nodes > 1 ? 2 : 1).name);
+  say("  skep service create --name web_server --replicas 3 --publish 8080:80 httpd");
+  say("  skep playground forward 8080" + dir + "        # for a browser on this machine");
+  if (layout.settings.nodes > 1) {
+    say("  skep playground crash 2" + dir + "             # pull the plug of " +
+        layout.node(2).name);
+  }
   say("  skep playground down" + dir);
 }
 
@@ -137,6 +147,8 @@ Status remove_known_files(const Layout& layout) {
   fs::remove_all(layout.bin_dir(), error);
   fs::remove_all(layout.plugin_dir(), error);
   fs::remove_all(layout.registry_dir(), error);
+  fs::remove_all(layout.store_dir(), error);
+  fs::remove(layout.forward_log(), error);
   fs::remove(layout.state_file().string() + ".new", error);
   // Last: it is the mark that the rest is ours to delete.
   fs::remove(layout.state_file(), error);
@@ -152,6 +164,11 @@ Status start_node(const Layout& layout, const Node& node, const StartOptions& op
   SKEP_TRY(boot_node(layout, node));
   SKEP_TRY(start_containerd(node));
   say(node.name + ": containerd is up at " + node.containerd_socket().string());
+  if (layout.settings.shared_volumes) {
+    SKEP_TRY(start_rclone(layout, node));
+    say(node.name + ": rclone is up as the volume driver \"rexray\", over " +
+        layout.store_dir().string());
+  }
   if (!options.with_skepd) return {};
   SKEP_TRY(start_skepd(node));
   say(node.name + ": skepd is up at " + node.api_socket().string());
@@ -165,6 +182,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   Lock lock;
   SKEP_TRY(lock.take());
   const Layout layout{settings};
+  if (settings.shared_volumes) SKEP_TRY(check_shared_volumes());
   SKEP_TRY(claim(layout));
   SKEP_TRY(install_programs(layout, options.with_skepd));
   SKEP_TRY(ensure_bridge(layout));
@@ -216,6 +234,7 @@ Status down(const Settings& settings) {
     attempt(remove_node_cgroups(node.name));
     attempt(remove_node_network(node));
   }
+  attempt(stop_forwards(layout));
   attempt(stop_registry(layout));
   if (wires_are_ours) attempt(remove_bridge());
   if (outcome) outcome = remove_known_files(layout);

@@ -30,7 +30,7 @@ Status down(const Settings& settings);
 // One line per node, as a table on stdout.
 Status show_status(const Layout& layout);
 
-// Boots the node if it is down, and starts what is missing of containerd and skepd.
+// Boots the node if it is down, and starts what is missing of containerd, rclone and skepd.
 Status start_node(const Layout& layout, const Node& node, const StartOptions& options);
 
 }  // namespace skep::cli::playground

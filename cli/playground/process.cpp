@@ -25,6 +25,8 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include <system_error>
 #include <thread>
 
+#include "cli/playground/file_descriptor.hpp"
+
 namespace skep::cli::playground {
 namespace {
 
@@ -34,22 +36,6 @@ using Clock = std::chrono::steady_clock;
 constexpr milliseconds kPollInterval{15};
 constexpr size_t kOutputBytesMax = 1024 * 1024;
 constexpr size_t kTailLines = 15;
-
-class FileDescriptor {
- public:
-  explicit FileDescriptor(int fd) : fd_(fd) {}
-  FileDescriptor(const FileDescriptor&) = delete;
-  FileDescriptor& operator=(const FileDescriptor&) = delete;
-  ~FileDescriptor() { close(); }
-  int get() const { return fd_; }
-  void close() {
-    if (fd_ >= 0) ::close(fd_);
-    fd_ = -1;
-  }
-
- private:
-  int fd_;
-};
 
 std::string reason(int error) {
   return std::error_code(error, std::generic_category()).message();
@@ -112,7 +98,7 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
   const int log = open(options.log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0644);
   const int null = open("/dev/null", O_RDONLY);
   if (log < 0 || null < 0) die("log file");
-  dup2(null, STDIN_FILENO);
+  dup2(options.input.value_or(null), STDIN_FILENO);
   dup2(log, STDOUT_FILENO);
   dup2(log, STDERR_FILENO);
   if (setsid() < 0) die("setsid");

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -56,6 +57,7 @@ struct DetachedOptions {
   std::filesystem::path log;           // stdout and stderr are appended to it
   std::string netns;                   // a name in /run/netns
   bool own_namespaces = false;         // new mount, UTS and PID namespaces: it becomes PID 1
+  std::optional<int> input;            // a descriptor that becomes its stdin; else /dev/null
 };
 
 // Starts a program with no parent, terminal or open file of ours, and with a fixed small

@@ -111,6 +111,10 @@ std::vector<Json> plugin_rows(const Json& answer) {
     const std::string name = text_at(plugin, "/name");
     std::string state = plugin_state(plugin);
     if (name == balancer && plugin_kind(plugin) == "lb") state += " (in use)";
+    for (const Json& other : array_at(answer, "/lb/passed_over")) {
+      if (text_at(other, "/name") != name || plugin_kind(plugin) != "lb") continue;
+      state = with_reason("not used", text_at(other, "/reason"));
+    }
     rows.push_back({{"Name", name},
                     {"ID", text_at(plugin, "/id")},
                     {"Version", text_at(plugin, "/version")},

@@ -19,6 +19,7 @@
 #include "daemon/agent/container_table.hpp"
 #include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_containers.hpp"
 #include "daemon/agent/node_description.hpp"
@@ -81,8 +82,9 @@ class Agent::Core {
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
   Containers& containers() { return *containers_; }
-  Volumes& volumes() { return *volumes_; }
+  NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
+  NetworkAudit& audit() { return *audit_; }
 
  private:
   void know(StoredTask stored, bool adopted);
@@ -117,6 +119,7 @@ class Agent::Core {
   Signal tasks_changed_;
   Signal swept_;
   std::optional<TaskNetworks> networks_;
+  std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
   std::optional<TaskSurroundings> around_;
   std::unique_ptr<NodeContainers> containers_;
@@ -145,6 +148,7 @@ asio::awaitable<Status> Agent::Core::start() {
   SKEP_CO_TRY_ASSIGN(db_, AgentDb::open(database_path()));
   SKEP_CO_TRY_ASSIGN(std::vector<StoredTask> tasks, db_->tasks());
   networks_.emplace(loop_, options_, *db_, network_drivers_, group_);
+  audit_.emplace(loop_, options_, *networks_);
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, table_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
@@ -164,6 +168,7 @@ asio::awaitable<Status> Agent::Core::start() {
   for (const auto& [id, task] : tasks_) group_.start(run(id));
   group_.start(follow_health());
   group_.start(sweep_forever());
+  group_.start(audit_->run());
   group_.start(sweep_volumes_forever());
   co_return Status();
 }
@@ -464,8 +469,16 @@ void Agent::assign_nothing() {
   core_->assign_nothing();
 }
 
+asio::awaitable<netcheck::NodeReport> Agent::check_networks() {
+  return core_->audit().report();
+}
+
 void Agent::take(const NetworkNews& news) {
   core_->networks().take(news);
+}
+
+asio::awaitable<Status> Agent::swap_balancer() {
+  return core_->networks().swap_balancer();
 }
 
 std::vector<TaskReport> Agent::reports() const {
@@ -490,6 +503,10 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
 
 Containers& Agent::containers() {
   return core_->containers();
+}
+
+void Agent::add_volume_driver(NamedVolumeDriver driver) {
+  core_->volumes().add_driver(std::move(driver));
 }
 
 Volumes& Agent::volumes() {

@@ -31,6 +31,7 @@
 #include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
+#include "daemon/netcheck/report.hpp"
 
 namespace skep::agent {
 
@@ -54,6 +55,12 @@ class Agent {
   void assign(const AssignmentSet& wanted);
   // What has changed in the networks. Requires: start() has succeeded.
   void take(const NetworkNews& news);
+  // Audits the networks now and begins their repair. Requires: start() has succeeded.
+  boost::asio::awaitable<netcheck::NodeReport> check_networks();
+  // Moves the traffic to the balancer that NetworkDrivers::balancer gives now, and releases the
+  // previous one. Errors: conflict if only the release failed, else the new one is incomplete.
+  // The agent goes on trying in both cases.
+  boost::asio::awaitable<Status> swap_balancer();
 
   // What was last observed of every task here: to be told to a manager that is new to us.
   std::vector<TaskReport> reports() const;
@@ -73,6 +80,8 @@ class Agent {
   // Valid from start() on, while the agent lives.
   Containers& containers();
   Volumes& volumes();
+  // Takes a driver that appeared after start(). It must outlive the agent.
+  void add_volume_driver(NamedVolumeDriver driver);
 
  private:
   class Core;

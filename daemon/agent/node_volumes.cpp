@@ -121,8 +121,10 @@ Result<NodeVolumes::Driver*> NodeVolumes::driver(std::string_view name) {
   for (const auto& driver : drivers_) {
     if (driver->named.name == wanted || driver->named.other_name == wanted) return driver.get();
   }
-  return fail(ErrorKind::not_found,
-              "error looking up volume plugin " + wanted + ": plugin \"" + wanted + "\" not found");
+  const std::vector<std::string> names = drivers();
+  const std::string present = names.empty() ? "none" : joined({names.begin(), names.end()});
+  return fail(ErrorKind::not_found, "error looking up volume plugin " + wanted + ": plugin \"" +
+                                        wanted + "\" not found; this node has: " + present);
 }
 
 asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
@@ -143,7 +145,8 @@ asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
 
 asio::awaitable<Status> NodeVolumes::all_told() {
   const auto limit = std::chrono::steady_clock::now() + kReadyWait;
-  for (const auto& driver : drivers_) {
+  for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
+    Driver* const driver = drivers_[i].get();
     while (!driver->told) {
       const auto left = limit - std::chrono::steady_clock::now();
       if (!driver->trouble.empty() || left <= left.zero()) {
@@ -422,6 +425,22 @@ asio::awaitable<Status> NodeVolumes::let_go(std::string name, std::string contai
   if (row.owner != container || !row.holders.empty()) co_return Status();
   SKEP_CO_TRY(co_await ready(**owner, name));  // its process may have been started anew meanwhile
   co_return co_await unmake(name, **owner, /*force=*/false);
+}
+
+std::string NodeVolumes::ignored_options(const std::vector<model::Mount>& mounts) const {
+  std::string text;
+  for (const model::Mount& mount : mounts) {
+    const auto at = rows_.find(mount.source);
+    if (at == rows_.end() || !mount.volume || !mount.volume->driver) continue;
+    std::set<std::string> names;  // without their values, which may be passwords
+    for (const auto& option : mount.volume->driver->options) {
+      if (std::ranges::count(at->second.options, option) == 0) names.insert(option.first);
+    }
+    if (names.empty()) continue;
+    text += (text.empty() ? "volume " : "; volume ") + mount.source +
+            " exists with other options and is used as it is (ignored: " + joined(names) + ")";
+  }
+  return text;
 }
 
 std::vector<ContainerMount> NodeVolumes::shown_mounts(

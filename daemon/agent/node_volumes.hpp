@@ -73,6 +73,8 @@ class NodeVolumes final : public Volumes {
   // whenever one was started anew. `found` are the holders that are known to exist, beside those
   // that are stored. Once, after load().
   void begin_restore(VolumeHolders found);
+  // Takes one more driver, and restores it like the others. After load().
+  void add_driver(NamedVolumeDriver driver);
   // Whether a driver has not told yet, since agent.db began, what it has: then nobody knows who
   // holds that, except the containers themselves.
   bool something_unknown() const;
@@ -103,6 +105,8 @@ class NodeVolumes final : public Volumes {
   // The name of the volume that a mount means: its source, else one that follows from the container
   // and the place.
   static std::string name_of(const std::string& container, const model::Mount& mount);
+  // A sentence about each mount whose options are not those of the existing volume; else empty.
+  std::string ignored_options(const std::vector<model::Mount>& mounts) const;
   // What `docker inspect` shows of a container's mounts.
   std::vector<ContainerMount> shown_mounts(const std::string& container,
                                            const std::vector<model::Mount>& mounts) const;
@@ -181,6 +185,7 @@ class NodeVolumes final : public Volumes {
   // Volume and container of a holder that has not had the volume yet: no event has told of it.
   std::set<std::pair<std::string, std::string>> arriving_;
   VolumeHolders found_;  // of volumes that may be taken up yet
+  bool restore_begun_ = false;
 };
 
 }  // namespace skep::agent

@@ -24,6 +24,7 @@ constexpr size_t kPagesMax = 4096;  // a million volumes; a driver that never en
 }  // namespace
 
 void NodeVolumes::begin_restore(VolumeHolders found) {
+  restore_begun_ = true;
   found_ = std::move(found);
   for (const auto& [name, holders] : found_) {
     const auto at = rows_.find(name);
@@ -36,6 +37,11 @@ void NodeVolumes::begin_restore(VolumeHolders found) {
     driver->trouble.clear();
     background_.start(restore(*driver));
   }
+}
+
+void NodeVolumes::add_driver(NamedVolumeDriver driver) {
+  drivers_.push_back(std::make_unique<Driver>(std::move(driver), loop_));
+  if (restore_begun_) background_.start(restore(*drivers_.back()));
 }
 
 bool NodeVolumes::something_unknown() const {

@@ -28,6 +28,8 @@ struct AgentOptions {
   std::chrono::milliseconds retry_first{1000};
   std::chrono::milliseconds retry_max{8000};
   std::chrono::milliseconds sweep_period{60'000};
+  // Between audits of the networks: a second attempt at a repair still comes within 10 s.
+  std::chrono::milliseconds audit_period{4'000};
   // A task that doesn't listen on its published ports counts as running after this all the same.
   std::chrono::milliseconds listen_wait_max{10'000};
   // A container's log when its spec has no max-size and max-file.

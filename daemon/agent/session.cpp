@@ -20,6 +20,7 @@
 #include "daemon/agent/assignment_state.hpp"
 #include "daemon/agent/status_queue.hpp"
 #include "daemon/transport/join.hpp"
+#include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/rpc_client.hpp"
 
@@ -97,6 +98,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     asio::steady_timer renewal_wake;
     model::NodeTrust told;        // what this manager knows of the node's trust
     std::optional<Error> reason;  // why this side closed it
+    uint64_t network_check = 0;   // the last one that was asked for
 
     bool open() const { return client->open(); }
     void close(const Error& why) {
@@ -128,6 +130,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> statuses(LinkPtr link);
   asio::awaitable<void> renewals(LinkPtr link);
   asio::awaitable<Status> renew(LinkPtr link);
+  asio::awaitable<void> answer_network_check(LinkPtr link);
   Status adopt(transport::NodeCredentials fresh);
   void take_trust(const LinkPtr& link, const rpc::SessionItem& item);
   void compare_with_wanted(std::chrono::milliseconds delay);
@@ -250,6 +253,7 @@ asio::awaitable<void> AgentSession::State::session_stream(LinkPtr link) {
   codec::encode(options.description, request.mutable_description());
   link->told = trust();
   codec::encode(link->told, request.mutable_trust());
+  request.set_checks_networks(static_cast<bool>(events.check_networks));
   std::string payload = request.SerializeAsString();
   RpcClient::OnItem on_item = [this, link](const std::string& item) {
     return take_session_item(link, item);
@@ -281,6 +285,10 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   }
   if (node) wanted_role = node->role;
   take_trust(link, item);
+  if (item.network_check() > link->network_check) {
+    link->network_check = item.network_check();
+    spawn([this](LinkPtr l) { return answer_network_check(std::move(l)); }, link);
+  }
   if (node && events.on_node && !stopped) events.on_node(*node);
   return {};
 }
@@ -525,6 +533,18 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     link->close(answer.error());
     if (current) current->status_wake.cancel();  // a newer link may have waited for this one
   }
+}
+
+asio::awaitable<void> AgentSession::State::answer_network_check(LinkPtr link) {
+  if (stopped || !events.check_networks) co_return;
+  rpc::StatusRequest request;
+  request.set_session(link->session);
+  request.set_network_check(link->network_check);
+  const netcheck::NodeReport report = co_await events.check_networks();
+  transport::encode_report(report, request.mutable_network_report());
+  const Result<std::string> answer =
+      co_await link->client->call(Method::status, request.SerializeAsString(), kStatusDeadline);
+  if (!answer) log("the report on the networks was lost: " + answer.error().message);
 }
 
 void AgentSession::State::reconnect(const std::string& why) {

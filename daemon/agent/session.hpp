@@ -38,6 +38,7 @@
 #include "core/raft/forced_group.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/netcheck/report.hpp"
 #include "daemon/transport/call.hpp"
 
 namespace skep::agent {
@@ -69,6 +70,8 @@ struct SessionOptions {
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkNews&)> on_networks;
+  // The leader asks for `skep net check`. Empty: the managers are told that the node can't answer.
+  std::function<asio::awaitable<netcheck::NodeReport>()> check_networks;
   // The node's own row, at the start of each session and when its role or availability changed.
   std::function<void(const model::Node&)> on_node;
   // All managers, to be kept across restarts. Only when the list has changed.

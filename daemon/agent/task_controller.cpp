@@ -327,7 +327,9 @@ asio::awaitable<void> TaskController::start_step() {
     if (exit_) {
       end_by_exit();
     } else {
-      advance(TaskState::running, "started", "");
+      // The error is the only text that `service ps` shows.
+      advance(TaskState::running, "started",
+              around_.volumes.ignored_options(stored_.assigned.spec->container.mounts));
     }
   } else if (is_temporary(started.error().kind)) {
     trouble(started.error());

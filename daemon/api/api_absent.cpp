@@ -1,6 +1,6 @@
 // Docker's endpoints that skep doesn't have (yet): each says so in a sentence.
 //
-// `docker inspect NAME` probes plugins, secrets and configs by name one after the other
+// `docker inspect NAME` probes secrets and configs by name one after the other
 // and goes on only after a proper 404, so those aren't 501. Lists of what can't exist are empty.
 // What isn't here at all is not Docker's, and gets "page not found".
 // SPDX-License-Identifier: Apache-2.0
@@ -10,14 +10,6 @@ namespace skep::api {
 namespace {
 
 using Answer = asio::awaitable<Result<Response>>;
-
-Answer empty_list(Context&, const Request&, Exchange&) {
-  co_return Response::json("[]");
-}
-
-Answer no_such_plugin(Context&, const Request& request, Exchange&) {
-  co_return fail(ErrorKind::not_found, "plugin \"" + request.parameter("name") + "\" not found");
-}
 
 // Secrets and configs belong to the cluster: elsewhere the answer is that of every such endpoint.
 Answer empty_cluster_list(Context& context, const Request&, Exchange&) {
@@ -49,8 +41,6 @@ Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
 
 std::span<const Route> absent_routes() {
   static const Route routes[] = {
-      {"GET", "/plugins", &empty_list},
-      {"GET", "/plugins/{name...}/json", &no_such_plugin},
       {"GET", "/secrets", &empty_cluster_list},
       {"GET", "/secrets/{name}", &no_such_secret},
       {"GET", "/configs", &empty_cluster_list},

@@ -2,6 +2,7 @@
 //
 //   GET  /skep/v1/plugins                    {"plugins": [PLUGIN..], "lb": {"used": NAME | null,
 //                                            "passed_over": [{"name", "reason"}..]}}
+//   POST /skep/v1/plugins/reload             takes up `balancers` as it is now -> the same list
 //   GET  /skep/v1/plugins/{name}             PLUGIN with more, see below
 //   POST /skep/v1/plugins/{name}/reload      file and configuration as they are now -> PLUGIN; 409
 //   when
@@ -167,6 +168,12 @@ asio::awaitable<Result<Response>> reload(Context& context, const Request& reques
   co_return Response::json(plugin_text(json));
 }
 
+asio::awaitable<Result<Response>> reload_balancers(Context& context, const Request& request,
+                                                   Exchange& exchange) {
+  SKEP_CO_TRY(co_await context.drivers.reload_balancers());
+  co_return co_await list_plugins(context, request, exchange);
+}
+
 asio::awaitable<Result<Response>> set_log_level(Context& context, const Request& request,
                                                 Exchange&) {
   const std::string name = request.parameter("name");
@@ -187,6 +194,7 @@ asio::awaitable<Result<Response>> set_log_level(Context& context, const Request&
 
 std::span<const Route> plugin_routes() {
   static const Route routes[] = {{"GET", "/skep/v1/plugins", &list_plugins},
+                                 {"POST", "/skep/v1/plugins/reload", &reload_balancers},
                                  {"GET", "/skep/v1/plugins/{name}", &inspect_plugin},
                                  {"POST", "/skep/v1/plugins/{name}/reload", &reload},
                                  {"POST", "/skep/v1/plugins/{name}/log-level", &set_log_level}};

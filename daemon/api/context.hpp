@@ -63,9 +63,11 @@ std::span<const Route> exec_routes();
 std::span<const Route> image_routes();
 std::span<const Route> event_routes();
 std::span<const Route> network_routes();
+std::span<const Route> net_routes();
 std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
+std::span<const Route> docker_plugin_routes();
 // Docker's other endpoints: 404 for what is probed by name, empty lists, 501 for the rest.
 std::span<const Route> absent_routes();
 

@@ -202,6 +202,28 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
   return {};
 }
 
+// Checked here as well as by the driver, which may be started long after skepd.
+Status read_volume_drivers(const toml::table& table, std::string_view origin, Config& config) {
+  for (const auto& [key, node] : table) {
+    const std::string path = "volume_drivers." + std::string(key.str());
+    if (!node.is_table()) return complain(origin, node, "'" + path + "' must be a table");
+    Section section(*node.as_table(), path, origin);
+    std::vector<std::string> allowed;
+    int64_t timeout_ms = 0;
+    SKEP_TRY(section.texts("allowed_options", allowed));
+    SKEP_TRY(section.count("timeout_ms", 1, timeout_ms));
+    SKEP_TRY_ASSIGN(const toml::table* options, section.table("options"));
+    SKEP_TRY(section.nothing_else());
+    if (options && !options->empty() && !options->is_homogeneous(toml::node_type::string)) {
+      return complain(origin, *options, "the values of '" + path + ".options' must be strings");
+    }
+    std::ostringstream json;
+    json << toml::json_formatter{node};
+    config.volume_drivers[std::string(key.str())] = json.str();
+  }
+  return {};
+}
+
 Status read_labels(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const auto* value = node.as_string();
@@ -213,17 +235,47 @@ Status read_labels(const toml::table& table, std::string_view origin, Config& co
   return {};
 }
 
+// They are loaded whether listed or not: a reload may swap to one, and one that was dropped from
+// the list must still take its state out of the kernel. An unused balancer creates nothing.
+void add_shipped_balancers(Config& config) {
+  config.balancers = {"lb-ebpf", "lb-ipvs"};
+  for (const std::string& name : config.balancers) {
+    config.plugins.try_emplace(name, PluginSection{name, name + ".so"});
+  }
+}
+
+// A word is a plugin's name, or that name without "lb-".
+Status name_balancers(const std::vector<std::string>& words, Config& config) {
+  if (words.empty()) return fail(ErrorKind::invalid, "must name at least one balancer");
+  config.balancers.clear();
+  for (const std::string& word : words) {
+    const std::string name = config.plugins.contains(word) ? word : "lb-" + word;
+    if (!config.plugins.contains(name)) {
+      return fail(
+          ErrorKind::invalid,
+          "names '" + word + "', which is not ebpf or ipvs and has no [plugins." + word + "]");
+    }
+    config.balancers.push_back(name);
+  }
+  return {};
+}
+
 Status read(const toml::table& root, std::string_view origin, Config& config) {
   Section top(root, "", origin);
   SKEP_TRY(top.text("data_dir", config.data_dir));
   SKEP_TRY(top.text("run_dir", config.run_dir));
   SKEP_TRY(top.text("hostname", config.hostname));
-  SKEP_TRY(top.texts("lb", config.lb));
+  std::vector<std::string> balancers;
+  SKEP_TRY(top.texts("balancers", balancers));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
   SKEP_TRY_ASSIGN(const toml::table* log, top.table("log"));
   SKEP_TRY_ASSIGN(const toml::table* labels, top.table("labels"));
   SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
+  if (root.contains("volume_driver_dirs")) config.volume_driver_dirs.clear();
+  SKEP_TRY(top.texts("volume_driver_dirs", config.volume_driver_dirs));
+  SKEP_TRY_ASSIGN(const toml::table* volume_drivers, top.table("volume_drivers"));
   SKEP_TRY(top.nothing_else());
+  if (volume_drivers) SKEP_TRY(read_volume_drivers(*volume_drivers, origin, config));
   if (api) {
     Section section(*api, "api", origin);
     SKEP_TRY(section.text("socket", config.api_socket));
@@ -246,11 +298,10 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     config.plugins.clear();
     SKEP_TRY(read_plugins(*plugins, origin, config));
   }
-  for (const std::string& name : config.lb) {
-    if (!config.plugins.contains(name)) {
-      return complain(origin, *root.get("lb"),
-                      "'lb' names '" + name + "', but there is no [plugins." + name + "]");
-    }
+  add_shipped_balancers(config);
+  if (const toml::node* line = root.get("balancers")) {
+    const Status named = name_balancers(balancers, config);
+    if (!named) return complain(origin, *line, "'balancers' " + named.error().message);
   }
   return {};
 }
@@ -265,7 +316,7 @@ Config default_config() {
   config.plugins["net-bridge"] = {"net-bridge", "net-bridge.so", "",
                                   R"({"bridge": "skep0", "subnet": "172.30.0.0/16"})"};
   config.plugins["net-vxlan"] = {"net-vxlan", "net-vxlan.so", "", "{}"};
-  config.plugins["lb-ebpf"] = {"lb-ebpf", "lb-ebpf.so", "", "{}"};
+  add_shipped_balancers(config);
   config.plugins["volume-local"] = {"volume-local", "volume-local.so", "", "{}"};
   return config;
 }
@@ -309,9 +360,13 @@ run_dir = "/run/skep"
 # The name under which the node appears; empty: the machine's host name.
 hostname = ""
 
-# Balancers in the order they are tried, by the names of their plugins, such as ["lb-ebpf", "lb-ipvs"]:
-# the first that says it is ready is used. Empty: all that are configured, by name.
-lb = []
+# The first of these that works on this kernel serves published ports and virtual IPs. These two need
+# no section below. `skep plugin reload` takes up a change.
+balancers = ["ebpf", "ipvs"]
+
+# Where Docker volume plugins such as REX-Ray put NAME.sock, NAME.spec or NAME.json. Each one that is
+# found becomes the volume driver NAME.
+volume_driver_dirs = ["/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/docker/plugins"]
 
 [api]
 # The Engine API's Unix socket; empty: RUN_DIR/skep.sock. At most 107 bytes.
@@ -325,6 +380,10 @@ level = "info"
 
 # Labels of this engine, for placement constraints such as engine.labels.disk==ssd.
 [labels]
+
+# [volume_drivers.NAME] has optional settings for a Docker volume plugin: default options such as
+# options = { remote = "store:{volume}" }, allowed_options = ["size"], timeout_ms = 30000.
+[volume_drivers]
 
 # Drivers. A relative path is looked up in the folder of the shipped plugins. `sha256` pins the file;
 # [plugins.NAME.config] goes to the driver, which says what it understands. A driver runs in a process
@@ -344,11 +403,9 @@ path = "net-bridge.so"
 bridge = "skep0"
 subnet = "172.30.0.0/16"
 
-# Overlay networks and published ports need both of these.
+# Overlay networks and published ports need this and a balancer.
 [plugins.net-vxlan]
 path = "net-vxlan.so"
-[plugins.lb-ebpf]
-path = "lb-ebpf.so"
 
 # Keeps volumes in folders of its own; the driver "local" of docker.
 [plugins.volume-local]

@@ -40,8 +40,12 @@ struct Config {
   std::string log_level = "info";  // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::map<std::string, PluginSection> plugins;  // by name
-  // Names of balancers, in the order in which they are tried; empty: all, by name.
-  std::vector<std::string> lb;
+  // Where Docker volume plugins announce themselves.
+  std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",
+                                                 "/usr/lib/docker/plugins"};
+  std::map<std::string, std::string> volume_drivers;  // their sections as JSON, by name
+  // Names of plugins, in the order in which they are tried.
+  std::vector<std::string> balancers;
 };
 
 // What a fresh installation runs with: containerd and the node-local bridge.

@@ -22,13 +22,16 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(RemoveZone, zone)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Client, task, netns, zones, stack, upstreams)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Detach, task)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeepOnly, zones, tasks)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(CheckTask, task)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(CheckNames, digest)
 
 namespace {
 
 using nlohmann::json;
 
 // In the order of Command's alternatives.
-constexpr std::array kVerbs = {"change", "remove_zone", "attach", "detach", "keep_only"};
+constexpr std::array kVerbs = {"change",    "remove_zone", "attach",     "detach",
+                               "keep_only", "check_task",  "check_names"};
 static_assert(kVerbs.size() == std::variant_size_v<Command>);
 
 std::string as_line(const json& value) {

@@ -32,8 +32,16 @@ struct KeepOnly {
   std::set<std::string> zones;
   std::set<std::string> tasks;
 };
+// These two change nothing. They fail with a sentence that names the difference.
+struct CheckTask {
+  std::string task;
+};
+struct CheckNames {
+  uint64_t digest = 0;  // NameTable::digest()
+};
 // A Client as a command attaches it.
-using Command = std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly>;
+using Command =
+    std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly, CheckTask, CheckNames>;
 
 // The encoded forms end in a newline. Errors of decoding: invalid.
 std::string encode_command(const Command& command);

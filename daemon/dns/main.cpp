@@ -136,6 +136,19 @@ class NodeServer {
     return {};
   }
 
+  Status apply(const CheckTask& check) {
+    const auto known = tasks_.find(check.task);
+    const Status state =
+        known == tasks_.end() ? fail(ErrorKind::not_found, "not served") : known->second->check();
+    if (!state) return fail(state.error().within("task " + check.task));
+    return {};
+  }
+
+  Status apply(const CheckNames& check) {
+    if (check.digest == sources_.names.digest()) return {};
+    return fail(ErrorKind::internal, "its names differ from the node's");
+  }
+
   std::string socket_path_;
   std::string socket_identity_;
   Sources sources_;

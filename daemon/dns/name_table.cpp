@@ -21,10 +21,17 @@ std::vector<model::Ipv4> addresses_of(const std::vector<const Record*>& records)
   return {distinct.begin(), distinct.end()};
 }
 
+uint64_t hash_of(const Record& record) {
+  std::string text = record.key + " " + record.address.str() + " " + record.stack;
+  for (const std::string& name : record.names) text += " " + name;
+  return std::hash<std::string>()(text);
+}
+
 }  // namespace
 
 void NameTable::Zone::insert(const Record& record) {
   erase(record.key);
+  digest += hash_of(record);
   records.emplace(record.key, record);
   for (const std::string& one : record.names) by_name.emplace(lower_case(one), record.key);
   if (!record.names.empty()) by_address.emplace(record.address, record.key);
@@ -35,6 +42,7 @@ void NameTable::Zone::erase(const std::string& key) {
   if (found == records.end()) return;
   for (const std::string& one : found->second.names) by_name.erase({lower_case(one), key});
   by_address.erase({found->second.address, key});
+  digest -= hash_of(found->second);
   records.erase(found);
 }
 
@@ -72,6 +80,12 @@ std::vector<ZoneChange> NameTable::snapshot() const {
     for (const auto& [key, record] : zone.records) changes.back().upsert.push_back(record);
   }
   return changes;
+}
+
+uint64_t NameTable::digest() const {
+  uint64_t sum = 0;
+  for (const auto& [id, zone] : zones_) sum += zone.digest;
+  return sum;
 }
 
 std::vector<model::Ipv4> NameTable::addresses(const Client& client, const std::string& name) const {

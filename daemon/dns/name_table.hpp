@@ -27,6 +27,8 @@ class NameTable {
   void keep_zones(const std::set<std::string>& zones);
   // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
   std::vector<ZoneChange> snapshot() const;
+  // Equal for tables with the same records. Costs the number of zones.
+  uint64_t digest() const;
 
   // The addresses of "NAME" or "NAME.NETWORK", in any case and without the final dot: sorted, each
   // once. Empty if the client sees no such name.
@@ -42,6 +44,7 @@ class NameTable {
 
     std::string name;
     bool complete = false;
+    uint64_t digest = 0;                                       // the sum of its records' hashes
     std::map<std::string, Record> records;                     // by key
     std::set<std::pair<std::string, std::string>> by_name;     // lower-case name, key
     std::set<std::pair<model::Ipv4, std::string>> by_address;  // address, key

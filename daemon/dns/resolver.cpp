@@ -24,13 +24,16 @@ namespace asio = boost::asio;
 
 // Long enough for a stalled process to be noticed and replaced.
 constexpr std::chrono::seconds kAttachLimit{15};
+// Short, because the audit of all networks waits for it.
+constexpr std::chrono::seconds kCheckLimit{2};
 // The delay doubles while the process keeps failing before it has taken the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
 
-// A call of attach() that waits for its answer.
-struct PendingAttach {
-  explicit PendingAttach(const asio::any_io_executor& loop) : timer(loop, kAttachLimit) {}
+// A call of attach() or check() that waits for its answer.
+struct PendingAnswer {
+  PendingAnswer(const asio::any_io_executor& loop, std::chrono::seconds limit)
+      : timer(loop, limit) {}
 
   void finish(const Status& status) {
     outcome = status;
@@ -68,7 +71,7 @@ class ProcessResolver final : public Resolver {
   }
 
   asio::awaitable<Status> attach(Client client) override {
-    const auto pending = std::make_shared<PendingAttach>(loop_);
+    const auto pending = std::make_shared<PendingAnswer>(loop_, kAttachLimit);
     Task& task = tasks_[client.task];
     task.client = std::move(client);
     task.revision = ++revisions_;
@@ -99,6 +102,33 @@ class ProcessResolver final : public Resolver {
     send(std::move(keep));
   }
 
+  // One command for each task, so the process answers queries in between.
+  asio::awaitable<Result<std::vector<std::string>>> check() override {
+    const auto drift = std::make_shared<std::vector<std::string>>();
+    if (tasks_.empty()) co_return *drift;
+    if (!link_) co_return std::vector<std::string>{"skep-dns isn't running"};
+    if (!knows_all_ || may_be_outdated_) {
+      co_return fail(ErrorKind::unavailable, "skep-dns isn't taken over yet");
+    }
+    const auto note = [drift](const Status& status) {
+      if (!status) drift->push_back(status.error().message);
+    };
+    for (const auto& [id, task] : tasks_) link_->send(CheckTask{id}, note);
+    const auto pending = std::make_shared<PendingAnswer>(loop_, kCheckLimit);
+    link_->send(CheckNames{names_.digest()}, [note, pending](const Status& status) {
+      note(status);
+      pending->finish(Status());
+    });
+    co_await pending->timer.async_wait(asio::as_tuple(asio::use_awaitable));
+    SKEP_CO_TRY(pending->outcome);
+    co_return *drift;
+  }
+
+  // Without a link a new process is on its way already.
+  void repair() override {
+    if (link_) replay();
+  }
+
  private:
   enum class Process : uint8_t { running_or_new, new_only };
 
@@ -111,7 +141,7 @@ class ProcessResolver final : public Resolver {
 
     Client client;
     uint64_t revision = 0;  // tells the answer to the latest attach() from earlier ones
-    std::vector<std::weak_ptr<PendingAttach>> waiting;
+    std::vector<std::weak_ptr<PendingAnswer>> waiting;
   };
 
   static void close(std::shared_ptr<ProcessLink>& link) {

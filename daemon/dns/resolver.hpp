@@ -32,6 +32,11 @@ class Resolver {
   virtual void detach(const std::string& task) = 0;
   // Removes the zones and clients of an earlier skepd that this object wasn't told of.
   virtual void drop_unknown() = 0;
+  // One sentence for each difference in the process's names and in its tasks' sockets and rules.
+  // Errors: unavailable when the process doesn't answer, or isn't taken over yet after a start.
+  virtual boost::asio::awaitable<Result<std::vector<std::string>>> check() = 0;
+  // Tells the process everything again, which corrects those differences. Never waits.
+  virtual void repair() = 0;
 };
 
 struct ResolverOptions {

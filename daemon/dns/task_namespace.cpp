@@ -4,8 +4,14 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
+#include <net/if.h>
 #include <nftables/libnftables.h>
 #include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -40,6 +46,46 @@ Result<RuleWriter> write_rules(const std::string& rules) {
   return fail(ErrorKind::internal, "redirecting port 53: " + reason.substr(0, reason.find('\n')));
 }
 
+// Every audit does this for every task. It is one request; a listing by libnftables would also
+// build a context, fetch tables, chains and sets, and print them.
+Result<std::string> dump_rules(int netlink) {
+  constexpr uint16_t kNftables = NFNL_SUBSYS_NFTABLES << 8;
+  struct {
+    nlmsghdr header{.nlmsg_type = kNftables | NFT_MSG_GETRULE,
+                    .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP};
+    nfgenmsg family{.nfgen_family = AF_INET};
+    nlattr table{NLA_HDRLEN + sizeof "skep-dns", NFTA_RULE_TABLE};
+    char table_name[12] = "skep-dns";
+    nlattr chain{NLA_HDRLEN + sizeof "output", NFTA_RULE_CHAIN};
+    char chain_name[8] = "output";
+  } request;
+  request.header.nlmsg_len = sizeof request;
+  if (send(netlink, &request, sizeof request, 0) < 0)
+    return fail(system_failure("nftables", errno));
+  std::string rules;
+  alignas(nlmsghdr) char buffer[8192];
+  // Ours take less than a buffer, so a longer chain differs already.
+  while (rules.size() < sizeof buffer) {
+    ssize_t size = recv(netlink, buffer, sizeof buffer, MSG_DONTWAIT);
+    if (size < 0) return fail(system_failure("reading the rules", errno));
+    auto* message = reinterpret_cast<nlmsghdr*>(buffer);
+    for (; NLMSG_OK(message, size); message = NLMSG_NEXT(message, size)) {
+      if (message->nlmsg_type == NLMSG_DONE) return rules;
+      if (message->nlmsg_type != (kNftables | NFT_MSG_NEWRULE)) continue;
+      // The headers hold a generation that changes with the task's own tables too.
+      const std::string_view bytes(reinterpret_cast<char*>(message), message->nlmsg_len);
+      rules += bytes.substr(NLMSG_SPACE(sizeof(nfgenmsg)));
+    }
+  }
+  return rules;
+}
+
+ifreq loopback_flags(int socket) {
+  ifreq request{.ifr_ifrn = {"lo"}};
+  ioctl(socket, SIOCGIFFLAGS, &request);  // on failure no flag is set
+  return request;
+}
+
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
@@ -70,6 +116,32 @@ Result<RuleWriter> redirect_to(ResolverPorts ports) {
   dup2(input, STDIN_FILENO);
   close(input);
   return writer;
+}
+
+Result<std::string> read_rules(const RuleWriter& writer) {
+  if (writer) return dump_rules(fileno(writer.get()));
+  const int netlink = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+  if (netlink < 0) return fail(system_failure("reading the rules", errno));
+  Result<std::string> rules = dump_rules(netlink);
+  close(netlink);
+  return rules;
+}
+
+bool loopback_is_up(int socket) {
+  return (loopback_flags(socket).ifr_flags & IFF_UP) != 0;
+}
+
+Status raise_loopback() {
+  const int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  if (control < 0) return fail(system_failure("setting lo up", errno));
+  ifreq request = loopback_flags(control);
+  request.ifr_flags |= IFF_UP;
+  Status status;
+  if (!loopback_is_up(control) && ioctl(control, SIOCSIFFLAGS, &request) != 0) {
+    status = fail(system_failure("setting lo up", errno));
+  }
+  close(control);
+  return status;
 }
 
 }  // namespace skep::dns

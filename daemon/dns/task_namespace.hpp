@@ -39,4 +39,13 @@ using RuleWriter = std::unique_ptr<FILE, int (*)(FILE*)>;
 // process with one thread that doesn't read its standard input.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
+// Those rules in the kernel's encoding, good for comparing only. Uses `writer` unless it is null.
+// Requires: called within in_namespace().
+Result<std::string> read_rules(const RuleWriter& writer);
+
+// Whether `lo` is up in the namespace of this socket.
+bool loopback_is_up(int socket);
+// Sets `lo` up. Requires: called within in_namespace().
+Status raise_loopback();
+
 }  // namespace skep::dns

@@ -52,8 +52,10 @@ TaskServer::TaskServer(const asio::any_io_executor& loop, Sources& sources, Clie
 Status TaskServer::start() {
   std::optional<RuleWriter> writer;
   SKEP_TRY(in_namespace(client_.netns, [&]() -> Status {
+    SKEP_TRY(raise_loopback());
     SKEP_TRY_ASSIGN(const ResolverPorts ports, open_sockets());
     SKEP_TRY_ASSIGN(writer, redirect_to(ports));
+    SKEP_TRY_ASSIGN(rules_, read_rules(*writer));
     return {};
   }));
   spawn(close_later(std::move(*writer)));
@@ -63,9 +65,25 @@ Status TaskServer::start() {
 }
 
 bool TaskServer::update(const Client& client) {
-  if (file_identity(client.netns) != netns_identity_) return false;
+  if (file_identity(client.netns) != netns_identity_ || !check()) return false;
   client_ = client;
   return true;
+}
+
+Status TaskServer::check() {
+  int listens = 0;
+  socklen_t size = sizeof listens;
+  getsockopt(acceptor_.native_handle(), SOL_SOCKET, SO_ACCEPTCONN, &listens, &size);
+  boost::system::error_code error;
+  if (!listens || datagrams_.local_endpoint(error).port() == 0) {
+    return fail(ErrorKind::internal, "a socket of the resolver was closed");
+  }
+  if (!loopback_is_up(datagrams_.native_handle())) return fail(ErrorKind::internal, "lo is down");
+  return in_namespace(client_.netns, [&]() -> Status {
+    SKEP_TRY_ASSIGN(const std::string rules, read_rules(RuleWriter(nullptr, fclose)));
+    if (rules == rules_) return {};
+    return fail(ErrorKind::internal, "the rules for port 53 are missing or changed");
+  });
 }
 
 void TaskServer::stop() {

@@ -32,8 +32,11 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
 
   // Opens the sockets and leads port 53 to them.
   Status start();
-  // Takes the client's new settings. False if it has another namespace, which needs a new server.
+  // Takes the client's new settings. False if it needs a new server: it has another namespace, or
+  // check() fails.
   bool update(const Client& client);
+  // Whether sockets and rules are as start() left them. The error names the difference.
+  Status check();
   // Cancels all work. The sockets close as soon as the owner has let go too.
   void stop();
 
@@ -54,6 +57,7 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   Sources& sources_;
   Client client_;
   std::string netns_identity_;
+  std::string rules_;  // as read_rules() gave them after start()
   boost::asio::ip::udp::socket datagrams_;
   boost::asio::ip::tcp::acceptor acceptor_;
   boost::asio::steady_timer stopped_;  // expires at stop()

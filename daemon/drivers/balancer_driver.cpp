@@ -72,6 +72,15 @@ asio::awaitable<Status> BalancerDriver::release(std::string scope) {
   return tell_scope(*plugin_, BALANCER_CALL(release), scope, json::object());
 }
 
+asio::awaitable<Result<std::vector<std::string>>> BalancerDriver::check(std::string scope) {
+  const host::Operation& operation = BALANCER_CALL(check);
+  CallOptions options;
+  options.deadline_ms = operation.deadline_ms;
+  return ask<std::vector<std::string>>(
+      *plugin_, operation, scope, to_text({{"scope", scope}}), std::move(options),
+      [](const json& reply) { return reply.at("drift").get<std::vector<std::string>>(); });
+}
+
 asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {
   json request;
   request["fabric"] = json::parse(fabric, nullptr, /*allow_exceptions=*/false);

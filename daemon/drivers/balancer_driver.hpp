@@ -67,6 +67,8 @@ class BalancerDriver {
   virtual Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change);
   virtual Reply<void> cut(std::string scope, std::string task);
   virtual Reply<void> release(std::string scope);
+  // One sentence for each difference between the kernel and what was applied.
+  virtual Reply<std::vector<std::string>> check(std::string scope);
   // `fabric` is what NetworkDriver::fabric gave. Success also for a driver that needs none.
   virtual Reply<void> fabric_set(std::string scope, std::string fabric);
 

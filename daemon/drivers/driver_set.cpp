@@ -198,12 +198,14 @@ DriverSet::DriverSet(DriverSetOptions options) : options_(std::move(options)) {}
 
 DriverSet::~DriverSet() {
   for (const auto& member : members_) member->end();
+  if (newest_) newest_->end();
 }
 
 asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginConfig> configs,
                                                             PluginPlace place,
                                                             DriverSetOptions options) {
   std::unique_ptr<DriverSet> set(new DriverSet(std::move(options)));
+  set->place_ = place;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   Together begun(loop);
   for (PluginConfig& config : configs) {
@@ -318,6 +320,22 @@ std::vector<DriverSet::VolumeMember> DriverSet::volumes() {
   return all;
 }
 
+asio::awaitable<Result<VolumeDriver*>> DriverSet::add_volume_driver(PluginConfig config) {
+  if (find(config.name)) co_return fail(ErrorKind::conflict, "another plugin has this name");
+  const std::shared_ptr<Member> member = newest_ = std::make_shared<Member>();
+  const auto until = steady_clock::now() + options_.start_patience;
+  Together probes(co_await asio::this_coro::executor);
+  co_await member->begin(std::move(config), place_, options_.changed);
+  if (member->plugin && !member->volume) {
+    member->refuse({ErrorKind::invalid, "it is not a volume driver"});
+  }
+  if (member->plugin) co_await member->come_up(until, probes);
+  co_await probes.end(until);
+  if (member->state.refused) co_return fail(*member->state.refused);
+  members_.push_back(member);
+  co_return member->volume.get();
+}
+
 Result<Plugin*> DriverSet::plugin(std::string_view id) {
   const Member* member = find(id);
   if (member == nullptr) {
@@ -329,49 +347,16 @@ Result<Plugin*> DriverSet::plugin(std::string_view id) {
 }
 
 Result<BalancerDriver*> DriverSet::lb() {
-  if (!lb_choice_.name.empty()) return find(lb_choice_.name)->balancer.get();
-  if (lb_choice_.passed_over.empty()) {
-    return fail(ErrorKind::unavailable, "no balancer (skep.lb/1) is configured on this node");
-  }
-  std::string reasons;
-  for (const auto& [name, reason] : lb_choice_.passed_over) reasons += "; " + name + ": " + reason;
-  return fail(ErrorKind::unavailable, "no balancer is ready" + reasons);
+  SKEP_TRY(lb_choice_.made());
+  return find(lb_choice_.name)->balancer.get();
 }
 
-void DriverSet::choose_lb() {
-  if (!lb_choice_.name.empty()) return;  // who serves is not changed under the traffic
-  std::vector<std::string> names = options_.lb;
-  if (names.empty()) {
-    for (const auto& member : members_) {
-      if (member->is_lb()) names.push_back(member->state.name);
-    }
+std::map<std::string, BalancerDriver*> DriverSet::balancers() {
+  std::map<std::string, BalancerDriver*> all;
+  for (const auto& member : members_) {
+    if (member->balancer) all[member->state.name] = member->balancer.get();
   }
-  const LbChoice before = std::exchange(lb_choice_, LbChoice());
-  for (const std::string& name : names) {
-    const Member* member = find(name);
-    std::string reason;
-    if (member == nullptr) {
-      reason = "no plugin of this name is configured";
-    } else if (member->state.refused) {
-      reason = member->state.refused->message;
-    } else if (!member->is_lb()) {
-      reason = "it is no balancer (skep.lb/1)";
-    } else if (member->plugin->report().state == RunState::unhealthy) {
-      reason = member->plugin->report().reason;
-    } else if (member->state.probe != ProbeState::ready) {
-      reason = member->state.reason.empty() ? "it is not ready" : member->state.reason;
-    } else {
-      lb_choice_.name = member->state.name;
-      break;
-    }
-    lb_choice_.passed_over.emplace_back(name, std::move(reason));
-  }
-  if (lb_choice_.passed_over != before.passed_over) {
-    for (const auto& [name, reason] : lb_choice_.passed_over) {
-      spdlog::warn("balancer {} is not used: {}", name, reason);
-    }
-  }
-  if (!lb_choice_.name.empty()) spdlog::info("balancer {} is used", lb_choice_.name);
+  return all;
 }
 
 asio::awaitable<void> DriverSet::probe() {
@@ -385,6 +370,8 @@ milliseconds DriverSet::probe_pause() const {
   milliseconds pause = probe_period;
   for (const auto& member : members_) {
     if (!member->plugin || member->plugin->report().state != RunState::serving) continue;
+    const bool spare = !lb_choice_.name.empty() && lb_choice_.name != member->state.name;
+    if (member->balancer && spare) continue;  // nothing waits for it
     pause = std::min(pause, member->is_news() ? milliseconds(0) : member->probe_pause);
   }
   return pause;

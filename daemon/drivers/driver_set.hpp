@@ -16,6 +16,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,6 +25,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "daemon/drivers/balancer_choice.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/body.hpp"
 #include "daemon/drivers/network_driver.hpp"
@@ -53,16 +55,12 @@ struct DriverState {
   bool unhealthy() const { return !refused && run.state == RunState::unhealthy; }
 };
 
-// Which balancer is in use. Chosen from the list in its order, by who says that it is ready.
-struct LbChoice {
-  std::string name;  // of the config; empty: none
-  // Why each one before it was passed over (or each one at all): (name, sentence).
-  std::vector<std::pair<std::string, std::string>> passed_over;
-};
-
 struct DriverSetOptions {
-  // Names of balancers in the order they are tried; empty: all that are configured, by name.
+  // Names of balancers in the order they are tried.
   std::vector<std::string> lb;
+  // For reload_balancers(): that list as it is configured now, and Agent::swap_balancer().
+  std::function<Result<std::vector<std::string>>()> fresh_lb;
+  std::function<boost::asio::awaitable<Status>()> swap_lb;
   // A plugin's configuration as it is now, for reload().
   std::function<Result<PluginConfig>(const std::string& name)> fresh_config;
   // Told on the loop when some driver has become healthy or unhealthy, or serves again.
@@ -99,11 +97,18 @@ class DriverSet {
     VolumeDriver* driver = nullptr;
   };
   std::vector<VolumeMember> volumes();
+  // Loads one more volume driver and probes it. A refused one is not kept. One call at a time.
+  boost::asio::awaitable<Result<VolumeDriver*>> add_volume_driver(PluginConfig config);
   // The loaded plugin with this id or configured name, for skep.base/1 calls; a name comes first.
   Result<Plugin*> plugin(std::string_view id);
   // The balancer in use. Errors: none is configured, or none is ready and why.
   Result<BalancerDriver*> lb();
   const LbChoice& lb_choice() const { return lb_choice_; }
+  // All balancers that are loaded, by name. The pointers are valid while the set lives.
+  std::map<std::string, BalancerDriver*> balancers();
+  // Chooses again from the list as it is configured now, and returns when the traffic has moved.
+  // If the list is unusable, or the new balancer doesn't come up, the present one stays.
+  boost::asio::awaitable<Status> reload_balancers();
 
   // Asks every driver how it is, all at the same time. Never fails: what went wrong is in
   // states(). While no balancer is in use, this is when one may be chosen.
@@ -128,10 +133,14 @@ class DriverSet {
   boost::asio::awaitable<void> come_up();
   void tell() const;
   void choose_lb();
+  void take_choice(LbChoice choice);
 
   DriverSetOptions options_;
   std::vector<std::shared_ptr<Member>> members_;
+  std::shared_ptr<Member> newest_;  // of add_volume_driver(); not in members_ while it starts
+  PluginPlace place_;
   LbChoice lb_choice_;
+  std::weak_ptr<LbChoice> lb_swap_;  // the choice to return to, while a swap runs
 };
 
 }  // namespace skep::drivers

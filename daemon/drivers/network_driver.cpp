@@ -161,8 +161,10 @@ asio::awaitable<Status> NetworkDriver::leave(std::string network, std::string en
 
 asio::awaitable<Result<std::vector<std::string>>> NetworkDriver::check(std::string network,
                                                                        std::string endpoint) {
-  return ask(*plugin_, NETWORK_CALL(check), endpoint, to_text(endpoint_document(network, endpoint)),
-             usual(), &read_drift);
+  json document = {{"network", network}};
+  put_text(document, "endpoint", endpoint);
+  return ask(*plugin_, NETWORK_CALL(check), endpoint.empty() ? network : endpoint,
+             to_text(document), usual(), &read_drift);
 }
 
 asio::awaitable<Result<NetworkListing>> NetworkDriver::list() {

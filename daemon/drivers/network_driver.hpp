@@ -122,6 +122,7 @@ class NetworkDriver {
   virtual Reply<void> endpoint_remove(std::string network, std::string endpoint);
   virtual Reply<std::string> join(JoinRequest request);  // -> name of the interface
   virtual Reply<void> leave(std::string network, std::string endpoint, std::string netns);
+  // An empty `endpoint` asks about the whole network.
   virtual Reply<std::vector<std::string>> check(std::string network,
                                                 std::string endpoint);  // -> drift
   virtual Reply<NetworkListing> list();

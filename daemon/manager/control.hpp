@@ -23,6 +23,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/store/view.hpp"
+#include "daemon/netcheck/report.hpp"
 #include "daemon/storage/nameless_file.hpp"
 
 namespace skep::manager {
@@ -148,6 +149,9 @@ class Control {
   // Errors: see core/planner/network_requests.hpp.
   virtual asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) = 0;
   virtual asio::awaitable<Status> remove_network(model::NetworkId id) = 0;
+  // Has these nodes audit their networks and begin to repair them. A node that is no manager
+  // answers for itself alone. Errors: unavailable without a leader.
+  virtual asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) = 0;
 
   // Called on the loop after each commit, with what it changed. Returns a number for unsubscribe.
   struct ClusterEvent {

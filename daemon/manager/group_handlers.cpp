@@ -44,11 +44,15 @@ struct Asked {
   Write write;
 };
 
-Result<Asked> read_write(const std::string& payload) {
+Result<rpc::ForwardRequest> parse_forward(const std::string& payload) {
   rpc::ForwardRequest request;
   if (!request.ParseFromString(payload)) {
     return fail(ErrorKind::invalid, "the request can't be decoded");
   }
+  return request;
+}
+
+Result<Asked> read_write(const rpc::ForwardRequest& request) {
   SKEP_TRY_ASSIGN(const auto id,
                   codec::decode_id<model::RequestId>(request.request_id(), "request"));
   if (id.none()) return fail(ErrorKind::invalid, "a write needs an id, which makes repeating safe");
@@ -117,7 +121,9 @@ Result<std::string> Manager::take_messages(const transport::Caller& caller,
 }
 
 asio::awaitable<Result<std::string>> Manager::forwarded(std::string payload) {
-  SKEP_CO_TRY_ASSIGN(Asked asked, read_write(payload));
+  SKEP_CO_TRY_ASSIGN(const rpc::ForwardRequest request, parse_forward(payload));
+  if (request.has_network_check()) co_return co_await forwarded_check(request.network_check());
+  SKEP_CO_TRY_ASSIGN(Asked asked, read_write(request));
   // Elected, but not sure yet of what was committed before: that is a matter of one flush, and
   // sending the asker away would cost him more.
   const auto end = base::mono_now() + kLeaderLimit;
@@ -132,7 +138,7 @@ asio::awaitable<Result<std::string>> Manager::forwarded(std::string payload) {
 }
 
 asio::awaitable<Result<std::string>> Manager::asked_to_write(std::string payload) {
-  SKEP_CO_TRY_ASSIGN(Asked asked, read_write(payload));
+  SKEP_CO_TRY_ASSIGN(Asked asked, parse_forward(payload).and_then(read_write));
   SKEP_CO_TRY_ASSIGN(std::string result, co_await write(std::move(asked.write), asked.id));
   co_return reply_with(std::move(result));
 }

@@ -17,6 +17,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/session.hpp"
+#include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -240,6 +241,7 @@ void Manager::tell_trust(Session& session, rpc::SessionItem* item) const {
 std::string Manager::session_item(Session& session, bool first) const {
   rpc::SessionItem item;
   item.set_session(session.id);
+  item.set_network_check(session.checks_asked);
   item.set_generation(generation().value);
   if (const store::Row<model::Node> node = queue_->store().node(session.node)) {
     codec::encode(*node, item.mutable_node());
@@ -292,6 +294,7 @@ asio::awaitable<Status> Manager::session(transport::Caller caller, std::string p
   }
   const model::NodeId node = caller.identity->node;
   auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
+  session->checks_networks = request.checks_networks();
   if (const auto old = sessions_.find(node); old != sessions_.end()) {
     old->second->end("a newer session of this node has begun");
   }
@@ -381,7 +384,13 @@ asio::awaitable<Result<std::string>> Manager::heartbeat(transport::Caller caller
 asio::awaitable<Result<std::string>> Manager::status(transport::Caller caller,
                                                      std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse<rpc::StatusRequest>(payload));
-  SKEP_CO_TRY(session_of(caller, request.session()));
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  if (request.network_check() > session->checks_answered) {
+    SKEP_CO_TRY_ASSIGN(session->network_report, transport::decode_report(request.network_report()));
+    session->checks_answered = std::min(request.network_check(), session->checks_asked);
+    session->check_bell->ring();
+  }
+  if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
   std::vector<planner::StatusReport> reports;
   for (const rpc::TaskStatusUpdate& update : request.updates()) {
     const auto task = codec::decode_id<model::TaskId>(update.task(), "task");

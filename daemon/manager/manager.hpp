@@ -34,6 +34,7 @@
 #include "daemon/transport/rpc_server.hpp"
 
 namespace skep::rpc {
+class NetworkCheck;
 class SessionItem;
 }  // namespace skep::rpc
 
@@ -106,6 +107,9 @@ class Manager {
   asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);
   // Resolves when the store is as fresh as the moment of asking. Errors: unavailable.
   asio::awaitable<Status> fresh();
+  // A report for each of these nodes, also for those that don't answer, within 15 s. Errors:
+  // unavailable when the leader can't be asked.
+  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes);
   // The leader's node; none: nobody is known.
   model::NodeId leader() const;
   // This manager's raft id, and whether its vote counts.
@@ -132,6 +136,7 @@ class Manager {
 
  private:
   struct Session;
+  struct NetworkQuestion;
   // How long a node may ask to be counted as alive without beats.
   static constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 
@@ -142,6 +147,8 @@ class Manager {
   void register_group_handlers();
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
   asio::awaitable<Result<std::string>> forwarded(std::string payload);
+  asio::awaitable<Result<std::string>> forwarded_check(const rpc::NetworkCheck& check);
+  asio::awaitable<Result<netcheck::Reports>> ask_nodes(netcheck::NodeChoice nodes);
   asio::awaitable<Result<std::string>> asked_to_write(std::string payload);
   asio::awaitable<Result<std::string>> get_config(std::string payload);
   asio::awaitable<Result<std::string>> join_raft(transport::Caller caller, std::string payload);

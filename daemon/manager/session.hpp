@@ -39,6 +39,7 @@ struct Manager::Session {
   }
   void end(std::string why) {
     ended = std::move(why);
+    check_bell->ring();
     row_bell.cancel();
     task_bell.cancel();
   }
@@ -53,6 +54,13 @@ struct Manager::Session {
   std::optional<std::string> ended;  // why
   asio::steady_timer row_bell;
   asio::steady_timer task_bell;
+
+  // See network_check.cpp.
+  bool checks_networks = false;
+  uint64_t checks_asked = 0;
+  uint64_t checks_answered = 0;
+  netcheck::NodeReport network_report;  // the last answer
+  std::shared_ptr<Bell> check_bell = std::make_shared<Bell>(row_bell.get_executor());
 };
 
 }  // namespace skep::manager

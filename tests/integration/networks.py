@@ -199,6 +199,14 @@ def killing_skepd_costs_no_connection_and_no_lookup():
 
 
 @step
+def net_check_and_trace_find_nothing_wrong():
+    for node, verdict in ((1, "No differences on 3 nodes."), (2, "No differences on 1 node.")):
+        wait_until(10, verdict, lambda: verdict not in (shown := skep("net check", node=node, check=False)) and shown)
+    expect("tunnels to web", skep(f"net trace {PREFIX}1 8080").count("through the tunnel"), len(replicas("web")))
+    expect("to an alias", skep("net trace client www:80").splitlines()[-1], "The connection arrives.")
+
+
+@step
 def a_killed_resolver_comes_back():
     client = next(one for one in replicas("client") if one.node == 3)
     # Shortly after a restart of skepd a replaced process may still be there.

@@ -30,6 +30,21 @@ expect '<html><body><h1>It works!</h1></body></html>' web 10.77.0.12/
 expect '2.4.34 node2' web 10.77.0.12/who
 expect node2 on 2 hostname
 
+# A forwarded port leads to the first node that listens, which is not node1. The last check shows that `down` ends it.
+relay=$(playground forward 80 0 | cut -d' ' -f1)
+relayed() { curl -sS --noproxy '*' --max-time 10 "http://$relay$1"; }
+expect '2.4.34 node2' relayed /who
+expect_match "^$relay leads to port 80 " playground forward 80 "${relay#*:}"
+expect_match "$relay is in use" playground forward 81 "${relay#*:}"
+expect_failure playground forward 80 65536
+exec {idle}<>"/dev/tcp/${relay/://}"  # holds up no other connection
+on 2 ctr task exec --exec-id copy web cp /bin/busybox /usr/local/apache2/htdocs/large </dev/null
+relayed /large | cmp - /bin/busybox
+exec {idle}>&-
+playground cut 1
+expect '2.4.34 node2' relayed /who
+playground heal 1
+
 # The web server ends at once on SIGTERM.
 web_pid=$(pid_of 2 container:web)
 started=$(date +%s%N)
@@ -71,6 +86,8 @@ playground up --no-skepd >/dev/null
 expect "$containerd" pid_of 1 containerd
 for node in 2 3; do [[ -n $(pid_of $node containerd) ]] || fail "node$node has no containerd"; done
 
+expect_match 'was made without --shared-volumes|--shared-volumes needs' playground up --no-skepd --shared-volumes
+
 # Killed half-way, at several places: up completes it, down clears it.
 for moment in 0.02 0.05 0.1 0.2 0.3 0.4; do
   playground down >/dev/null
@@ -81,4 +98,5 @@ playground up --no-skepd >/dev/null
 expect_match 'two can.t run at once' "$SKEP" playground up --no-skepd --dir "$SKEP_PLAYGROUND_DIR-2"
 playground down >/dev/null
 expect "$before" traces
+expect_failure relayed /who
 echo "playground: ok"

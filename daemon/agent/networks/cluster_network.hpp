@@ -54,6 +54,17 @@ class ClusterNetwork {
   // network. Errors: unavailable, with the reason.
   boost::asio::awaitable<Status> ready();
 
+  // Whether the managers have described it since the start.
+  bool described() const { return entry_.has_value(); }
+  // Whether changes are on their way to the drivers.
+  bool busy() const { return wakes_served_ < wakes_; }
+  // Waits for the end of a round. The network may be gone afterwards.
+  boost::asio::awaitable<void> round_ended_within(std::chrono::nanoseconds limit) {
+    return served_.changed_within(limit);
+  }
+  // Of the last round.
+  const Status& outcome() const { return outcome_; }
+
   bool is_ingress() const;
   // Whether it is to exist on this node.
   bool wanted() const;

@@ -24,7 +24,7 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
                                  CoroutineGroup& background, Callbacks callbacks)
     : background_(background),
       callbacks_(std::move(callbacks)),
-      plane_(loop, std::move(drivers), db, [this] { return balancer_plan(); }),
+      plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
       around_{loop, options, db, plane_, bridge, in_use_.ports()},
       removed_(loop) {}
 

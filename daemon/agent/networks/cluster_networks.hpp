@@ -36,12 +36,17 @@ class ClusterNetworks {
   // Lets the drivers remove what isn't known, if the endpoints weren't all known at start().
   boost::asio::awaitable<void> end_restore();
 
+  // Hands the drivers every network in full, and waits for that. One call at a time. Errors:
+  // unavailable, with the reason.
+  boost::asio::awaitable<Status> send_all_again();
+
   void take(const NetworkNews& news);
   // Whether take() was called since the start.
   bool informed() const { return informed_; }
 
   // Creates the object if need be. Valid while a task holds it. Requires: plane().configured().
   ClusterNetwork& network(model::NetworkId id);
+  const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
 
   // All networks of the cluster, as last heard.

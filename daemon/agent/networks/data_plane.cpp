@@ -2,14 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/data_plane.hpp"
 
-#include <spdlog/spdlog.h>
-
 namespace skep::agent {
 
 DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
-                     drivers::RestoreSource scopes)
+                     const std::string& run_dir, drivers::RestoreSource scopes)
     : drivers_(std::move(drivers)),
-      scopes_(std::move(scopes)),
+      balancers_(loop, drivers_.balancers, run_dir + "/balancers", std::move(scopes)),
       nodes_(
           directory_, db,
           [](const auto& node) {
@@ -20,7 +18,6 @@ DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, 
 
 DataPlane::~DataPlane() {
   if (drivers_.overlay) drivers_.overlay->forget_source();
-  if (balancer_) balancer_->forget_source();
 }
 
 Status DataPlane::usable() const {
@@ -35,11 +32,8 @@ Status DataPlane::usable() const {
 boost::asio::awaitable<Status> DataPlane::prepare() {
   SKEP_CO_TRY(usable());
   const NameLocks::Held lock = co_await locks_.hold("prepare");
-  if (!balancer_) {
-    SKEP_CO_TRY_ASSIGN(balancer_, drivers_.balancer());
-    const Status back = co_await balancer_->restore_from(scopes_);
-    if (!back) spdlog::warn("agent: the balancer is not restored yet: {}", back.error().message);
-  }
+  SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
+  if (chosen != balancers_.chosen()) co_await balancers_.choose(chosen);
   // Until the managers have answered after a start, the nodes in the kernel are the best we have.
   if (directory_.empty()) co_return Status();
   co_return co_await nodes_.send();

@@ -1,6 +1,6 @@
 // What all cluster networks of this node share: the drivers, and the directory of networks and nodes.
 //
-// prepare() comes before every use of a driver. It takes up a balancer that became ready late, and
+// prepare() comes before every use of a driver. It takes up the balancer that is chosen now, and
 // opens the tunnels to the cluster's nodes. All on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -9,6 +9,7 @@
 #include <set>
 
 #include "daemon/agent/name_locks.hpp"
+#include "daemon/agent/networks/balancers.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
 #include "daemon/agent/networks/numbered_set.hpp"
 
@@ -18,7 +19,7 @@ class DataPlane {
  public:
   // `scopes` names the balancer's objects, at its first use and whenever it was restarted.
   DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
-            drivers::RestoreSource scopes);
+            const std::string& run_dir, drivers::RestoreSource scopes);
   ~DataPlane();
 
   // Whether an overlay driver is configured. Without one the node has no cluster networks.
@@ -32,7 +33,7 @@ class DataPlane {
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
   dns::Resolver& resolver() const { return *drivers_.resolver; }
   // Null until prepare() has found one.
-  drivers::BalancerDriver* balancer() const { return balancer_; }
+  Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
   // Takes a change of the directory; `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
@@ -45,8 +46,7 @@ class DataPlane {
 
  private:
   NetworkDrivers drivers_;
-  drivers::RestoreSource scopes_;
-  drivers::BalancerDriver* balancer_ = nullptr;
+  Balancers balancers_;
   endpoints::Table directory_;
   model::NodeId self_;
   NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;

@@ -67,6 +67,7 @@ std::vector<model::Cidr> machine_routes() {
     uint32_t mask = 0;
     if (std::sscanf(line.c_str(), "%*s %x %*x %*x %*d %*d %*d %x", &destination, &mask) != 2)
       continue;
+    if (IN_BADCLASS(ntohl(destination))) continue;  // reserved; lb-ipvs has routes there
     // VPNs replace the default route by its two halves.
     const auto prefix = static_cast<uint8_t>(std::popcount(mask));
     if (destination != 0 && prefix > 1) routes.insert({{ntohl(destination)}, prefix});

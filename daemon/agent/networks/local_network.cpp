@@ -32,6 +32,7 @@ boost::asio::awaitable<Status> LocalNetwork::make() {
   request.name = kName;
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
   StoredNetwork stored{id_, kName, made.handle, made.subnet, made.gateway, options_.clock()};
+  if (network_ && network_->handle == made.handle) co_return Status();  // a repair
   SKEP_CO_TRY(db_.put(stored));
   network_ = std::move(stored);
   co_return Status();
@@ -70,8 +71,22 @@ boost::asio::awaitable<Status> LocalNetwork::detach(StoredEndpoint endpoint,
   return remove_endpoint(driver_, std::move(endpoint), std::move(netns_path));
 }
 
+boost::asio::awaitable<Status> LocalNetwork::repair() {
+  return network_ ? make() : ensure();
+}
+
+boost::asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint,
+                                                    drivers::JoinRequest join) {
+  join.network = endpoint.network;
+  join.endpoint = endpoint.endpoint;
+  SKEP_CO_TRY(co_await create_endpoint(driver_, std::move(endpoint)));
+  SKEP_CO_TRY(co_await driver_.join(join));
+  co_return Status();
+}
+
 // Ours is named whether it is there or not: it is made anew right after.
 drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
+  restored_ = !known.endpoints.empty();
   drivers::RestorePlan plan;
   std::vector<std::string> ids = {id_};
   std::optional<StoredNetwork> own;
@@ -123,6 +138,7 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoin
                                                                    std::string address,
                                                                    std::string mac) {
   SKEP_CO_TRY(co_await ensure());
+  restored_ = true;
   endpoint.address = std::move(address);
   endpoint.mac = std::move(mac);
   co_return co_await create_endpoint(driver_, std::move(endpoint));

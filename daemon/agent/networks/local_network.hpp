@@ -14,6 +14,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/model/result.hpp"
@@ -40,6 +41,16 @@ class LocalNetwork {
   boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                         drivers::JoinRequest join);
   boost::asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
+
+  // One sentence for each difference in the kernel, the endpoints included.
+  boost::asio::awaitable<Result<std::vector<std::string>>> check() const {
+    return driver_.check(id_, "");
+  }
+  // Repeat the calls that made the network and an attached endpoint. Addresses stay as they are.
+  boost::asio::awaitable<Status> repair();
+  boost::asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinRequest join);
+  // True once after the driver has taken endpoints over. It can't check them before a rejoin().
+  bool take_restored() { return std::exchange(restored_, false); }
 
   struct KnownEndpoints {
     std::vector<StoredEndpoint> endpoints;
@@ -77,6 +88,7 @@ class LocalNetwork {
   const AgentOptions& options_;
   std::string id_;
   std::optional<StoredNetwork> network_;  // known to be there
+  bool restored_ = false;
   bool making_ = false;
   Signal made_;
 };

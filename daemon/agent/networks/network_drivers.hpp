@@ -5,6 +5,8 @@
 #pragma once
 
 #include <functional>
+#include <map>
+#include <string>
 
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
@@ -16,8 +18,9 @@ struct NetworkDrivers {
   drivers::NetworkDriver& local;              // of the node's bridge
   drivers::NetworkDriver* overlay = nullptr;  // null: the next two aren't used
   dns::Resolver* resolver = nullptr;
-  // The balancer in use, or why there is none yet. Once it gives one, it always gives that one.
+  // The one of `balancers` that is to serve, or why there is none yet.
   std::function<Result<drivers::BalancerDriver*>()> balancer;
+  std::map<std::string, drivers::BalancerDriver*> balancers;  // all that are loaded, by name
 };
 
 }  // namespace skep::agent

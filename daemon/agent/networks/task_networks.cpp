@@ -111,12 +111,15 @@ asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
   co_return co_await namespaces_.create(task.str());
 }
 
+// Tasks of different overlays must not meet on the bridge instead.
+drivers::JoinRequest TaskNetworks::bridge_join(const Booking& task) {
+  return {.netns = task.client.netns, .isolated = task.endpoints.size() > 1};
+}
+
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const NameLocks::Held lock = co_await locks_.hold(id.str());
   Booking& task = tasks_.at(id);
-  // Tasks of different overlays must not meet on the bridge instead.
-  const drivers::JoinRequest join{.netns = task.client.netns,
-                                  .isolated = task.endpoints.size() > 1};
+  const drivers::JoinRequest join = bridge_join(task);
   SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
   SKEP_CO_TRY(co_await attach_overlays(task));
   task.attached = true;
@@ -180,9 +183,12 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
   while (true) {
     while (!attach_again_ || !all_known_ || !cluster_.informed()) co_await changed_.changed();
     attach_again_ = false;
-    const Status attached = co_await attach_all_again();
+    Status attached = co_await attach_all_again();
     if (attached) {
       cluster_.plane().resolver().drop_unknown();
+      attached = co_await swap_balancer();
+    }
+    if (attached) {
       delay = options_.retry_first;
       continue;
     }
@@ -193,15 +199,37 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
   }
 }
 
-// Goes on after a failure, and gives the last one.
 asio::awaitable<Status> TaskNetworks::attach_all_again() {
+  return each_attached([this](Booking& task) { return attach_overlays(task); });
+}
+
+asio::awaitable<Status> TaskNetworks::repair_bridge() {
+  SKEP_CO_TRY(co_await bridge_.repair());
+  Step join = [this](Booking& task) {
+    return bridge_.rejoin(task.endpoints.front(), bridge_join(task));
+  };
+  co_return co_await each_attached(std::move(join));
+}
+
+asio::awaitable<Status> TaskNetworks::rejoin(std::set<std::string> overlays) {
+  return each_attached([this, overlays](Booking& task) -> asio::awaitable<Status> {
+    for (const std::string& zone : task.client.zones) {
+      if (overlays.contains(zone)) co_return co_await attach_overlays(task);
+    }
+    co_return Status();
+  });
+}
+
+// Holds each task's lock, so a task that is being released isn't brought back. Goes on after a
+// failure, and gives the last one.
+asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   std::vector<model::TaskId> ids;
   for (const auto& [id, task] : tasks_) ids.push_back(id);
   Status outcome;
   for (const model::TaskId id : ids) {
     const NameLocks::Held lock = co_await locks_.hold(id.str());
     if (!knows(id) || !tasks_.at(id).attached) continue;
-    const Status attached = co_await attach_overlays(tasks_.at(id));
+    const Status attached = co_await step(tasks_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
   }
   co_return outcome;

@@ -35,6 +35,8 @@ class TaskNetworks {
   void take(const NetworkNews& news);
   // Removes the namespaces and bridge endpoints that belong to no task.
   boost::asio::awaitable<void> sweep();
+  // See Agent::swap_balancer().
+  boost::asio::awaitable<Status> swap_balancer();
 
   // Books the endpoints that a task is to have, unless it has some, and gives them. The caller
   // stores them before open(), and must call release() in the end.
@@ -50,6 +52,12 @@ class TaskNetworks {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
+  bool empty() const { return tasks_.empty(); }
+  // After drift: creates the bridge again and joins all tasks to it. Errors: the driver's last.
+  boost::asio::awaitable<Status> repair_bridge();
+  // After drift: attaches the tasks of these overlays (ids) again. Errors: the drivers' last.
+  boost::asio::awaitable<Status> rejoin(std::set<std::string> overlays);
+
   // Whether the task listens on the targets of all TCP ports that its service publishes.
   boost::asio::awaitable<Result<bool>> listens(model::TaskId task, model::ServiceId service);
   // Whether balancers or names lead to this task.
@@ -59,7 +67,7 @@ class TaskNetworks {
   // As `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
 
-  const LocalNetwork& bridge() const { return bridge_; }
+  LocalNetwork& bridge() { return bridge_; }
   ClusterNetworks& cluster() { return cluster_; }
 
  private:
@@ -74,6 +82,9 @@ class TaskNetworks {
   boost::asio::awaitable<Status> detach_overlay(StoredEndpoint endpoint, std::string netns);
   boost::asio::awaitable<void> keep_attached();
   boost::asio::awaitable<Status> attach_all_again();
+  using Step = std::function<boost::asio::awaitable<Status>(Booking&)>;
+  boost::asio::awaitable<Status> each_attached(Step step);
+  static drivers::JoinRequest bridge_join(const Booking& task);
   LocalNetwork::KnownEndpoints bridge_endpoints() const;
   LocalNetwork::KnownEndpoints overlay_endpoints() const;
   void driver_started();

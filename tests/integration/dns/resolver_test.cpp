@@ -158,6 +158,14 @@ struct NodeWithTasks {
     return *outcome;
   }
 
+  Texts drift() {
+    std::optional<Result<Texts>> found;
+    boost::asio::co_spawn(loop, resolver->check(),
+                          [&](std::exception_ptr, Result<Texts> texts) { found = texts; });
+    run_until([&] { return found.has_value(); });
+    return found->value();
+  }
+
   NamedNamespace one{"one"};
   NamedNamespace two{"two"};
   boost::asio::io_context loop;
@@ -173,6 +181,21 @@ TEST_CASE_METHOD(NodeWithTasks, "each task sees its own networks and may use por
     const Port53 own_server("0.0.0.0", type);
     CHECK(lookup(one, "web", type).answers == kWeb);
     CHECK(lookup(two, "web", type).code == LDNS_RCODE_SERVFAIL);
+  }
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "damage in a task is found and repaired; its own rules are none") {
+  REQUIRE(attach(one));
+  REQUIRE(one.run("nft add table t && nft add chain t output && nft add rule t output accept"));
+  CHECK(drift().empty());
+  for (const char* damage :
+       {"nft insert rule skep-dns output drop", "nft flush ruleset", "ip link set lo down"}) {
+    INFO(damage);
+    REQUIRE(one.run(damage));
+    CHECK(drift().size() == 1);
+    resolver->repair();
+    CHECK(drift().empty());
+    CHECK(lookup(one, "web").answers == kWeb);
   }
 }
 

@@ -66,6 +66,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
     co_return Status();
   }
   Reply<int64_t> apply(std::string scope, drivers::NumberedChange<Service> change) override {
+    if (!refusal.empty()) co_return fail(ErrorKind::unavailable, refusal);
     co_return scopes[scope].apply(change);
   }
   Reply<void> cut(std::string, std::string task) override {
@@ -73,8 +74,13 @@ struct FakeBalancer final : drivers::BalancerDriver {
     co_return Status();
   }
   Reply<void> release(std::string scope) override {
+    if (before_release) SKEP_CO_TRY(before_release());
     scopes.erase(scope);
     co_return Status();
+  }
+  Reply<std::vector<std::string>> check(std::string scope) override {
+    if (!scopes.contains(scope)) co_return fail(ErrorKind::not_found, "no such scope");
+    co_return std::vector<std::string>();
   }
   Reply<void> fabric_set(std::string, std::string) override { co_return Status(); }
   Reply<void> restore_from(drivers::RestoreSource from) override {
@@ -91,6 +97,8 @@ struct FakeBalancer final : drivers::BalancerDriver {
   std::map<std::string, FakeSet<Service, &Service::service>> scopes;
   std::set<std::string> attached;
   std::set<std::string> cuts;
+  std::string refusal;  // of services; empty: they are taken
+  std::function<Status()> before_release;
   drivers::RestoreSource source;
 };
 
@@ -107,6 +115,8 @@ struct FakeResolver final : dns::Resolver {
     co_return Status();
   }
   void detach(const std::string& task) override { clients.erase(task); }
+  boost::asio::awaitable<Result<std::vector<std::string>>> check() override { co_return drift; }
+  void repair() override { drift.clear(); }
   void drop_unknown() override { ++drops; }
 
   std::set<std::string> lookup(const std::string& name) const {
@@ -119,6 +129,7 @@ struct FakeResolver final : dns::Resolver {
 
   std::map<std::string, dns::Record> records;
   std::set<std::string> clients;
+  std::vector<std::string> drift;
   int drops = 0;
 };
 

@@ -29,7 +29,8 @@ struct NetworkedNode {
   NetworkedNode() {
     world.network_drivers.overlay = &overlay;
     world.network_drivers.resolver = &resolver;
-    world.network_drivers.balancer = [this] { return &balancer; };
+    world.network_drivers.balancer = [this] { return chosen; };
+    world.network_drivers.balancers = {{"first", &balancer}, {"second", &second}};
     task.task.addresses = {{net, {ip("10.0.1.3"), 24}}};
   }
 
@@ -57,6 +58,8 @@ struct NetworkedNode {
 
   FakeOverlay overlay;
   FakeBalancer balancer;
+  FakeBalancer second;
+  FakeBalancer* chosen = &balancer;
   FakeResolver resolver;
   World world;
   const model::NetworkId net{{20, 20}};
@@ -145,6 +148,60 @@ TEST_CASE_METHOD(NetworkedNode, "drivers that forget, or that remember more, get
   CHECK(world.until([&] { return balancer.attached.size() == 1 && backends().size() == 1; }));
 }
 
+TEST_CASE_METHOD(NetworkedNode,
+                 "the audit restores what a balancer has lost, without being asked") {
+  if (!can_run()) return;
+  world.audit_period = std::chrono::milliseconds(5);
+  start();
+  balancer.scopes.clear();
+  balancer.attached.clear();
+  CHECK(world.until([&] { return balancer.attached.size() == 1 && backends().size() == 1; }));
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it as repaired") {
+  if (!can_run()) return;
+  start();
+  world.network.endpoints.clear();
+  world.network.drift = [&] {
+    return std::vector<std::string>(1 - world.network.endpoints.size(), "eth0 is gone");
+  };
+  resolver.drift = {"no rules"};
+  CHECK(world.run(world.agent->check_networks()).findings ==
+        std::vector<netcheck::Finding>{{"", "no rules"}, {"bridge", "eth0 is gone"}});
+  const netcheck::NodeReport next = world.run(world.agent->check_networks());
+  CHECK(next.findings.size() == 2);
+  for (const auto& one : next.findings) CHECK(one.state == netcheck::Finding::State::repaired);
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a passing difference is no drift, nor is a driver that is away") {
+  if (!can_run()) return;
+  start();
+  size_t differences = 1;
+  overlay.drift = [&] {
+    return std::vector<std::string>(std::exchange(differences, 0), "no eth1");
+  };
+  world.network.drift = [] { return fail(ErrorKind::unavailable, "away"); };
+  CHECK(world.run(world.agent->check_networks()).findings ==
+        std::vector<netcheck::Finding>{{"bridge", "away", netcheck::Finding::State::unchecked}});
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is being released") {
+  if (!can_run()) return;
+  start();
+  int checks = 0;
+  overlay.drift = world.network.drift = [&] {
+    if (++checks == 4) world.runtime.end(World::id(task), 1);  // the last one before the repair
+    return std::vector<std::string>{"broken"};
+  };
+  world.run(world.agent->check_networks());
+  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  world.run(world.agent->check_networks());
+  world.stop_agent();
+  CHECK(world.network.endpoints.empty());
+  CHECK(overlay.endpoints.empty());
+  CHECK(overlay.networks.empty());
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a task waits with the driver's words while its network fails") {
   if (!can_run()) return;
   overlay.refusal = "no VXLAN";
@@ -199,6 +256,72 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
   CHECK(balancer.scopes.empty());
   CHECK(overlay.networks.empty());
   CHECK(world.agent->containers().cluster_networks().empty());
+}
+
+TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new one is complete") {
+  if (!can_run()) return;
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  publish(8080);
+  start();
+  REQUIRE(world.until([&] { return balancer.scopes.size() == 2; }));
+  CHECK_FALSE(second.source);
+  int releases = 0;
+  balancer.before_release = [&] {
+    ++releases;
+    CHECK(second.scopes.size() == 2);
+    CHECK(second.attached.size() == 2);    // the task and the node
+    CHECK(balancer.attached.size() == 2);  // it can only detach what it knows
+    return Status();
+  };
+  chosen = &second;
+  const auto restart = [&] {
+    world.stop_agent();
+    balancer.attached.clear();
+    second.refusal.clear();
+    world.start_agent();
+    CHECK_FALSE(world.run(world.agent->swap_balancer()));
+    connect();
+    CHECK(world.until([&] { return !balancer.source; }));
+  };
+  SECTION("at a reload") {
+    CHECK(world.run(world.agent->swap_balancer()));
+  }
+  SECTION("at a start with another choice") {
+    restart();
+  }
+  SECTION("at a start in the middle of the swap") {
+    second.refusal = "not yet";
+    CHECK_FALSE(world.run(world.agent->swap_balancer()));
+    restart();
+  }
+  CHECK(releases == 2);
+  CHECK(balancer.scopes.empty());
+  CHECK_FALSE(std::filesystem::exists(world.folder + "/run/balancers/first"));
+}
+
+TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new one fails") {
+  if (!can_run()) return;
+  start();
+  second.refusal = "no memory";
+  chosen = &second;
+  CHECK(world.run(world.agent->swap_balancer()).error().message == "network app: no memory");
+  remote.address = ip("10.0.1.9");
+  tell({net, false, {remote}});
+  CHECK(world.until([&] { return backends().at(0).address == "10.0.1.9"; }));
+  chosen = &balancer;
+  CHECK(world.run(world.agent->swap_balancer()));
+  CHECK_FALSE(second.source);
+  CHECK(backends().size() == 1);
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a balancer's release that fails is reported and tried again") {
+  if (!can_run()) return;
+  start();
+  balancer.before_release = [] { return fail(ErrorKind::internal, "it hangs"); };
+  chosen = &second;
+  CHECK(world.run(world.agent->swap_balancer()).error().kind == ErrorKind::conflict);
+  balancer.before_release = nullptr;
+  CHECK(world.until([&] { return balancer.scopes.empty(); }));
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a leave that was cut short is finished at the next start") {

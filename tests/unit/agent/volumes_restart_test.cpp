@@ -301,7 +301,8 @@ TEST_CASE("volumes of a driver that was taken away are told, and go only by forc
   world.start_agent();
   CHECK(volumes(world).list().size() == 3);
   CHECK(remove(world, "data").error().message ==
-        "remove data: error looking up volume plugin vendor-nfs: plugin \"vendor-nfs\" not found");
+        "remove data: error looking up volume plugin vendor-nfs: plugin \"vendor-nfs\" not found; "
+        "this node has: local");
   CHECK(remove(world, "data", true));
   CHECK(remove(world, "used", true).error().kind == ErrorKind::conflict);
   world.assign({});

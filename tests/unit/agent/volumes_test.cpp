@@ -55,7 +55,8 @@ TEST_CASE("what can't be made is refused in Docker's words and leaves nothing") 
   World world;
   world.start_agent();
   CHECK(create(world, {"data", "ceph", {}, {}}).error().message ==
-        "create data: error looking up volume plugin ceph: plugin \"ceph\" not found");
+        "create data: error looking up volume plugin ceph: plugin \"ceph\" not found; this node "
+        "has: local, vendor-nfs");
   CHECK(create(world, {"a", "", {}, {}}).error().message ==
         "create a: volume name is too short, names should be at least two alphanumeric characters");
   const Result<Volume> typo = create(world, {"data", "", {{"typo", "1"}}, {}});

@@ -301,6 +301,7 @@ void World::start_agent() {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
+  options.audit_period = audit_period;
   options.sweep_period = sweep_period;
   options.listen_wait_max = listen_wait_max;
   local.start_again();

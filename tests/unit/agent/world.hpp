@@ -100,6 +100,9 @@ class FakeNetwork : public drivers::NetworkDriver {
   Reply<void> endpoint_remove(std::string network, std::string endpoint) override;
   Reply<std::string> join(drivers::JoinRequest request) override;
   Reply<void> leave(std::string network, std::string endpoint, std::string netns) override;
+  Reply<std::vector<std::string>> check(std::string, std::string) override {
+    co_return drift ? drift() : std::vector<std::string>();
+  }
   Reply<drivers::NetworkListing> list() override;
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override {}
@@ -108,6 +111,7 @@ class FakeNetwork : public drivers::NetworkDriver {
   std::map<std::string, std::string> endpoints;  // endpoint -> network
   std::set<std::string> networks;
   std::set<std::string> restored;
+  std::function<Result<std::vector<std::string>>()> drift;  // empty: there is none
   int next_address = 2;
   int busy_joins = 0;  // that come before one that works
 };
@@ -146,6 +150,7 @@ class World {
   FakeVolumeDriver nfs{loop, "/volumes/nfs"};
   bool nfs_configured = true;
   std::chrono::milliseconds sweep_period{60'000};
+  std::chrono::milliseconds audit_period{60'000};
   std::vector<TaskReport> reports;
   std::vector<NodeEvent> events;
   std::unique_ptr<Agent> agent;

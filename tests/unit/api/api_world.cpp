@@ -77,6 +77,9 @@ class FakeControl final : public manager::Control {
   asio::awaitable<Status> remove_network(model::NetworkId) override {
     co_return cluster_.network_removal;
   }
+  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice) override {
+    co_return fail(not_here());
+  }
   uint64_t subscribe(std::function<void(const ClusterEvent&)>) override { return 1; }
   void unsubscribe(uint64_t) override {}
 

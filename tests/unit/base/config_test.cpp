@@ -23,6 +23,7 @@ TEST_CASE("the printed default configuration is the default configuration") {
   const base::Config expected = base::default_config();
   CHECK(parsed->data_dir == expected.data_dir);
   CHECK(parsed->run_dir == expected.run_dir);
+  CHECK(parsed->volume_driver_dirs == expected.volume_driver_dirs);
   CHECK(parsed->api_group == expected.api_group);
   CHECK(parsed->log_level == expected.log_level);
   REQUIRE(parsed->plugins.size() == expected.plugins.size());
@@ -44,6 +45,13 @@ TEST_CASE("a value of the wrong type is refused with its key") {
   CHECK(complaint("[log]\nlevel = \"loud\"\n").find("not 'loud'") != std::string::npos);
 }
 
+TEST_CASE("a mistake in a Docker volume plugin's section is told before the plugin appears") {
+  CHECK(complaint("[volume_drivers.x]\nopts = 1\n") ==
+        "skepd.toml:2: unknown key 'volume_drivers.x.opts'");
+  CHECK(complaint("[volume_drivers.x]\noptions = { size = 1 }\n") ==
+        "skepd.toml:2: the values of 'volume_drivers.x.options' must be strings");
+}
+
 TEST_CASE("a plugin without a path is refused") {
   CHECK(complaint("[plugins.x]\n").find("'plugins.x.path' is missing") != std::string::npos);
 }
@@ -62,13 +70,13 @@ TEST_CASE("a plugin's name is short and plain") {
 
 TEST_CASE("how far a plugin is kept apart is read, and checked") {
   const auto config = base::parse_config(
-      "lb = [\"b\", \"a\"]\n[plugins.a]\npath = \"a.so\"\nisolation = \"in-process\"\n"
+      "balancers = [\"b\", \"a\"]\n[plugins.a]\npath = \"a.so\"\nisolation = \"in-process\"\n"
       "debug = true\n[plugins.b]\npath = \"b.so\"\n[plugins.b.limits]\n"
       "address_space = \"4g\"\nopen_files = 64\n"
       "[plugins.c]\npath = \"c.so\"\n[plugins.c.limits]\naddress_space = \"none\"\n",
       "skepd.toml");
   REQUIRE(config);
-  CHECK(config->lb == std::vector<std::string>{"b", "a"});
+  CHECK(config->balancers == std::vector<std::string>{"b", "a"});
   CHECK(config->plugins.at("a").isolation == "in-process");
   CHECK(config->plugins.at("a").debug);
   CHECK(config->plugins.at("a").address_space_bytes == int64_t{512} << 20);
@@ -96,9 +104,22 @@ TEST_CASE("how far a plugin is kept apart is read, and checked") {
   CHECK(complaint(limits + "open_files = 2\n").find("from 16 on") != std::string::npos);
   CHECK(complaint(limits + "open_files = \"2\"\n").find("from 16 on") != std::string::npos);
   CHECK(complaint(limits + "cpus = 2\n").find("unknown key") != std::string::npos);
-  CHECK(complaint("lb = \"a\"\n").find("list of strings") != std::string::npos);
-  CHECK(complaint("lb = [1]\n").find("list of strings") != std::string::npos);
-  CHECK(complaint("lb = [\"z\"]\n") == "skepd.toml:1: 'lb' names 'z', but there is no [plugins.z]");
+}
+
+TEST_CASE("the shipped balancers need no section, and are loaded even when they aren't listed") {
+  CHECK(base::default_config().balancers == std::vector<std::string>{"lb-ebpf", "lb-ipvs"});
+  const auto config = base::parse_config("balancers = ['ipvs']\n[plugins]\n", "skepd.toml");
+  REQUIRE(config);
+  CHECK(config->balancers == std::vector<std::string>{"lb-ipvs"});
+  CHECK(config->plugins.at("lb-ipvs").path == "lb-ipvs.so");
+  CHECK(config->plugins.contains("lb-ebpf"));
+}
+
+TEST_CASE("a bad list of balancers is refused with its line") {
+  CHECK(complaint("balancers = 'a'") == "skepd.toml:1: 'balancers' must be a list of strings");
+  CHECK(complaint("balancers = [1]") == "skepd.toml:1: 'balancers' must be a list of strings");
+  CHECK(complaint("balancers = []") == "skepd.toml:1: 'balancers' must name at least one balancer");
+  CHECK(complaint("balancers = ['z']").starts_with("skepd.toml:1: 'balancers' names 'z', which"));
 }
 
 TEST_CASE("text that is no TOML is refused with its line") {
@@ -111,7 +132,7 @@ TEST_CASE("naming plugins replaces the default ones, and their section arrives a
       "[plugins.mine.config]\nsize = 3\nname = \"n\"\n",
       "skepd.toml");
   REQUIRE(config);
-  REQUIRE(config->plugins.size() == 1);
+  REQUIRE(config->plugins.size() == 3);  // with the shipped balancers
   const base::PluginSection& mine = config->plugins.at("mine");
   CHECK(mine.path == "/opt/mine.so");
   CHECK(mine.sha256 == "ab");

@@ -30,6 +30,21 @@ TEST_CASE("removing networks goes on after a failure, and --force ignores missin
             .starts_with("Error response from daemon: in use\nn\nexit 1"));
 }
 
+TEST_CASE("the exit code of net check tells differences from repairs and from silent nodes") {
+  const auto check = [](const std::string& state) {
+    FakeDaemon daemon;
+    daemon.answer("POST /skep/v1/net/check", 200,
+                  R"({"nodes":[{"name":"n1","findings":[{"text":"x","age_ms":3000,"state":")" +
+                      state + R"("}]}]})");
+    return run_skep(daemon, "net check");
+  };
+  CHECK(check("present").find("exit 1") != std::string::npos);
+  CHECK(check("unchecked").find("exit 2") != std::string::npos);
+  CHECK(check("repaired") ==
+        "NODE      NETWORK   REPAIRED   WHEN\n"
+        "n1        -         x          3 seconds ago\n\nNo differences on 1 node.\n");
+}
+
 TEST_CASE("pruning networks asks first") {
   FakeDaemon daemon;
   daemon.answer("POST /networks/prune", 200, R"({"NetworksDeleted":["a","b"]})");

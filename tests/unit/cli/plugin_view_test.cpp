@@ -72,6 +72,15 @@ TEST_CASE("the list stands in the order of the names, and tells which balancer i
                          {"Restarts", "3"}}));
 }
 
+TEST_CASE("a balancer that doesn't serve is listed with the reason") {
+  Json balancer = plugin("lb-ipvs", "serving", "broken");
+  balancer["interfaces"] = {"skep.lb/1"};
+  Json answer;
+  answer["plugins"].push_back(balancer);
+  answer["lb"]["passed_over"].push_back({{"name", "lb-ipvs"}, {"reason", "no IPVS"}});
+  CHECK(skep::cli::plugin_rows(answer).at(0)["State"] == "not used: no IPVS");
+}
+
 TEST_CASE("a plugin's page shows each operation with its errors and times, and its own figures") {
   Json one = plugin("a", "serving", "ready");
   one["recent_losses"] = 2;

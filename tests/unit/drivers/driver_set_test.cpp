@@ -207,23 +207,21 @@ TEST_CASE_METHOD(Fixture,
     CHECK(set->lb_choice().name == "lb-c");
     CHECK(set->lb().has_value());
     const auto& passed = set->lb_choice().passed_over;
-    REQUIRE(passed.size() == 4);
+    REQUIRE(passed.size() == 5);
     CHECK(passed[0] == std::pair<std::string, std::string>{"lb-a", "no kernel for it"});
     CHECK(passed[1].second.find("no balancer") != std::string::npos);
     CHECK(passed[2].second.find("config_rejected") != std::string::npos);
     CHECK(passed[3].second.find("configured") != std::string::npos);
-  }
-  SECTION("without a list, in the order of their names") {
-    load(configs, options);
-    CHECK(set->lb_choice().name == "lb-b");
-    CHECK(set->lb_choice().passed_over.size() == 1);
+    CHECK(passed[4].second == "lb-c comes first in 'balancers'");
+    CHECK(set->probe_pause() == std::chrono::seconds(10));
   }
   SECTION("none is ready") {
     options.lb = {"lb-a"};
     load(configs, options);
     CHECK(set->lb_choice().name.empty());
     REQUIRE_FALSE(set->lb().has_value());
-    CHECK(set->lb().error().message == "no balancer is ready; lb-a: no kernel for it");
+    CHECK(set->lb().error().message.starts_with(
+        "no balancer is ready; lb-a: no kernel for it; lb-b: it is not listed"));
   }
   SECTION("one that becomes ready is used from then on") {
     options.lb = {"lb-a"};
@@ -238,6 +236,57 @@ TEST_CASE_METHOD(Fixture,
     load({apart("none", "fake-keeper")}, options);
     CHECK(set->lb().error().message.find("no balancer (skep.lb/1) is configured") == 0);
   }
+}
+
+TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or leaves it and says why") {
+  using Names = std::vector<std::string>;
+  skep::Result<Names> list = Names{"unready", "b"};
+  skep::Status outcome;
+  Names swaps;
+  DriverSetOptions options{.lb = {"a"}, .fresh_lb = [&] { return list; }};
+  options.swap_lb = [&]() -> asio::awaitable<skep::Status> {
+    swaps.push_back(set->lb_choice().name);
+    const skep::Status second = co_await set->reload_balancers();
+    CHECK(second.error().kind == ErrorKind::busy);
+    co_return std::exchange(outcome, skep::Status());
+  };
+  load({apart("a", "fake-lb"), apart("b", "fake-lb"),
+        apart("unready", "fake-lb", R"({"ready": false})")},
+       options);
+  const auto reload = [&] {
+    const skep::Status done = run(loop, set->reload_balancers());
+    return done ? "" : done.error().message;
+  };
+  Names wanted;
+  SECTION("the first that is ready takes over") {
+    CHECK(reload().empty());
+    wanted = {"b"};
+  }
+  SECTION("the line can't be read") {
+    list = skep::fail(ErrorKind::invalid, "bad line");
+    CHECK(reload() == "bad line");
+  }
+  SECTION("none of the list is ready") {
+    list = Names{"unready"};
+    CHECK(reload().starts_with("nothing was changed: no balancer is ready; unready: no kernel"));
+  }
+  SECTION("a plugin isn't loaded") {
+    list = Names{"c", "b"};
+    CHECK(reload().ends_with("needs a restart of skepd"));
+  }
+  SECTION("the new one doesn't come up") {
+    outcome = skep::fail(ErrorKind::unavailable, "no memory");
+    CHECK(reload() == "a stays, because b didn't come up: no memory");
+    wanted = {"b", "a"};
+  }
+  SECTION("the old one can't be released") {
+    outcome = skep::fail(ErrorKind::conflict, "it hangs");
+    CHECK(reload() == "it hangs");
+    wanted = {"b"};
+  }
+  run(loop, set->probe());
+  CHECK(swaps == wanted);
+  CHECK(set->lb_choice().name == (wanted.empty() ? "a" : wanted.back()));
 }
 
 TEST_CASE_METHOD(Fixture, "a plugin of two kinds is refused") {

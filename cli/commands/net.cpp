@@ -1,0 +1,87 @@
+// `skep net check` and `skep net trace`: the daemon finds out, and this file prints.
+//
+// Both exit with 0 when all is well, 1 when something is wrong, and 2 when they can't tell.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <cstdio>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/commands.hpp"
+#include "cli/table.hpp"
+#include "cli/values.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr int kExitCannotTell = 2;
+
+// Prints the findings of one state as a table, if there are any. Gives their number.
+size_t print_findings(const Json& nodes, std::string_view state, TableRow heading) {
+  std::vector<TableRow> rows = {std::move(heading)};
+  for (const Json& node : nodes) {
+    for (const Json& finding : array_at(node, "/findings")) {
+      if (text_at(finding, "/state") != state) continue;
+      const std::string network = text_at(finding, "/network");
+      rows.push_back(
+          {text_at(node, "/name"), network.empty() ? "-" : network, text_at(finding, "/text")});
+      const std::chrono::milliseconds age(integer_at(finding, "/age_ms"));
+      if (state == "repaired") rows.back().push_back(human_duration(age) + " ago");
+    }
+  }
+  if (rows.size() > 1) std::puts(format_table(rows).c_str());
+  return rows.size() - 1;
+}
+
+Result<int> net_check(const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post("/skep/v1/net/check"));
+  Json nodes = array_at(answer, "/nodes");
+  std::sort(nodes.begin(), nodes.end(), [](const Json& a, const Json& b) {
+    return natural_less(text_at(a, "/name"), text_at(b, "/name"));
+  });
+  const size_t present = print_findings(nodes, "present", {"NODE", "NETWORK", "DIFFERENCE"});
+  print_findings(nodes, "repaired", {"NODE", "NETWORK", "REPAIRED", "WHEN"});
+  const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
+  if (present > 0) {
+    std::puts("The repair has begun. Check again to see whether it helped.");
+    return 1;
+  }
+  if (unchecked > 0) {
+    std::puts("No differences in what could be checked.");
+    return kExitCannotTell;
+  }
+  std::printf("No differences on %zu node%s.\n", nodes.size(), nodes.size() == 1 ? "" : "s");
+  return 0;
+}
+
+Result<int> net_trace(const Session& session, const Words& ends) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json trace, daemon.post("/skep/v1/net/trace?from=" + url_escape(ends[0]) +
+                                                "&to=" + url_escape(ends[1])));
+  for (const Json& step : array_at(trace, "/steps")) {
+    if (step.is_string()) std::puts(step.get<std::string>().c_str());
+  }
+  const auto conclude = [](const char* sentence, int exit_code) {
+    std::puts(sentence);
+    return exit_code;
+  };
+  const std::string outcome = text_at(trace, "/outcome");
+  if (outcome == "arrives") return conclude("The connection arrives.", 0);
+  if (outcome == "fails") return conclude("The connection doesn't arrive.", 1);
+  if (outcome == "leaves") return conclude("skep can't follow it any further.", kExitCannotTell);
+  return conclude("The connection may fail.", kExitCannotTell);
+}
+
+}  // namespace
+
+void add_net_commands(Command root, const Session& session) {
+  const Command group = root.group("net", "Diagnose the cluster's networks");
+  group.command("check", "Compare the nodes' networks with the store, and repair them", {})
+      .run([&](const Words&) { return net_check(session); });
+  group
+      .command("trace", "Say where a connection goes and where it ends",
+               {.usage = "SERVICE|TASK|NODE HOST[:PORT]|PORT", .min = 2, .max = 2})
+      .run([&](const Words& ends) { return net_trace(session, ends); });
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,135 @@
+// The relay uses blocking sockets: a process for each connection, a thread for each direction.
+// That is enough for a person's browser. It is not meant for measurements.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/playground/forward.hpp"
+
+#include <arpa/inet.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <thread>
+
+#include "cli/playground/file_descriptor.hpp"
+#include "cli/playground/process.hpp"
+
+namespace skep::cli::playground {
+namespace {
+
+constexpr int kRelayedConnectionsMax = 128;  // further ones wait in the listen queue
+// A dead node is silent. A live one answers within a millisecond, or after one lost SYN.
+constexpr timeval kNodeConnectLimit{.tv_sec = 1, .tv_usec = 500'000};
+constexpr milliseconds kRelayProcessLimit{10'000};  // to start or to end
+
+sockaddr_in tcp_address(const std::string& host, uint16_t port) {
+  return {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(host.c_str())}};
+}
+
+std::vector<std::string> relay_arguments(const Layout& layout, Forward forward) {
+  return {kRelayCommand, "--dir", layout.settings.dir.string(), std::to_string(forward.port),
+          std::to_string(forward.local_port)};
+}
+
+// Returns the port that the socket got.
+Result<uint16_t> listen_on_loopback(int fd, uint16_t port) {
+  sockaddr_in address = tcp_address("127.0.0.1", port);
+  socklen_t size = sizeof address;
+  const int on = 1;
+  if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+      bind(fd, reinterpret_cast<sockaddr*>(&address), size) == 0 && listen(fd, SOMAXCONN) == 0 &&
+      getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0) {
+    return ntohs(address.sin_port);
+  }
+  const int error = errno;
+  const std::string place = "127.0.0.1:" + std::to_string(port);
+  if (error == EADDRINUSE) {
+    return fail(ErrorKind::conflict,
+                place + " is in use; name another local port after the port, or 0 for a free one");
+  }
+  return fail(ErrorKind::internal, "can't listen on " + place + ": " + std::strerror(error));
+}
+
+// The end of the stream is passed on, and the other direction continues. An error ends both.
+void relay_stream(int from, int to) {
+  char buffer[16 * 1024];
+  ssize_t count = 0;
+  do {
+    count = read(from, buffer, sizeof buffer);
+  } while (count > 0 && send(to, buffer, static_cast<size_t>(count), MSG_NOSIGNAL) == count);
+  shutdown(to, count == 0 ? SHUT_WR : SHUT_RDWR);
+}
+
+void relay_connection(const Layout& layout, const FileDescriptor& client, uint16_t port) {
+  for (const Node& node : layout.nodes()) {
+    const FileDescriptor server(socket(AF_INET, SOCK_STREAM, 0));
+    const sockaddr_in address = tcp_address(node.address, port);
+    setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &kNodeConnectLimit, sizeof(timeval));
+    if (connect(server.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
+      continue;
+    const timeval unlimited{};
+    setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &unlimited, sizeof unlimited);
+    const std::jthread requests(relay_stream, client.get(), server.get());
+    relay_stream(server.get(), client.get());
+    return;
+  }
+}
+
+}  // namespace
+
+Result<uint16_t> start_forward(const Layout& layout, Forward forward) {
+  if (geteuid() != 0)
+    return fail(ErrorKind::denied, "forwarding needs root: it enters the playground's network");
+  const auto runs = [&] { return !find_processes(relay_arguments(layout, forward)).empty(); };
+  if (runs()) return forward.local_port;
+  const FileDescriptor listener(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  SKEP_TRY_ASSIGN(forward.local_port, listen_on_loopback(listener.get(), forward.local_port));
+  DetachedOptions options{.arguments = relay_arguments(layout, forward),
+                          .log = layout.forward_log(),
+                          .netns = kNetworkNamespace,
+                          .input = listener.get()};
+  options.arguments.insert(options.arguments.begin(), layout.bin_dir() / "skep");
+  SKEP_TRY(spawn_detached(options));
+  if (wait_until(kRelayProcessLimit, runs)) return forward.local_port;
+  show_log_tail(options.log);
+  return fail(ErrorKind::internal, "the relay did not start");
+}
+
+Status stop_forwards(const Layout& layout) {
+  const std::vector<std::string> pattern = relay_arguments(layout, {});
+  for (const Process& process : list_processes()) {
+    // The program's path and the two ports are not compared.
+    if (process.arguments.size() == pattern.size() + 1 &&
+        std::equal(pattern.begin(), pattern.end() - 2, process.arguments.begin() + 1)) {
+      SKEP_TRY(kill_and_wait(process, kRelayProcessLimit));
+    }
+  }
+  return {};
+}
+
+Status run_relay(const Layout& layout, uint16_t port) {
+  const pid_t relay = getpid();
+  int connections = 0;
+  while (true) {
+    while (waitpid(-1, nullptr, connections < kRelayedConnectionsMax ? WNOHANG : 0) > 0)
+      --connections;
+    const FileDescriptor client(accept(STDIN_FILENO, nullptr, nullptr));
+    if (client.get() < 0) {
+      if (errno == ECONNABORTED) continue;
+      return fail(ErrorKind::internal, std::string("accept: ") + std::strerror(errno));
+    }
+    const pid_t child = fork();
+    if (child > 0) ++connections;
+    if (child != 0) continue;
+    close(STDIN_FILENO);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);  // `down` may have listed the processes before the fork
+    if (getppid() == relay) relay_connection(layout, client, port);
+    _exit(0);
+  }
+}
+
+}  // namespace skep::cli::playground

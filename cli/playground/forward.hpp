@@ -1,0 +1,35 @@
+// A relay from a TCP port on the machine's 127.0.0.1 to a port of the playground's nodes.
+//
+// The machine has no route to the playground, and must not get one. So the listening socket is made
+// in the machine's network namespace and handed, as stdin, to a process in the bridge's namespace.
+// Each connection goes to the first node that accepts it, so the relay outlives any one node.
+// Services see the bridge's address as their client.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+
+#include "cli/playground/layout.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::cli::playground {
+
+// The hidden command of the relay process: `playground-forward --dir DIR PORT LOCAL_PORT`.
+inline constexpr const char* kRelayCommand = "playground-forward";
+
+struct Forward {
+  uint16_t port = 0;        // on the nodes
+  uint16_t local_port = 0;  // on 127.0.0.1; 0 takes a free one
+};
+
+// Starts a relay in the background, unless the same one runs. Returns its local port, or `conflict`
+// if that port is in use. The nodes don't have to listen yet.
+Result<uint16_t> start_forward(const Layout& layout, Forward forward);
+
+// Ends all relays of this playground, and their connections.
+Status stop_forwards(const Layout& layout);
+
+// Runs as the relay process. Returns only on failure.
+Status run_relay(const Layout& layout, uint16_t port);
+
+}  // namespace skep::cli::playground

@@ -1,0 +1,56 @@
+// What rclone needs, and how it is configured.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/playground/shared_volumes.hpp"
+
+#include <fcntl.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "cli/playground/file_descriptor.hpp"
+#include "cli/playground/process.hpp"
+
+namespace skep::cli::playground {
+
+Status check_shared_volumes() {
+  constexpr milliseconds kVersionLimit{30'000};
+  for (const char* program : {"rclone", "fusermount3"}) {
+    if (const Result<std::string> ran = run({program, "--version"}, kVersionLimit); !ran) {
+      return fail(ErrorKind::not_found,
+                  "--shared-volumes needs the packages rclone and fuse3: " + ran.error().message);
+    }
+  }
+  if (FileDescriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).get() >= 0) return {};
+  return fail(ErrorKind::unavailable,
+              std::string("--shared-volumes needs FUSE: /dev/fuse: ") + std::strerror(errno));
+}
+
+// rclone 1.60 hangs at its start when it restores a volume that was mounted. So it starts without
+// its state, and volume-rexray creates the volumes again.
+std::vector<std::string> rclone_command(const Node& node) {
+  return {"rclone",
+          "serve",
+          "docker",
+          "--forget-state",
+          "--config=/dev/null",
+          std::string("--socket-addr=") + kRcloneSocket,
+          "--base-dir=" + (node.rclone_dir() / "mounts").string(),
+          "--cache-dir=" + (node.rclone_dir() / "cache").string()};
+}
+
+// With rclone's defaults a file can't be appended to, only root can read it, and other nodes see a
+// change after five minutes.
+std::string shared_volumes_toml(const Layout& layout) {
+  return "# In the playground, rclone serves this driver.\n"
+         "[volume_drivers.rexray.options]\n"
+         "remote = \"" +
+         layout.store_dir().string() +
+         "/{volume}\"\n"
+         "allow-other = \"true\"\n"
+         "vfs-cache-mode = \"writes\"\n"
+         "vfs-write-back = \"0s\"\n"
+         "dir-cache-time = \"0s\"\n"
+         "attr-timeout = \"0s\"\n";
+}
+
+}  // namespace skep::cli::playground

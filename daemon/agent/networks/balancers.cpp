@@ -1,0 +1,142 @@
+// A previous balancer's errors are only logged: they may be the reason for the swap.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/balancers.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <fstream>
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+Balancers::Balancers(asio::any_io_executor loop,
+                     const std::map<std::string, BalancerDriver*>& loaded,
+                     std::filesystem::path directory, drivers::RestoreSource plan)
+    : directory_(std::move(directory)), plan_(std::move(plan)), locks_(std::move(loop)) {
+  for (const auto& [name, driver] : loaded) members_.push_back({name, driver});
+  std::error_code missing;
+  for (const auto& file : std::filesystem::directory_iterator(directory_, missing)) {
+    const std::string name = file.path().filename();
+    if (loaded.contains(name)) continue;
+    spdlog::warn("agent: balancer {0} can't be released without its section [plugins.{0}]", name);
+  }
+}
+
+Balancers::~Balancers() {
+  for (const Member& member : members_) {
+    if (member.in_force) member.driver->forget_source();
+  }
+}
+
+asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
+  const auto next = std::ranges::find(members_, driver, &Member::driver);
+  SKEP_ASSERT(next != members_.end(), "the chosen balancer is one of those loaded");
+  const NameLocks::Held lock = co_await locks_.hold(next->name);
+  for (Member& member : members_) {
+    std::error_code missing;
+    const bool left_over = std::filesystem::exists(directory_ / member.name, missing);
+    if (!member.in_force && (left_over || member.driver == driver)) co_await take_up(member);
+  }
+  chosen_ = &*next;
+}
+
+asio::awaitable<void> Balancers::take_up(Member& member) {
+  std::error_code ignored;  // traffic must not depend on the disk
+  std::filesystem::create_directories(directory_, ignored);
+  if (!std::ofstream(directory_ / member.name)) {
+    spdlog::warn("agent: can't create {}", (directory_ / member.name).string());
+  }
+  member.in_force = true;
+  const Status restored = co_await member.driver->restore_from(plan_);
+  if (restored) co_return;
+  spdlog::warn("agent: balancer {} is not restored yet: {}", member.name, restored.error().message);
+}
+
+bool Balancers::has_previous() const {
+  return std::ranges::any_of(members_, [this](const Member& one) { return is_previous(one); });
+}
+
+asio::awaitable<Status> Balancers::release_previous(const BalancerDriver* complete) {
+  for (Member& member : members_) {
+    const NameLocks::Held lock = co_await locks_.hold(member.name);
+    if (chosen() != complete || !is_previous(member)) continue;
+    const Status retired = co_await retire(member);
+    if (retired) continue;
+    co_return fail(retired.error().within(chosen_->name + " is in use, but " + member.name +
+                                          " is not released yet"));
+  }
+  co_return Status();
+}
+
+asio::awaitable<Status> Balancers::retire(Member& member) {
+  while (!member.scopes.empty()) {
+    const std::string scope = *member.scopes.begin();
+    SKEP_CO_TRY(co_await member.driver->release(scope));
+    member.scopes.erase(scope);
+  }
+  // This removes the scopes that only an earlier skepd knew.
+  const Status swept = co_await member.driver->restore_done(std::vector<std::string>());
+  if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
+  member.driver->forget_source();
+  member.in_force = false;
+  std::error_code ignored;  // a file that stays causes a needless release
+  std::filesystem::remove(directory_ / member.name, ignored);
+  spdlog::info("agent: balancer {} is released", member.name);
+  co_return Status();
+}
+
+template <class T>
+asio::awaitable<Result<T>> Balancers::tell_all(std::function<Reply<T>(Member&)> call) {
+  const Result<T> answer = co_await call(*chosen_);
+  for (Member& member : members_) {
+    if (!is_previous(member)) continue;
+    const NameLocks::Held lock = co_await locks_.hold(member.name);
+    if (!is_previous(member)) continue;
+    const Result<T> told = co_await call(member);
+    if (!told) spdlog::debug("agent: previous balancer {}: {}", member.name, told.error().message);
+  }
+  co_return answer;
+}
+
+asio::awaitable<Status> Balancers::endpoint_attach(drivers::BalancerEndpoint endpoint) {
+  return tell_all<void>([=](Member& one) { return one.driver->endpoint_attach(endpoint); });
+}
+
+asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::string endpoint) {
+  return tell_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
+}
+
+// A round that began before the swap must not bring the new balancer services before their fabric.
+asio::awaitable<Result<int64_t>> Balancers::apply(
+    std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
+  return tell_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {
+    if (one.scopes.contains(scope)) co_return co_await one.driver->apply(scope, change);
+    co_return fail(ErrorKind::unavailable, "balancer " + one.name + " is not set up yet");
+  });
+}
+
+asio::awaitable<Status> Balancers::cut(std::string scope, std::string task) {
+  return tell_all<void>([=](Member& one) { return one.driver->cut(scope, task); });
+}
+
+asio::awaitable<Status> Balancers::release(std::string scope) {
+  return tell_all<void>([=](Member& one) {
+    one.scopes.erase(scope);
+    return one.driver->release(scope);
+  });
+}
+
+asio::awaitable<Status> Balancers::fabric_set(std::string scope, std::string fabric) {
+  return tell_all<void>([=](Member& one) {
+    one.scopes.insert(scope);
+    return one.driver->fabric_set(scope, fabric);
+  });
+}
+
+asio::awaitable<Status> Balancers::restore_done(std::vector<std::string> ids) {
+  return tell_all<void>([=](Member& one) { return one.driver->restore_done(ids); });
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,72 @@
+// The balancers that have state in this node's kernel, behind the interface of a single one.
+//
+// Usually that is only the chosen balancer. During a swap its predecessor may still carry the
+// traffic, so every change goes to both until release_previous(). Callers get the chosen one's
+// answer. A file for each balancer, written before its first call and removed after its release,
+// lets the next skepd finish a swap. The files are in the run directory, which like the kernel's
+// state ends with the boot. All on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <filesystem>
+#include <map>
+#include <set>
+
+#include "daemon/agent/name_locks.hpp"
+#include "daemon/drivers/balancer_driver.hpp"
+
+namespace skep::agent {
+
+class Balancers final : public drivers::BalancerDriver {
+ public:
+  // The `loaded` drivers must outlive this object. `plan` names the scopes that a driver is to
+  // restore, at its first use and whenever it was restarted.
+  Balancers(boost::asio::any_io_executor loop, const std::map<std::string, BalancerDriver*>& loaded,
+            std::filesystem::path directory, drivers::RestoreSource plan);
+  ~Balancers() override;
+
+  // Makes one of the loaded drivers the chosen one. The caller then repeats all its calls.
+  boost::asio::awaitable<void> choose(BalancerDriver* driver);
+  // Null before the first choose().
+  BalancerDriver* chosen() const { return chosen_ ? chosen_->driver : nullptr; }
+  // Whether another one may still have state in the kernel.
+  bool has_previous() const;
+  // Takes the others out of the kernel, if `complete` is still the chosen one. Errors: the
+  // driver's; it then goes on getting the changes.
+  Reply<void> release_previous(const BalancerDriver* complete);
+
+  // All of these require chosen().
+  Reply<void> endpoint_attach(drivers::BalancerEndpoint endpoint) override;
+  Reply<void> endpoint_detach(std::string scope, std::string endpoint) override;
+  Reply<int64_t> apply(std::string scope,
+                       drivers::NumberedChange<drivers::BalancedService> change) override;
+  Reply<void> cut(std::string scope, std::string task) override;
+  Reply<void> release(std::string scope) override;
+  Reply<void> fabric_set(std::string scope, std::string fabric) override;
+  Reply<std::vector<std::string>> check(std::string scope) override {
+    return chosen()->check(std::move(scope));
+  }
+  Reply<void> restore_done(std::vector<std::string> ids) override;
+
+ private:
+  struct Member {
+    std::string name;
+    BalancerDriver* driver = nullptr;
+    bool in_force = false;
+    std::set<std::string> scopes;  // whose fabric it was given
+  };
+
+  bool is_previous(const Member& member) const { return member.in_force && &member != chosen_; }
+  boost::asio::awaitable<void> take_up(Member& member);
+  Reply<void> retire(Member& member);
+  template <class T>
+  Reply<T> tell_all(std::function<Reply<T>(Member&)> call);
+
+  std::vector<Member> members_;  // never resized
+  Member* chosen_ = nullptr;
+  std::filesystem::path directory_;
+  drivers::RestoreSource plan_;
+  NameLocks locks_;  // by member: no call may reach a previous balancer during or after its release
+};
+
+}  // namespace skep::agent

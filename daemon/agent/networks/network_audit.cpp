@@ -1,0 +1,183 @@
+// Networks and the balancer may go during any wait, so they are looked up again after each.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/network_audit.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "daemon/base/clock.hpp"
+#include "daemon/netcheck/view_digest.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+namespace {
+
+using netcheck::Finding;
+
+// Between the two checks that must agree; attaching a task takes less.
+constexpr std::chrono::milliseconds kConfirmPause{100};
+// For a network to hand its pending changes to the drivers.
+constexpr std::chrono::seconds kSettleLimit{2};
+constexpr std::chrono::seconds kReportLimit{10};
+// Log lines of one audit.
+constexpr size_t kLoggedMax = 20;
+
+// A driver that has lost the network, or fails on what it finds, is helped by a repair too.
+void add_drift(const std::string& network, const Result<std::vector<std::string>>& drift,
+               std::set<Finding>& found) {
+  if (drift) {
+    for (const std::string& text : *drift) found.insert({network, text});
+    return;
+  }
+  const Error& error = drift.error();
+  const bool differs = error.kind == ErrorKind::not_found || error.kind == ErrorKind::internal;
+  found.insert(
+      {network, error.message, differs ? Finding::State::present : Finding::State::unchecked});
+}
+
+void log_drift(const std::vector<Finding>& news) {
+  for (size_t at = 0; at < std::min(news.size(), kLoggedMax); ++at) {
+    const Finding& one = news[at];
+    const std::string where = one.network.empty() ? "the resolver" : "network " + one.network;
+    if (one.state == Finding::State::repaired) {
+      spdlog::info("agent: repaired in {}: {}", where, one.text);
+    } else {
+      spdlog::warn("agent: drift in {}: {}", where, one.text);
+    }
+  }
+  if (news.size() > kLoggedMax) spdlog::info("agent: and {} more", news.size() - kLoggedMax);
+}
+
+// A failure is only logged: the check that follows shows what is left.
+void warn_of_repair(const Status& done) {
+  if (!done) spdlog::warn("agent: repairing the networks: {}", done.error().message);
+}
+
+}  // namespace
+
+NetworkAudit::NetworkAudit(asio::any_io_executor loop, const AgentOptions& options,
+                           TaskNetworks& networks)
+    : options_(options),
+      tasks_(networks),
+      cluster_(networks.cluster()),
+      requested_(loop),
+      served_(loop) {}
+
+asio::awaitable<void> NetworkAudit::run() {
+  while (true) {
+    if (requests_ == requests_served_) co_await requested_.changed_within(options_.audit_period);
+    const uint64_t requests = requests_;
+    if (requests == requests_served_ && idle()) continue;
+    if (tasks_.bridge().take_restored()) warn_of_repair(co_await tasks_.repair_bridge());
+    co_await audit();
+    if (std::exchange(requests_served_, requests) != requests) {
+      answer_ = log_.findings(base::mono_now());
+      served_.notify();
+      log_.hurry();
+    }
+    std::set<std::string> due = log_.take_due(base::mono_now());
+    if (due.empty()) continue;
+    co_await repair(std::move(due));
+    co_await audit();
+  }
+}
+
+asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
+  const uint64_t request = ++requests_;
+  requested_.notify();
+  const auto deadline = base::mono_now() + kReportLimit;
+  while (requests_served_ < request && base::mono_now() < deadline) {
+    co_await served_.changed_within(deadline - base::mono_now());
+  }
+  netcheck::NodeReport report{cluster_.plane().self(), options_.hostname, answer_};
+  if (requests_served_ < request) {
+    report.findings = {{"", "the node's drivers didn't answer in time", Finding::State::unchecked}};
+  }
+  if (!cluster_.plane().configured() || !cluster_.informed()) co_return report;
+  report.views[endpoints::kDirectory] = netcheck::digest_of(cluster_.plane().directory());
+  for (const auto& [id, network] : cluster_.all()) {
+    report.views[id] = netcheck::digest_of(network.table());
+  }
+  co_return report;
+}
+
+ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {
+  if (!cluster_.all().contains(id)) return nullptr;
+  ClusterNetwork& network = cluster_.network(id);
+  return network.wanted() ? &network : nullptr;
+}
+
+bool NetworkAudit::idle() {
+  return tasks_.empty() &&
+         std::ranges::none_of(cluster_.all(), [](const auto& one) { return one.second.wanted(); });
+}
+
+asio::awaitable<void> NetworkAudit::audit() {
+  const auto differs = [](const Finding& one) { return one.state == Finding::State::present; };
+  Findings found = co_await check_all();
+  if (std::ranges::any_of(found, differs)) {
+    Signal never(co_await asio::this_coro::executor);
+    co_await never.changed_within(kConfirmPause);
+    const Findings first = std::move(found);
+    found = co_await check_all();
+    std::erase_if(found, [&](const Finding& one) { return differs(one) && !first.contains(one); });
+  }
+  log_drift(log_.record(std::move(found), base::mono_now()));
+}
+
+asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
+  Findings found;
+  const auto bridge = co_await tasks_.bridge().check();
+  add_drift(LocalNetwork::kName, bridge, found);
+  if (!cluster_.plane().configured()) co_return found;
+  std::vector<model::NetworkId> ids;
+  for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
+  for (const model::NetworkId id : ids) co_await check_network(id, found);
+  const auto names = co_await cluster_.plane().resolver().check();
+  add_drift("", names, found);
+  co_return found;
+}
+
+asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings& found) {
+  const auto deadline = base::mono_now() + kSettleLimit;
+  while (wanted(id) && wanted(id)->busy() && base::mono_now() < deadline) {
+    co_await wanted(id)->round_ended_within(deadline - base::mono_now());
+  }
+  const ClusterNetwork* network = wanted(id);
+  if (!network) co_return;
+  const std::string name = cluster_.name_of(id);
+  const std::string scope = network->scope();
+  if (network->busy() || !network->described()) {
+    found.insert({name, network->busy() ? "it is being changed" : "waiting for the managers",
+                  Finding::State::unchecked});
+    co_return;
+  }
+  if (!network->outcome()) found.insert({name, network->outcome().error().message});
+  if (!cluster_.plane().balancer()) co_return;  // the outcome says why
+  const auto balanced = co_await cluster_.plane().balancer()->check(scope);
+  const auto overlay = co_await cluster_.plane().overlay().check(id.str(), "");
+  if (!wanted(id)) co_return;
+  add_drift(name, balanced, found);
+  add_drift(name, overlay, found);
+}
+
+asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {
+  if (names.contains("")) cluster_.plane().resolver().repair();
+  if (names.contains(LocalNetwork::kName)) {
+    warn_of_repair(co_await tasks_.repair_bridge());
+    names.insert(drivers::kIngressScope);  // the balancer is attached to the bridge
+  }
+  std::set<std::string> resent;
+  for (const auto& [id, network] : cluster_.all()) {
+    if (!names.contains(cluster_.name_of(id))) continue;
+    cluster_.plane().resend_nodes();
+    cluster_.network(id).resend();
+    resent.insert(id.str());
+  }
+  if (!resent.empty()) warn_of_repair(co_await tasks_.rejoin(std::move(resent)));
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,53 @@
+// Finds and repairs what was changed in this node's networks behind the agent's back.
+//
+// Every few seconds the drivers and the resolver compare the kernel with what they were told. The
+// audit doesn't interpret their sentences. It repairs a network by repeating all the idempotent
+// calls that built it, and then checks again.
+//
+// A check takes no lock, so it may see a task half attached. Therefore a difference counts only
+// when two checks in a row find it. A node without tasks and published ports calls no driver
+// unless a user asks. All on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/netcheck/drift_log.hpp"
+
+namespace skep::agent {
+
+class NetworkAudit {
+ public:
+  // The references must outlive this object, and it must outlive its coroutines.
+  NetworkAudit(boost::asio::any_io_executor loop, const AgentOptions& options,
+               TaskNetworks& networks);
+
+  // Audits until it is cancelled. Requires: `networks` has started.
+  boost::asio::awaitable<void> run();
+
+  // Has the node audited now, and gives the result without waiting for the repair. Returns within
+  // ten seconds; callers at the same time share one audit.
+  boost::asio::awaitable<netcheck::NodeReport> report();
+
+ private:
+  using Findings = std::set<netcheck::Finding>;
+
+  boost::asio::awaitable<void> audit();
+  boost::asio::awaitable<Findings> check_all();
+  boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
+  boost::asio::awaitable<void> repair(std::set<std::string> names);
+  // Null unless the network is to exist here. Valid until the next suspension.
+  ClusterNetwork* wanted(model::NetworkId id);
+  bool idle();
+
+  const AgentOptions& options_;
+  TaskNetworks& tasks_;
+  ClusterNetworks& cluster_;
+  netcheck::DriftLog log_;
+  uint64_t requests_ = 0;
+  uint64_t requests_served_ = 0;
+  std::vector<netcheck::Finding> answer_;  // to those, from before the repair
+  Signal requested_;
+  Signal served_;
+};
+
+}  // namespace skep::agent

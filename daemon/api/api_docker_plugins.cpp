@@ -1,0 +1,78 @@
+// This node's drivers as `docker plugin ls` and `docker plugin inspect` show them.
+//
+// Docker lists only plugins that it installed from images. skep has none of those, and lists its
+// drivers instead, with the Docker volume plugins that it found. "Enabled" means ready; if a driver
+// is not, its description says why.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "daemon/api/context.hpp"
+#include "daemon/api/filters.hpp"
+#include "daemon/drivers/docker_plugins.hpp"
+#include "daemon/drivers/driver_set.hpp"
+
+namespace skep::api {
+namespace {
+
+bool is_enabled(const drivers::DriverState& state) {
+  return state.run.state == drivers::RunState::serving && state.probe == drivers::ProbeState::ready;
+}
+
+// "skep.volume/1" is "volumedriver", as in Docker; the other kinds follow that pattern.
+std::string capability_of(const drivers::DriverState& state) {
+  for (const std::string kind : {"volume", "network", "runtime", "lb"}) {
+    if (std::ranges::count(state.interfaces, "skep." + kind + "/1") > 0) return kind + "driver";
+  }
+  return "driver";
+}
+
+nlohmann::json docker_plugin(const drivers::DriverState& state) {
+  const bool bridged = state.id == drivers::docker_volume_bridge;
+  std::string description = bridged ? "Docker volume plugin" : state.id + " " + state.version;
+  const std::string& reason = state.reason.empty() ? state.run.reason : state.reason;
+  if (!is_enabled(state) && !reason.empty()) description = reason;
+  nlohmann::json plugin = {
+      {"Id", state.name}, {"Name", state.name}, {"Enabled", is_enabled(state)}};
+  plugin["Settings"] = nlohmann::json::object();
+  plugin["Config"]["Description"] = description;
+  plugin["Config"]["Interface"]["Types"].push_back((bridged ? "docker." : "skep.") +
+                                                   capability_of(state) + "/1.0");
+  return plugin;
+}
+
+Response plugin_response(const nlohmann::json& document) {
+  return Response::json(document.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+asio::awaitable<Result<Response>> list_docker_plugins(Context& context, const Request& request,
+                                                      Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"capability", "enabled"}));
+  SKEP_CO_TRY_ASSIGN(const std::optional<bool> enabled, filters.truth("enabled"));
+  nlohmann::json plugins = nlohmann::json::array();
+  for (const drivers::DriverState& state : context.drivers.states()) {
+    if (enabled && *enabled != is_enabled(state)) continue;
+    if (filters.allows_equal("capability", capability_of(state))) {
+      plugins.push_back(docker_plugin(state));
+    }
+  }
+  co_return plugin_response(plugins);
+}
+
+asio::awaitable<Result<Response>> inspect_docker_plugin(Context& context, const Request& request,
+                                                        Exchange&) {
+  const std::string name = request.parameter("name");
+  for (const drivers::DriverState& state : context.drivers.states()) {
+    if (state.name == name) co_return plugin_response(docker_plugin(state));
+  }
+  co_return fail(ErrorKind::not_found, "plugin \"" + name + "\" not found");
+}
+
+}  // namespace
+
+std::span<const Route> docker_plugin_routes() {
+  static const Route routes[] = {{"GET", "/plugins", &list_docker_plugins},
+                                 {"GET", "/plugins/{name...}/json", &inspect_docker_plugin}};
+  return routes;
+}
+
+}  // namespace skep::api

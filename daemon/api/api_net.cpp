@@ -1,0 +1,73 @@
+// skep's own endpoints for looking into the networks. Both are POST, because asking starts repairs.
+//
+//   POST /skep/v1/net/check             {"nodes": [{"id", "name", "findings": [FINDING..]}..]}
+//   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
+//
+// FINDING is {"network", "text", "state": "present" | "repaired" | "unchecked", "age_ms"}.
+// OUTCOME is "arrives", "leaves", "fails" or "uncertain".
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "daemon/api/context.hpp"
+#include "daemon/api/net_trace.hpp"
+
+namespace skep::netcheck {
+NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::present, "present"},
+                                              {Finding::State::repaired, "repaired"},
+                                              {Finding::State::unchecked, "unchecked"}})
+}  // namespace skep::netcheck
+
+namespace skep::api {
+
+NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives"},
+                                              {Trace::Outcome::leaves, "leaves"},
+                                              {Trace::Outcome::fails, "fails"},
+                                              {Trace::Outcome::uncertain, "uncertain"}})
+
+namespace {
+
+// Texts from drivers and from the query need not be UTF-8.
+Response net_response(const nlohmann::json& body) {
+  return Response::json(
+      body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace));
+}
+
+asio::awaitable<Result<Response>> net_check(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const netcheck::Reports reports,
+                     co_await context.control.check_networks(netcheck::NodeChoice()));
+  auto nodes = nlohmann::json::array();
+  for (const netcheck::NodeReport& report : reports) {
+    auto findings = nlohmann::json::array();
+    for (const netcheck::Finding& one : report.findings) {
+      findings.push_back({{"network", one.network},
+                          {"text", one.text},
+                          {"state", one.state},
+                          {"age_ms", one.age.count()}});
+    }
+    nodes.push_back({{"id", report.node ? report.node.str() : ""},
+                     {"name", report.name},
+                     {"findings", std::move(findings)}});
+  }
+  co_return net_response({{"nodes", std::move(nodes)}});
+}
+
+asio::awaitable<Result<Response>> net_trace(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const TraceRequest asked{request.query_value("from"), request.query_value("to")};
+  SKEP_CO_TRY_ASSIGN(Trace trace, trace_connection(*store, asked));
+  if (trace.outcome != Trace::Outcome::fails) {
+    SKEP_CO_TRY_ASSIGN(const auto reports, co_await context.control.check_networks(trace.nodes));
+    add_findings(trace, reports);
+  }
+  co_return net_response({{"steps", trace.steps}, {"outcome", trace.outcome}});
+}
+
+}  // namespace
+
+std::span<const Route> net_routes() {
+  static const Route routes[] = {{"POST", "/skep/v1/net/check", &net_check, Fresh::required},
+                                 {"POST", "/skep/v1/net/trace", &net_trace, Fresh::required}};
+  return routes;
+}
+
+}  // namespace skep::api

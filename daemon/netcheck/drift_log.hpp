@@ -1,0 +1,44 @@
+// A node's memory of its audits: what differs, what was repaired lately, and when to repair again.
+//
+// A new difference is repaired at once. One that survives its repair is tried again with a growing
+// delay. A difference counts as repaired only when its network could be checked again. No I/O;
+// `now` is a monotonic time.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <utility>
+
+#include "daemon/netcheck/report.hpp"
+
+namespace skep::netcheck {
+
+class DriftLog {
+ public:
+  static constexpr std::chrono::seconds kRetryFirst{2};
+  static constexpr std::chrono::seconds kRetryMax{60};
+  static constexpr std::chrono::minutes kRepairedKeptFor{10};
+  // Findings of each state in a report, and the length of each. A flushed table has thousands.
+  static constexpr size_t kShownMax = 100;
+  static constexpr size_t kTextBytesMax = 1024;
+
+  // Takes the result of an audit. Gives the differences that are new, and those that have gone.
+  std::vector<Finding> record(std::set<Finding> found, std::chrono::nanoseconds now);
+
+  // The networks that have differences, if it is time to repair them. Counts as an attempt.
+  std::set<std::string> take_due(std::chrono::nanoseconds now);
+  // Makes the next attempt due at once.
+  void hurry();
+
+  // The last audit's findings, then the repairs, the latest first.
+  std::vector<Finding> findings(std::chrono::nanoseconds now) const;
+
+ private:
+  std::set<Finding> last_;
+  std::set<Finding> open_;  // differences that aren't known to be gone
+  std::deque<std::pair<Finding, std::chrono::nanoseconds>> repaired_;
+  std::chrono::nanoseconds due_{0};
+  std::chrono::seconds delay_ = kRetryFirst;
+};
+
+}  // namespace skep::netcheck

@@ -1,0 +1,48 @@
+// What `skep net check` learns about one node.
+//
+// The store reaches the kernel in two steps, and each is checked where both of its ends are known.
+// A node compares its kernel with its view of the networks; the leader compares that view with the
+// store (view_digest.hpp).
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/model/ids.hpp"
+
+namespace skep::netcheck {
+
+struct Finding {
+  enum class State : uint8_t {
+    present,    // a difference that was there at the time of the check
+    repaired,   // a difference that has gone lately
+    unchecked,  // `text` says why nothing is known
+  };
+
+  std::string network;  // its name; empty: the resolver, or the node as a whole
+  std::string text;     // one sentence
+  State state = State::present;
+  std::chrono::milliseconds age{0};  // since the repair
+  auto operator<=>(const Finding&) const = default;
+};
+
+// A digest for each topic of the feed of endpoints.
+using ViewDigests = std::map<model::NetworkId, uint64_t>;
+
+struct NodeReport {
+  model::NodeId node;
+  std::string name;  // the node's hostname
+  std::vector<Finding> findings;
+  ViewDigests views;  // empty on a node that has no cluster networks
+};
+
+using Reports = std::vector<NodeReport>;
+// The nodes to ask; empty: all.
+using NodeChoice = std::set<model::NodeId>;
+
+}  // namespace skep::netcheck

@@ -1,0 +1,31 @@
+// Compares a node's copy of the feed of endpoints with the store, by one number for each topic.
+//
+// Nodes of different versions compare these numbers, so the fields that go into them must not
+// change. An empty topic has the digest 0, like one that is missing.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/endpoints/table.hpp"
+#include "core/store/view.hpp"
+#include "daemon/netcheck/report.hpp"
+
+namespace skep::netcheck {
+
+// Costs the whole table.
+uint64_t digest_of(const endpoints::Table& table);
+
+// Every network's topic and the directory, derived from the rows. Costs the whole store.
+std::map<endpoints::Topic, endpoints::Table> topics_of(const store::View& store);
+ViewDigests digests_of(const store::View& store);
+
+// The store's digests before the nodes were asked and after they have answered.
+struct StoreDigests {
+  ViewDigests before;
+  ViewDigests after;
+
+  // Whether `node` is wrong about this topic. False if the topic has changed meanwhile: the change
+  // may have been on its way.
+  bool contradict(const ViewDigests& node, endpoints::Topic topic) const;
+};
+
+}  // namespace skep::netcheck
