@@ -29,7 +29,8 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   bench/CMakeLists.txt
   integration/CMakeLists.txt
   integration/*/CMakeLists.txt
-  endurance/CMakeLists.txt)
+  endurance/CMakeLists.txt
+  vm/CMakeLists.txt)
 foreach(suite ${suites})
   get_filename_component(folder ${suite} DIRECTORY)
   string(REGEX REPLACE "/.*" "" CMAKE_DIRECTORY_LABELS ${folder})

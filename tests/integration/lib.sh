@@ -4,7 +4,7 @@
 # states with `wait_until`. Nothing sleeps for a guessed time. The first fact that does not hold ends the
 # script with its line; the trap takes the playground away in any case. SKEP names the program
 # (default: out/bin/skep of this tree), SKEP_PLAYGROUND_DIR the folder, SKEP_PLAYGROUND_PREFIX what the
-# nodes' names begin with. One playground per machine.
+# nodes' names begin with. tests/isolated.sh lets several run on one machine.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 

@@ -1,4 +1,5 @@
-# A user's way through skep, as a person types it: form a cluster, run a service, reach it, find it, change it, leave.
+# A user's way through skep, as a person types it: form a cluster, run a service, reach it, find it, change it,
+# keep its data, leave.
 #
 # Sourced by one script per command: `program` is docker or skep, `command_folder` has it. Nothing here
 # knows which one it is, so whatever holds for the stock command holds for ours. `type N WORDS...` types a
@@ -256,6 +257,41 @@ change_it() {
   expect myapp_net type 1 network rm myapp_net
 }
 
+# in_my_web NODE COMMAND...: runs in that node's replica.
+in_my_web() { type "$1" exec "$(type "$1" ps -q -f name=my_web)" "${@:2}"; }
+
+# The playground's driver "rexray" is rclone. Moving a volume away from a dead node is not built.
+keep_its_data() {
+  local htdocs=/usr/local/apache2/htdocs first second node
+  says 'converged$' type 1 service update --publish-rm 80 web_server
+  says 'rexray.* (true|ready)' type 1 plugin ls
+  says 'converged$' type 1 service create --name my_web --publish 8080:80 \
+    --mount type=volume,volume-driver=rexray,source=web_data,target=/usr/local/apache2/htdocs httpd:2.4.34
+  first=$(node_of my_web)
+  says '^rexray +web_data$' type "$first" volume ls
+  says 'Source:\s+web_data$' type 1 service inspect --pretty my_web
+  for node in 1 2 3; do says 'It works!' web "10.77.0.1$node:8080"; done
+
+  # `script` provides the terminal.
+  paste "$first" "script -qec '$program exec -it $(type "$first" ps -q -f name=my_web) sh' /dev/null" \
+    <<<"test -t 0 && echo first >$htdocs/page.html; exit" >"$scratch/shell" || fail "the shell: $(<"$scratch/shell")"
+  expect first web 10.77.0.11:8080/page.html
+
+  says 'converged$' type 1 service update --replicas 2 my_web
+  second=$(type 1 service ps -f name=my_web.2 --format '{{.Node}}' my_web | sed "s/^$prefix//")
+  [[ $second == [123] && $second != "$first" ]] || fail "the replicas are on the nodes $first and $second"
+  expect first in_my_web "$second" wget -qO- http://127.0.0.1/page.html
+  in_my_web "$second" sh -c "echo second >$htdocs/page.html"
+  wait_until 5 expect second in_my_web "$first" wget -qO- http://127.0.0.1/page.html
+
+  refuses 'volume is in use' type "$first" volume rm web_data
+  expect my_web type 1 service rm my_web
+  for node in "$first" "$second"; do
+    wait_until 15 type "$node" volume rm web_data
+    expect '' on "$node" sed -n /fuse.rclone/p /proc/mounts
+  done
+}
+
 leave_and_clear() {
   places | grep -qx "${prefix}3" || says converged type 1 service scale web_server=6
   local wanted
@@ -279,7 +315,11 @@ leave_and_clear() {
   refuses 'not a swarm manager' type 1 node ls
 }
 
-playground_up --no-cluster >/dev/null
+[[ -z ${own_steps-} ]] || return 0  # the script that sources this one picks from the steps
+
+shared_volumes=--shared-volumes
+(: <>/dev/fuse) 2>/dev/null || shared_volumes=
+playground_up --no-cluster $shared_volumes >/dev/null
 form_the_cluster
 watch_a_deployment
 run_a_service
@@ -288,6 +328,8 @@ survive_a_power_cut
 reach_it
 find_it
 change_it
+[[ -z $shared_volumes ]] || keep_its_data
 leave_and_clear
 rm -r "$scratch"
+[[ $shared_volumes ]] || skip "shared volumes need /dev/fuse; the rest of the walkthrough passed"
 echo "walkthrough with $program: ok; healed $healed_ms ms after the power cut"

@@ -1,0 +1,89 @@
+"""Two nodes go from lb-ebpf to lb-ipvs and back, one at a time, under load on a published port and a virtual IP.
+
+That passes through all four pairs of balancers. No connect may fail. A connection that was open during a swap may
+end, and is counted apart. Each node has one replica, which is also a client of the virtual IP.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import pathlib
+import re
+import socket
+import time
+
+from playground import NODES, PREFIX, folder, pid_of, playground, wait_until
+from traffic import Load, converged, create, differs, expect, remove_everything, skep, virtual_ip, wrong_port
+
+RATE = 15  # of each load; an emulated processor manages little more
+# Prints the name of each balancer that has something in any namespace of a node.
+TRACES = r"""
+for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$1/"); do
+  nsenter --net=$namespace sh -c 'nft list tables; bpftool net'
+done | sed -n 's/.*skep_ipvs.*/ipvs/p; s/.*clsact.*/ebpf/p'
+"""
+
+
+def in_kernel(node):
+    return set(playground("exec", node, "--", "sh", "-c", TRACES, "sh", folder(node)).split())
+
+
+def write_list(node, balancers):
+    config = pathlib.Path(folder(node), "skepd.toml")
+    config.write_text(re.sub(r"(?m)^balancers = .*", f"balancers = {balancers}", config.read_text()))
+
+
+def by_reload(node, balancers):
+    write_list(node, balancers)
+    expect("the reload", skep("plugin reload", node=node), f"lb-{balancers[0]} is the balancer in use\n")
+
+
+def by_restart(node, balancers):
+    playground("kill", node)
+    write_list(node, balancers)
+    playground("start", node)
+    in_force = pathlib.Path(f"/proc/{pid_of(node, 'init')}/root{folder(node)}/run/balancers")
+    wait_until(30, "the swap", lambda: differs([one.name for one in in_force.iterdir()], [f"lb-{balancers[0]}"]))
+
+
+def swap(how, node, balancers, loads):
+    """Returns the times at which the swap began and ended."""
+    begun = time.monotonic()
+    how(node, balancers)
+    ended = time.monotonic()
+    print(f"node {node} went to {balancers[0]} {how.__name__} in {ended - begun:.1f} s")
+    expect(f"the kernel of node {node}", in_kernel(node), {balancers[0]})
+    wait_until(5, "the node's description",
+               lambda: f'"lb-{balancers[0]}"' not in (shown := skep(f"node inspect {PREFIX}{node}")) and shown)
+    loads[0].wait_for(20)
+    return begun, ended
+
+
+def main():
+    skep("swarm update --dispatcher-heartbeat 20s")  # a slow restart must not move a replica
+    skep("network create -d overlay front")
+    create("web", "--replicas 2 --network front -p 8080:80")
+    web = converged("web")
+    expect("the replicas' nodes", {one.node for one in web}, set(NODES))
+    wait_until(20, "the port", lambda: wrong_port(8080, web))
+
+    port = Load.connections(8080, 2 * RATE)
+    target = (virtual_ip("web", "front"), 80)
+    loads = [port] + [Load(one.namespace, socket.SOCK_STREAM, [target], port.message, port.is_right, RATE)
+                      for one in web]
+    with contextlib.ExitStack() as stack:
+        for load in loads:
+            stack.enter_context(load)
+        swaps = [swap(by_reload, 1, ["ipvs", "ebpf"], loads), swap(by_restart, 2, ["ipvs"], loads),
+                 swap(by_reload, 1, ["ebpf", "ipvs"], loads), swap(by_reload, 2, ["ebpf"], loads)]
+
+    def was_open_during_a_swap(failure):
+        return failure.connected and any(begun - 1 <= failure.begun <= ended for begun, ended in swaps)
+
+    for load in loads:
+        name = "the published port" if load is port else "the virtual IP"
+        load.expect_no_failure(name, excused=was_open_during_a_swap)
+        print(f"{name}: every connect succeeded; swaps ended {len(load.failures)} open connections")
+    remove_everything()
+
+
+main()

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# The steps of the walkthrough that need a balancer, with lb-ipvs on every node. Needs a kernel with IPVS.
+# SPDX-License-Identifier: Apache-2.0
+source "$(dirname "$0")/../integration/lib.sh"
+
+program=skep
+command_folder=$(dirname "$SKEP")
+own_steps=yes
+source "$tree/tests/integration/walkthrough_body.sh"
+
+playground_up --no-cluster >/dev/null
+for node in 1 2 3; do
+  sed -i 's/^balancers = .*/balancers = ["ipvs"]/' "$SKEP_PLAYGROUND_DIR/$prefix$node/skepd.toml"
+  expect 'lb-ipvs is the balancer in use' type $node plugin reload
+done
+form_the_cluster
+type 1 service create -d --name web_server --replicas 0 httpd >/dev/null  # reach_it begins by removing it
+reach_it
+find_it
+rm -r "$scratch"
+echo "walkthrough with lb-ipvs: ok"
