@@ -1,0 +1,194 @@
+#!/usr/bin/env bash
+# What `./dev demo` shows after it has built the programs: a web site that stays up while its cluster changes.
+#
+# A client beside the nodes requests the site throughout. Requests start at a steady rate and don't wait for each
+# other, so an outage counts for as long as it lasts; none is retried. They go to node1 and node3, because node2
+# loses its power. Each run replaces the last run's cluster, but never a playground that was made by hand.
+# Needs root. SKEP names the program, SKEP_PLAYGROUND_DIR the playground's folder.
+# SPDX-License-Identifier: Apache-2.0
+set -euo pipefail
+
+bin=$(dirname "$(realpath "${SKEP:-$(dirname "$0")/../out/bin/skep}")")
+export PATH=$bin:$PATH SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/lib/skep-playground}
+export DOCKER_HOST=unix://$SKEP_PLAYGROUND_DIR/node1/skep.sock
+records=$SKEP_PLAYGROUND_DIR/node1/demo  # also marks the playground as the demo's
+htdocs=/usr/local/apache2/htdocs
+step_limit_s=120
+request_limit_s=5
+request_interval_s=0.1
+
+# ---- showing ---------------------------------------------------------------------------------------------
+
+bold() { if [[ -t 1 ]]; then printf '\033[1m%s\033[0m\n' "$1"; else echo "$1"; fi; }
+say() { echo; bold "== $1"; }
+die() { echo "demo: $*" >&2; exit 1; }
+
+# A heading, under which requests are counted from now on.
+step() { say "$1"; echo "$1" >>"$records/steps"; }
+
+# Prints a command as one would type it, and runs it.
+show() {
+  local word line=$
+  for word; do
+    [[ $word != *' '* ]] || word="'$word'"
+    line+=" $word"
+  done
+  bold "$line"
+  timeout --foreground $step_limit_s "$@" || die "that ended with $?; \`./dev demo --down\` removes what is left"
+}
+
+show_replicas() {
+  show skep service ps web -f desired-state=running --format 'table {{.Name}}\t{{.Image}}\t{{.Node}}\t{{.CurrentState}}'
+}
+
+# await WHAT COMMAND...
+await() {
+  local deadline=$((SECONDS + step_limit_s))
+  until "${@:2}"; do
+    ((SECONDS < deadline)) || die "$1: not within $step_limit_s s; the cluster is left for you to look at"
+    sleep 0.2
+  done
+}
+
+# The node of each running replica.
+places() { skep service ps web -f desired-state=running --format '{{.Node}} {{.CurrentState}}' | sed -n 's/ Running .*//p'; }
+has_healed() { [[ $(places | grep -cvx node2) == 6 ]]; }
+all_are_ready() { [[ $(skep node ls --format '{{.Status}}' | sort -u) == Ready ]]; }
+container_on() { skep playground exec "$1" -- skep ps -q -f name=web | sed -n 1p; }
+
+# ---- the client ------------------------------------------------------------------------------------------
+
+# request NODE_NUMBER CURL_OPTIONS...
+request() {
+  nsenter --net=/run/netns/skep-net \
+    curl -q -fs --noproxy '*' --max-time $request_limit_s -o /dev/null "${@:2}" "http://10.77.0.1$1:8080/"
+}
+
+# Writes a line for each request: step, curl's exit code, seconds, error.
+keep_requesting() {
+  local node steps stop=
+  trap stop=yes TERM
+  until [[ $stop ]]; do
+    for node in 1 3; do
+      mapfile -t steps <"$records/steps"
+      request $node -w "${steps[-1]}\t%{exitcode}\t%{time_total}\t%{errormsg}\n" >>"$records/requests" &
+      sleep $request_interval_s
+    done
+  done
+  wait
+}
+
+start_client() {
+  await "the port on node1" request 1
+  await "the port on node3" request 3
+  keep_requesting &
+  client=$!
+  trap 'kill $client 2>/dev/null' EXIT
+  echo "From now on a client requests the page up to ten times a second, through node1 and node3."
+}
+
+stop_client_and_report() {
+  kill $client
+  wait $client
+  trap - EXIT
+  say "What the client saw (no retries; a request fails after $request_limit_s s)"
+  awk -F '\t' '
+    NR == FNR { steps[++count] = $0; next }
+    { sent[$1]++; all++; if ($3 > slowest[$1]) slowest[$1] = $3 }
+    $2 != 0 { failed[$1]++; failures++; reason[$1] = "   " $4 }
+    END {
+      printf "%-28s %8s %8s %10s\n", "STEP", "REQUESTS", "FAILED", "SLOWEST"
+      for (i = 1; i <= count; i++) {
+        s = steps[i]
+        if (sent[s]) printf "%-28s %8d %8d %7d ms%s\n", s, sent[s], failed[s], 1000 * slowest[s], reason[s]
+      }
+      printf "%d of %d requests failed.\n", failures, all
+    }' "$records/steps" "$records/requests"
+}
+
+# ---- the walkthrough -------------------------------------------------------------------------------------
+
+has_fuse() { (: <>/dev/fuse) 2>/dev/null; }
+
+form_the_cluster() {
+  local options=(--nodes 3)
+  say "Three nodes on this machine"
+  if [[ -d $records ]]; then
+    show skep playground down
+  elif [[ -e $SKEP_PLAYGROUND_DIR/playground.json ]]; then
+    die "there is a playground in $SKEP_PLAYGROUND_DIR already; \`./dev demo --down\` removes it, with its data"
+  fi
+  ! has_fuse || options+=(--shared-volumes)
+  show skep playground up "${options[@]}" | sed -u '/^$/,$d'  # without its suggestions
+  mkdir "$records"
+  show skep node ls
+}
+
+publish_and_change() {
+  step "Publish a web server"
+  show skep service create -q --name web --replicas 3 --publish 8080:80 --update-parallelism 2 httpd:2.4.34
+  show skep service ls
+  start_client
+  step "Scale to six replicas"
+  show skep service update -q --replicas 6 web
+  show_replicas
+  step "Update to 2.4.35"
+  show skep service update -q --image httpd:2.4.35 web
+  show_replicas
+}
+
+lose_a_node_and_roll_back() {
+  local cut_ms
+  step "Cut the power of node2"
+  cut_ms=$(date +%s%3N)
+  show skep playground crash 2
+  await "six replicas on the other nodes" has_healed
+  echo "Six replicas run again after $(($(date +%s%3N) - cut_ms)) ms."
+  show skep node ls
+  show_replicas
+  step "Bring node2 back"
+  show skep playground start 2
+  await "node2" all_are_ready
+  step "Roll back to 2.4.34"
+  show skep service update -q --rollback web
+  show_replicas
+}
+
+share_a_volume() {
+  local nodes
+  step "Share a volume"
+  has_fuse || { echo "Skipped: rclone needs /dev/fuse, which can't be opened on this machine."; return; }
+  echo "In the playground, the driver named rexray is rclone over one folder for all nodes."
+  show skep service update -q --mount-add type=volume,volume-driver=rexray,source=web_data,target=$htdocs web
+  mapfile -t nodes < <(places | sort -u)
+  show skep playground exec "${nodes[0]}" -- skep exec "$(container_on "${nodes[0]}")" \
+    sh -c "echo Written on ${nodes[0]}, served by every node. >$htdocs/hello.html"
+  show skep playground exec "${nodes[-1]}" -- skep exec "$(container_on "${nodes[-1]}")" \
+    wget -qO- http://127.0.0.1/hello.html
+  page=hello.html
+}
+
+hand_over() {
+  local relay
+  say "Your turn"
+  relay=$(skep playground forward 8080 2>/dev/null || skep playground forward 8080 0)
+  cat <<TEXT
+The cluster stays up. Go on as root (sudo -s), with skep or the stock docker command:
+
+  export PATH=$bin:\$PATH DOCKER_HOST=$DOCKER_HOST
+  skep service scale web=12
+  skep node update --availability drain node3
+  skep playground crash 2        # and \`start 2\`; also cut, heal, pause, resume
+
+Remove everything:  ./dev demo --down
+Open in a browser:  http://${relay%% *}/${page:-}
+TEXT
+}
+
+((EUID == 0)) || die "this needs root"
+form_the_cluster
+publish_and_change
+lose_a_node_and_roll_back
+share_a_volume
+stop_client_and_report
+hand_over
