@@ -46,7 +46,8 @@ const fs::path& prepared_file(const Director::Place& place) {
     if (net::is_namespace(place.file)) return place.file;
     fs::remove(place.file);
     // Without any route, IPVS takes every real server's address for a broadcast address.
-    net::create_namespace(place.file, [] { net::Netlink(net::LinkGroup()).set_up(loopback_index); });
+    net::create_namespace(place.file,
+                          [] { net::Netlink(net::LinkGroup()).set_up(loopback_index); });
   } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.fabric->netns) {
     Director::remove(place.file);
     fs::create_symlink(place.fabric->netns, place.file);

@@ -7,7 +7,7 @@ appended to FOLDER/VOLUME.calls. While the file FOLDER/VOLUME.METHOD exists, its
 
   refuse   answers an error           hang   waits until the file is gone, then does the work
   garbage  answers with no JSON       drop   does the work and closes the connection
-  lie      names a path that is none  forget loses the volume first, once, and leaves its mounts
+  lie      names a nonexistent path   forget loses the volume first, once, and leaves its mounts
 SPDX-License-Identifier: Apache-2.0
 """
 import json

@@ -18,7 +18,7 @@ struct NetworkDrivers {
   drivers::NetworkDriver& local;              // of the node's bridge
   drivers::NetworkDriver* overlay = nullptr;  // null: the next two aren't used
   dns::Resolver* resolver = nullptr;
-  // The one of `balancers` that is to serve, or why there is none yet.
+  // Returns the chosen balancer, or an error that says why no balancer is ready.
   std::function<Result<drivers::BalancerDriver*>()> balancer;
   std::map<std::string, drivers::BalancerDriver*> balancers;  // all that are loaded, by name
 };

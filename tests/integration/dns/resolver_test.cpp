@@ -184,7 +184,8 @@ TEST_CASE_METHOD(NodeWithTasks, "each task sees its own networks and may use por
   }
 }
 
-TEST_CASE_METHOD(NodeWithTasks, "damage in a task is found and repaired; its own rules are none") {
+TEST_CASE_METHOD(NodeWithTasks,
+                 "damage in a task is found and repaired; its own rules are ignored") {
   REQUIRE(attach(one));
   REQUIRE(one.run("nft add table t && nft add chain t output && nft add rule t output accept"));
   CHECK(drift().empty());

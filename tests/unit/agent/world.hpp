@@ -111,7 +111,7 @@ class FakeNetwork : public drivers::NetworkDriver {
   std::map<std::string, std::string> endpoints;  // endpoint -> network
   std::set<std::string> networks;
   std::set<std::string> restored;
-  std::function<Result<std::vector<std::string>>()> drift;  // empty: there is none
+  std::function<Result<std::vector<std::string>>()> drift;  // unset: no drift
   int next_address = 2;
   int busy_joins = 0;  // that come before one that works
 };
