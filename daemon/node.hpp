@@ -32,8 +32,8 @@
 #include <vector>
 
 #include "daemon/agent/agent.hpp"
-#include "daemon/agent/blocking_work.hpp"
 #include "daemon/agent/session.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"
 #include "daemon/manager/control.hpp"
@@ -213,7 +213,7 @@ class Node final : public manager::Control {
   bool stopping_ = false;
   bool outlived_ = false;  // the group was begun anew without this manager, which is stopped
   bool quiet_ = false;     // a log is read again: what it says was told before
-  agent::BlockingWork recovery_work_;  // saving and restoring snapshots
+  async::BlockingWork recovery_work_;  // saving and restoring snapshots
   std::map<uint64_t, std::function<void(const ClusterEvent&)>> sinks_;
   uint64_t last_sink_ = 0;
 };

@@ -6,16 +6,16 @@ find_package(SQLite3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp blocking_work.cpp container_files.cpp container_request.cpp container_table.cpp
-    coroutine_group.cpp exec_streams.cpp identity_text.cpp image_name.cpp
+  SOURCES agent.cpp agent_db.cpp container_files.cpp container_request.cpp container_table.cpp
+    exec_streams.cpp identity_text.cpp image_name.cpp
     log_reader.cpp node_containers.cpp node_description.cpp node_execs.cpp
     node_images.cpp node_volumes.cpp node_volumes_restore.cpp path_looks.cpp
-    signal.cpp task_controller.cpp
+    task_controller.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
     networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
-  LINK skep_model skep_endpoints skep_netcheck skep_drivers Boost::headers Threads::Threads
+  LINK skep_async skep_model skep_endpoints skep_netcheck skep_drivers Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto spdlog::spdlog nlohmann_json::nlohmann_json
     SQLite::SQLite3)
 # A node says which version it runs.

@@ -14,10 +14,8 @@
 #include <utility>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/blocking_work.hpp"
 #include "daemon/agent/container_files.hpp"
 #include "daemon/agent/container_table.hpp"
-#include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
@@ -25,8 +23,10 @@
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/path_looks.hpp"
-#include "daemon/agent/signal.hpp"
 #include "daemon/agent/task_controller.hpp"
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 
@@ -112,12 +112,12 @@ class Agent::Core {
   AgentOptions options_;
   Report report_;
   std::unique_ptr<AgentDb> db_;
-  BlockingWork disk_;
+  async::BlockingWork disk_;
   PathLooks paths_;
   ContainerTable table_;
-  Signal runtime_back_;
-  Signal tasks_changed_;
-  Signal swept_;
+  async::Signal runtime_back_;
+  async::Signal tasks_changed_;
+  async::Signal swept_;
   std::optional<TaskNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
@@ -137,7 +137,7 @@ class Agent::Core {
   std::vector<TaskReport> collected_;
   RuntimeNews runtime_news_;
   bool stopped_ = false;
-  CoroutineGroup group_;
+  async::CoroutineGroup group_;
   std::shared_ptr<bool> alive_;  // false once *this is gone: for what was posted to the loop
 };
 
@@ -373,7 +373,7 @@ asio::awaitable<void> Agent::Core::follow_health() {
     };
     const Status end = co_await runtime_.fingerprint(std::move(note));
     if (!end) runtime_news_.trouble = "runtime driver: " + end.error().message;
-    Signal never(loop_);
+    async::Signal never(loop_);
     co_await never.changed_within(options_.retry_first);
   }
 }

@@ -44,7 +44,7 @@ void ContainerTable::put(Container container) {
   const std::string id = container.id;
   Row& row = rows_[id];
   row.container = std::make_shared<const Container>(std::move(container));
-  if (!row.changed) row.changed = std::make_shared<Signal>(loop_);
+  if (!row.changed) row.changed = std::make_shared<async::Signal>(loop_);
   row.changed->notify();
 }
 
@@ -60,7 +60,7 @@ void ContainerTable::change(const std::string& id, const std::function<void(Cont
 void ContainerTable::erase(const std::string& id) {
   const auto at = rows_.find(id);
   if (at == rows_.end()) return;
-  const std::shared_ptr<Signal> changed = at->second.changed;
+  const std::shared_ptr<async::Signal> changed = at->second.changed;
   rows_.erase(at);
   changed->notify();
 }
@@ -68,7 +68,7 @@ void ContainerTable::erase(const std::string& id) {
 boost::asio::awaitable<void> ContainerTable::changed(std::string id) {
   const auto at = rows_.find(id);
   if (at == rows_.end()) co_return;
-  const std::shared_ptr<Signal> changed = at->second.changed;
+  const std::shared_ptr<async::Signal> changed = at->second.changed;
   co_await changed->changed();
 }
 

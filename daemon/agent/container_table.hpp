@@ -18,7 +18,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/containers.hpp"
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 
@@ -48,7 +48,7 @@ class ContainerTable {
  private:
   struct Row {
     std::shared_ptr<const Container> container;
-    std::shared_ptr<Signal> changed;
+    std::shared_ptr<async::Signal> changed;
   };
 
   boost::asio::any_io_executor loop_;

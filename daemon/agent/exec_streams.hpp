@@ -22,7 +22,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/containers.hpp"
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -32,7 +32,7 @@ struct ExecProgress {
   explicit ExecProgress(boost::asio::any_io_executor loop) : changed(loop) {}
   ExecState state;
   bool waiting = false;  // the runtime was asked how it ends
-  Signal changed;
+  async::Signal changed;
 };
 
 // The ends of a running process's streams that nobody reads any more.

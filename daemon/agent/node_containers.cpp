@@ -12,7 +12,7 @@ namespace skep::agent {
 NodeContainers::NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
                                TaskNetworks& networks, ContainerTable& table,
                                const AgentOptions& options, const RuntimeNews& news,
-                               CoroutineGroup& background)
+                               async::CoroutineGroup& background)
     : loop_(std::move(loop)),
       runtime_(runtime),
       networks_(networks),

@@ -11,10 +11,10 @@
 
 #include "daemon/agent/container_table.hpp"
 #include "daemon/agent/containers.hpp"
-#include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/exec_streams.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -29,7 +29,7 @@ class NodeContainers final : public Containers {
  public:
   NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
                  TaskNetworks& networks, ContainerTable& table, const AgentOptions& options,
-                 const RuntimeNews& news, CoroutineGroup& background);
+                 const RuntimeNews& news, async::CoroutineGroup& background);
   ~NodeContainers() override;
 
   // Processes that were started with exec outlive the agent, and would stand still once nobody
@@ -87,7 +87,7 @@ class NodeContainers final : public Containers {
   ContainerTable& table_;
   const AgentOptions& options_;
   const RuntimeNews& news_;
-  CoroutineGroup& background_;
+  async::CoroutineGroup& background_;
   std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
   std::deque<std::string> exec_order_;  // oldest first, to forget the oldest
   uint64_t image_news_ = 0;             // our subscription

@@ -183,7 +183,7 @@ asio::awaitable<void> NodeContainers::follow_exec(std::string exec_id,
   // A driver that was lost is asked again; what it doesn't know any more it says is not found.
   while (!end && (end.error().kind == ErrorKind::plugin_lost ||
                   end.error().kind == ErrorKind::unavailable)) {
-    Signal never(loop_);
+    async::Signal never(loop_);
     co_await never.changed_within(options_.retry_first);
     end = co_await runtime_.exec_wait(container, exec_id);
   }

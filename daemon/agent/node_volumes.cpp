@@ -54,8 +54,8 @@ Error no_such_volume(std::string_view name) {
 }  // namespace
 
 NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
-                         AgentDb& db, BlockingWork& disk, ContainerTable& table,
-                         const AgentOptions& options, CoroutineGroup& background)
+                         AgentDb& db, async::BlockingWork& disk, ContainerTable& table,
+                         const AgentOptions& options, async::CoroutineGroup& background)
     : loop_(loop),
       db_(db),
       disk_(disk),
@@ -170,7 +170,7 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeWish wish) {
     wish.driver = model::volume_driver_name(wish.driver);  // it can't be anybody's yet
   }
   const std::string name = wish.name;
-  const NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await locks_.hold(name);
   const Result<StoredVolume> made = co_await ensure(std::move(wish), std::string());
   if (!made) co_return fail(made.error().within("create " + name));
   const Volume volume = shown(*made);
@@ -251,7 +251,7 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
 }
 
 asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
-  const NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await locks_.hold(name);
   const auto in_use = [this, &name]() -> Status {
     const auto at = rows_.find(name);
     if (at == rows_.end() || at->second.holders.empty()) return {};
@@ -339,7 +339,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     wish.labels[kAnonymousVolumeLabel] = "";
     wish.driver = model::volume_driver_name(wish.driver);
   }
-  const NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await locks_.hold(name);
   const Result<StoredVolume> made =
       co_await ensure(std::move(wish), anonymous ? container : std::string());
   if (!made) co_return fail(made.error().within("create " + name));
@@ -387,7 +387,7 @@ asio::awaitable<Status> NodeVolumes::release(std::string container) {
   // Each is tried: a driver that is away keeps its own volumes, and no other's.
   Status released;
   for (const std::string& name : names) {
-    const NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Held lock = co_await locks_.hold(name);
     Status left = co_await let_go(name, container);
     if (!left && released) released = std::move(left);
   }

@@ -30,13 +30,13 @@
 #include <vector>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/blocking_work.hpp"
 #include "daemon/agent/container_table.hpp"
-#include "daemon/agent/coroutine_group.hpp"
-#include "daemon/agent/name_locks.hpp"
 #include "daemon/agent/options.hpp"
-#include "daemon/agent/signal.hpp"
 #include "daemon/agent/volumes.hpp"
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/name_locks.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/volume_driver.hpp"
 
 namespace skep::agent {
@@ -61,8 +61,8 @@ struct PublishedVolume {
 class NodeVolumes final : public Volumes {
  public:
   NodeVolumes(boost::asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
-              AgentDb& db, BlockingWork& disk, ContainerTable& table, const AgentOptions& options,
-              CoroutineGroup& background);
+              AgentDb& db, async::BlockingWork& disk, ContainerTable& table,
+              const AgentOptions& options, async::CoroutineGroup& background);
   ~NodeVolumes() override;
   NodeVolumes(const NodeVolumes&) = delete;
   NodeVolumes& operator=(const NodeVolumes&) = delete;
@@ -117,7 +117,7 @@ class NodeVolumes final : public Volumes {
   struct Withheld {
     explicit Withheld(boost::asio::any_io_executor loop) : grown(std::move(loop)) {}
     std::map<std::string, std::string> volumes;
-    Signal grown;
+    async::Signal grown;
   };
   struct Driver {
     explicit Driver(NamedVolumeDriver which, const boost::asio::any_io_executor& loop)
@@ -130,7 +130,7 @@ class NodeVolumes final : public Volumes {
     std::set<std::string> strange;  // names it has and no row tells of: nobody may clear them away
     std::shared_ptr<Withheld> withheld;
     bool outdated = false;  // holders came or went while it was told of them
-    Signal changed;
+    async::Signal changed;
   };
   using Rows = std::map<std::string, StoredVolume, std::less<>>;
   // Whether a create may have been tried before, with an outcome that nobody knows.
@@ -175,11 +175,11 @@ class NodeVolumes final : public Volumes {
   boost::asio::any_io_executor loop_;
   std::vector<std::unique_ptr<Driver>> drivers_;
   AgentDb& db_;
-  BlockingWork& disk_;
+  async::BlockingWork& disk_;
   ContainerTable& table_;
   const AgentOptions& options_;
-  CoroutineGroup& background_;
-  NameLocks locks_;
+  async::CoroutineGroup& background_;
+  async::NameLocks locks_;
   Rows rows_;
   std::set<std::string> unwritten_;  // rows that agent.db has otherwise
   // Volume and container of a holder that has not had the volume yet: no event has told of it.

@@ -82,7 +82,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
       delay = options_.retry_first;
       while (driver.withheld->volumes.empty()) co_await driver.withheld->grown.changed();
     }
-    Signal never(loop_);
+    async::Signal never(loop_);
     co_await never.changed_within(delay);
     delay = std::min(delay * 2, options_.retry_max);
   }
@@ -205,7 +205,7 @@ asio::awaitable<void> NodeVolumes::settle() {
   for (const std::string& name : names) {
     // Whoever holds it is at it, and may take minutes.
     if (locks_.is_held(name)) continue;
-    const NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Held lock = co_await locks_.hold(name);
     const Status settled = co_await settle_one(name);
     if (!settled) spdlog::warn("agent: volume {}: {}", name, settled.error().message);
   }
@@ -236,7 +236,7 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
   for (const std::string& name : names) {
     // As in settle(); its row still names who is gone, so the next sweep looks at it again.
     if (locks_.is_held(name)) continue;
-    const NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Held lock = co_await locks_.hold(name);
     const auto at = rows_.find(name);
     if (at == rows_.end()) continue;
     // Looked at anew: a task may have come back while others let go, and under the volume's lock it

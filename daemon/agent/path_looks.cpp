@@ -19,7 +19,7 @@
 #include <optional>
 #include <utility>
 
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "sdk/host/pidfd.hpp"
 #include "sdk/host/spawner.hpp"
 
@@ -94,7 +94,7 @@ struct PathLooks::Look {
 
   asio::posix::stream_descriptor process;
   std::optional<Result<bool>> answer;
-  Signal ended;
+  async::Signal ended;
 };
 
 struct PathLooks::State {
@@ -102,7 +102,7 @@ struct PathLooks::State {
 
   asio::any_io_executor loop;
   std::map<std::string, std::shared_ptr<Look>> under_way;  // by path
-  Signal freed;
+  async::Signal freed;
 };
 
 PathLooks::PathLooks(asio::any_io_executor loop, std::chrono::milliseconds limit)

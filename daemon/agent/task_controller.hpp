@@ -32,14 +32,14 @@
 #include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/blocking_work.hpp"
 #include "daemon/agent/container_table.hpp"
-#include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/path_looks.hpp"
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -51,12 +51,12 @@ struct TaskSurroundings {
   drivers::RuntimeDriver& runtime;
   TaskNetworks& networks;
   NodeVolumes& volumes;
-  BlockingWork& disk;  // of this node's own folders; users' paths are looked at by `paths`
+  async::BlockingWork& disk;  // of this node's own folders; users' paths are looked at by `paths`
   PathLooks& paths;
   AgentDb& db;
   ContainerTable& table;
-  CoroutineGroup& background;
-  Signal& runtime_back;                          // notified when the runtime is well again
+  async::CoroutineGroup& background;
+  async::Signal& runtime_back;                   // notified when the runtime is well again
   std::function<std::string()> runtime_trouble;  // "" when it is well
   std::function<void(TaskReport)> report;
 };
@@ -150,8 +150,8 @@ class TaskController {
   bool shown_ = false;  // the table has, or had, our row
   std::optional<TaskExit> exit_;
   std::chrono::milliseconds delay_{0};
-  Signal changed_;  // wanted state, exit, or the end of what runs in the background
-  Signal removed_;  // the container is gone: background work need not wait any longer
+  async::Signal changed_;  // wanted state, exit, or the end of what runs in the background
+  async::Signal removed_;  // the container is gone: background work need not wait any longer
 };
 
 // Whether trying again later may help.

@@ -18,7 +18,7 @@ constexpr int kSwapRoundsMax = 4;
 
 asio::awaitable<Status> TaskNetworks::swap_balancer() {
   if (!cluster_.plane().usable()) co_return Status();
-  const NameLocks::Held lock = co_await locks_.hold("balancer");
+  const async::NameLocks::Held lock = co_await locks_.hold("balancer");
   SKEP_CO_TRY(co_await cluster_.plane().prepare());
   Balancers& balancers = *cluster_.plane().balancer();
   if (!balancers.has_previous()) co_return Status();

@@ -12,7 +12,7 @@
 #include <map>
 #include <set>
 
-#include "daemon/agent/name_locks.hpp"
+#include "daemon/base/async/name_locks.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 
 namespace skep::agent {
@@ -66,7 +66,8 @@ class Balancers final : public drivers::BalancerDriver {
   Member* chosen_ = nullptr;
   std::filesystem::path directory_;
   drivers::RestoreSource plan_;
-  NameLocks locks_;  // by member: no call may reach a previous balancer during or after its release
+  async::NameLocks
+      locks_;  // by member: no call may reach a previous balancer during or after its release
 };
 
 }  // namespace skep::agent

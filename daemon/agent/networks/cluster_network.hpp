@@ -99,8 +99,8 @@ class ClusterNetwork {
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // those that came before the last finished round began
   Status outcome_;             // of that round
-  Signal woken_;
-  Signal served_;
+  async::Signal woken_;
+  async::Signal served_;
 };
 
 }  // namespace skep::agent

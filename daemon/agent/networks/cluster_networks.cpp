@@ -21,7 +21,7 @@ void warn_of_restore(const Status& done) {
 
 ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions& options,
                                  AgentDb& db, NetworkDrivers drivers, LocalNetwork& bridge,
-                                 CoroutineGroup& background, Callbacks callbacks)
+                                 async::CoroutineGroup& background, Callbacks callbacks)
     : background_(background),
       callbacks_(std::move(callbacks)),
       plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
@@ -124,7 +124,7 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
 }
 
 asio::awaitable<void> ClusterNetworks::watch_ports() {
-  Signal never(around_.loop);
+  async::Signal never(around_.loop);
   bool warned = false;
   while (true) {
     co_await never.changed_within(PortsInUse::kLookPeriod);

@@ -10,9 +10,9 @@
 #include <set>
 #include <vector>
 
-#include "daemon/agent/coroutine_group.hpp"
 #include "daemon/agent/networks/cluster_network.hpp"
 #include "daemon/agent/networks/ports_in_use.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 
 namespace skep::agent {
 
@@ -27,7 +27,7 @@ class ClusterNetworks {
 
   // All references must outlive this object, and it must outlive the coroutines of `background`.
   ClusterNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
-                  NetworkDrivers drivers, LocalNetwork& bridge, CoroutineGroup& background,
+                  NetworkDrivers drivers, LocalNetwork& bridge, async::CoroutineGroup& background,
                   Callbacks callbacks);
 
   // Hands the drivers what agent.db remembers, and starts reconciling. Once, after the stored
@@ -67,7 +67,7 @@ class ClusterNetworks {
   drivers::RestorePlan balancer_plan();
   void resend();
 
-  CoroutineGroup& background_;
+  async::CoroutineGroup& background_;
   Callbacks callbacks_;
   PortsInUse in_use_;
   DataPlane plane_;
@@ -76,7 +76,7 @@ class ClusterNetworks {
   model::NetworkId ingress_;  // of the present cluster; none before its topic has come
   bool started_ = false;
   bool informed_ = false;
-  Signal removed_;
+  async::Signal removed_;
 };
 
 }  // namespace skep::agent

@@ -31,7 +31,7 @@ Status DataPlane::usable() const {
 
 boost::asio::awaitable<Status> DataPlane::prepare() {
   SKEP_CO_TRY(usable());
-  const NameLocks::Held lock = co_await locks_.hold("prepare");
+  const async::NameLocks::Held lock = co_await locks_.hold("prepare");
   SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
   if (chosen != balancers_.chosen()) co_await balancers_.choose(chosen);
   // Until the managers have answered after a start, the nodes in the kernel are the best we have.

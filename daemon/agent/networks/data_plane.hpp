@@ -8,10 +8,10 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <set>
 
-#include "daemon/agent/name_locks.hpp"
 #include "daemon/agent/networks/balancers.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
 #include "daemon/agent/networks/numbered_set.hpp"
+#include "daemon/base/async/name_locks.hpp"
 
 namespace skep::agent {
 
@@ -50,7 +50,7 @@ class DataPlane {
   endpoints::Table directory_;
   model::NodeId self_;
   NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
-  NameLocks locks_;
+  async::NameLocks locks_;
 };
 
 }  // namespace skep::agent

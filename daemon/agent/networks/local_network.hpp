@@ -21,7 +21,7 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/containers.hpp"
 #include "daemon/agent/options.hpp"
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/network_driver.hpp"
 
 namespace skep::agent {
@@ -90,7 +90,7 @@ class LocalNetwork {
   std::optional<StoredNetwork> network_;  // known to be there
   bool restored_ = false;
   bool making_ = false;
-  Signal made_;
+  async::Signal made_;
 };
 
 }  // namespace skep::agent

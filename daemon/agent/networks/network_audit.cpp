@@ -119,7 +119,7 @@ asio::awaitable<void> NetworkAudit::audit() {
   const auto differs = [](const Finding& one) { return one.state == Finding::State::present; };
   Findings found = co_await check_all();
   if (std::ranges::any_of(found, differs)) {
-    Signal never(co_await asio::this_coro::executor);
+    async::Signal never(co_await asio::this_coro::executor);
     co_await never.changed_within(kConfirmPause);
     const Findings first = std::move(found);
     found = co_await check_all();

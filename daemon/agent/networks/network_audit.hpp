@@ -46,8 +46,8 @@ class NetworkAudit {
   uint64_t requests_ = 0;
   uint64_t requests_served_ = 0;
   std::vector<netcheck::Finding> answer_;  // to those, from before the repair
-  Signal requested_;
-  Signal served_;
+  async::Signal requested_;
+  async::Signal served_;
 };
 
 }  // namespace skep::agent

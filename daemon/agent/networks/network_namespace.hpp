@@ -17,7 +17,7 @@
 
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
-#include "daemon/agent/blocking_work.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 
 namespace skep::agent {
 
@@ -47,7 +47,7 @@ class NetworkNamespaces {
 
  private:
   std::string folder_;
-  BlockingWork work_;
+  async::BlockingWork work_;
 };
 
 }  // namespace skep::agent

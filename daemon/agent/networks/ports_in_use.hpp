@@ -11,7 +11,7 @@
 #include <set>
 
 #include "core/model/objects.hpp"
-#include "daemon/agent/blocking_work.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 
 namespace skep::agent {
 
@@ -26,7 +26,7 @@ class PortsInUse {
   const std::set<model::Port>& ports() const { return ports_; }
 
  private:
-  BlockingWork work_;
+  async::BlockingWork work_;
   std::map<model::Port, std::chrono::steady_clock::time_point> last_seen_;
   std::set<model::Port> ports_;
 };

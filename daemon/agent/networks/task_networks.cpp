@@ -25,7 +25,7 @@ bool has_interfaces(model::TaskState state) {
 }  // namespace
 
 TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
-                           NetworkDrivers drivers, CoroutineGroup& background)
+                           NetworkDrivers drivers, async::CoroutineGroup& background)
     : options_(options),
       background_(background),
       namespaces_(options.run_dir + "/netns"),
@@ -107,7 +107,7 @@ TaskNetworks::Booking& TaskNetworks::book(const AssignedTask& task, Endpoints en
 }
 
 asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
-  const NameLocks::Held lock = co_await locks_.hold(task.str());
+  const async::NameLocks::Held lock = co_await locks_.hold(task.str());
   co_return co_await namespaces_.create(task.str());
 }
 
@@ -117,7 +117,7 @@ drivers::JoinRequest TaskNetworks::bridge_join(const Booking& task) {
 }
 
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
-  const NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   Booking& task = tasks_.at(id);
   const drivers::JoinRequest join = bridge_join(task);
   SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
@@ -148,7 +148,7 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Booking& task) {
 }
 
 asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
-  const NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   if (!knows(id)) co_return Status();
   Booking& task = tasks_.at(id);
   task.attached = false;
@@ -227,7 +227,7 @@ asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   for (const auto& [id, task] : tasks_) ids.push_back(id);
   Status outcome;
   for (const model::TaskId id : ids) {
-    const NameLocks::Held lock = co_await locks_.hold(id.str());
+    const async::NameLocks::Held lock = co_await locks_.hold(id.str());
     if (!knows(id) || !tasks_.at(id).attached) continue;
     const Status attached = co_await step(tasks_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
@@ -237,7 +237,7 @@ asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
 
 asio::awaitable<void> TaskNetworks::sweep() {
   for (const std::string& name : namespaces_.list()) {
-    const NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Held lock = co_await locks_.hold(name);
     if (const auto id = model::TaskId::parse(name); id && knows(*id)) continue;
     const Status gone = co_await namespaces_.remove(name);
     if (!gone) spdlog::warn("agent: {}", gone.error().message);

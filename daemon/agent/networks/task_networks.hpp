@@ -25,7 +25,7 @@ class TaskNetworks {
 
   // All references must outlive this object, and it must outlive the coroutines of `background`.
   TaskNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
-               NetworkDrivers drivers, CoroutineGroup& background);
+               NetworkDrivers drivers, async::CoroutineGroup& background);
 
   // Restores the drivers with the tasks of agent.db. Without any, the database may have been lost,
   // and nothing is removed before take_stock(). Errors: the database's.
@@ -90,15 +90,15 @@ class TaskNetworks {
   void driver_started();
 
   const AgentOptions& options_;
-  CoroutineGroup& background_;
+  async::CoroutineGroup& background_;
   NetworkNamespaces namespaces_;
   LocalNetwork bridge_;
   ClusterNetworks cluster_;
   std::map<model::TaskId, Booking> tasks_;
-  NameLocks locks_;         // by task: one change at a time
+  async::NameLocks locks_;  // by task: one change at a time
   bool all_known_ = false;  // tasks_ has every task that has something here
   bool attach_again_ = true;
-  Signal changed_;
+  async::Signal changed_;
 };
 
 }  // namespace skep::agent

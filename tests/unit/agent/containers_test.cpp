@@ -110,7 +110,7 @@ TEST_CASE("a process whose output nobody reads any more is not held up") {
   { REQUIRE(node.world.run(node.containers().exec_start(*id)).has_value()); }  // and let go
   const std::string text(16 << 10, 'y');
   const auto pause = [&node]() -> asio::awaitable<void> {
-    Signal never(node.world.loop.get_executor());
+    async::Signal never(node.world.loop.get_executor());
     co_await never.changed_within(std::chrono::milliseconds(1));
   };
   constexpr size_t enough = 1 << 20;  // many times what a FIFO holds

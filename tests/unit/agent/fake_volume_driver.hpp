@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/volume_driver.hpp"
 
 namespace skep::agent::test {
@@ -70,7 +70,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   std::string root_;
   drivers::RestoreSource source_;
   bool restored_ = false;
-  Signal never_;
+  async::Signal never_;
 };
 
 }  // namespace skep::agent::test

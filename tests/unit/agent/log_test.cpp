@@ -75,7 +75,7 @@ struct Reading {
     return fact();
   }
   boost::asio::io_context loop{1};
-  Signal change;
+  async::Signal change;
   std::function<void()> taken;  // called after each line
   std::string text;
   size_t longest = 0;

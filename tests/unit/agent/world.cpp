@@ -173,7 +173,7 @@ Reply<int64_t> FakeRuntime::exec_start(std::string, std::string) {
 }
 
 Reply<int64_t> FakeRuntime::exec_wait(std::string, std::string) {
-  Signal later(loop_);
+  async::Signal later(loop_);
   co_await later.changed_within(std::chrono::milliseconds(20));  // after the streams' end
   if (exec_waits_lost > 0) {
     --exec_waits_lost;

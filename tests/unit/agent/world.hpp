@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "daemon/agent/agent.hpp"
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 #include "tests/unit/agent/fake_volume_driver.hpp"
@@ -89,7 +89,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   drivers::ExecRequest exec_;
 
  public:
-  Signal changed;
+  async::Signal changed;
 };
 
 class FakeNetwork : public drivers::NetworkDriver {

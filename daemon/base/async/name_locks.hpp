@@ -13,9 +13,9 @@
 #include <string>
 #include <utility>
 
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 
-namespace skep::agent {
+namespace skep::async {
 
 class NameLocks {
   struct State {
@@ -58,4 +58,4 @@ class NameLocks {
   std::shared_ptr<State> state_;
 };
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -1,13 +1,13 @@
 // Each waiter brings a timer of its own; to notify is to cancel them all. The list is shared with
 // the waiters so that neither side's end leaves the other with a dangling pointer.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
-namespace skep::agent {
+namespace skep::async {
 namespace {
 
 class Membership {
@@ -45,4 +45,4 @@ boost::asio::awaitable<void> Signal::changed_within(std::chrono::nanoseconds lim
   co_await timer.async_wait(boost::asio::as_tuple(boost::asio::use_awaitable));
 }
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -15,7 +15,7 @@
 
 #include "core/model/result.hpp"
 
-namespace skep::agent {
+namespace skep::async {
 
 class BlockingWork {
  public:
@@ -32,4 +32,4 @@ class BlockingWork {
   boost::asio::thread_pool pool_;
 };
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -1,6 +1,6 @@
 // One cancellation signal per coroutine; its place in the list is freed by the completion.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/coroutine_group.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 
 #include <spdlog/spdlog.h>
 
@@ -11,7 +11,7 @@
 #include <exception>
 #include <utility>
 
-namespace skep::agent {
+namespace skep::async {
 namespace {
 
 void log_unless_cancelled(const std::exception_ptr& failure) {
@@ -20,9 +20,9 @@ void log_unless_cancelled(const std::exception_ptr& failure) {
     std::rethrow_exception(failure);
   } catch (const boost::system::system_error& error) {
     if (error.code() == boost::asio::error::operation_aborted) return;
-    spdlog::error("agent: a coroutine ended with {}", error.what());
+    spdlog::error("a coroutine ended with {}", error.what());
   } catch (const std::exception& error) {
-    spdlog::error("agent: a coroutine ended with {}", error.what());
+    spdlog::error("a coroutine ended with {}", error.what());
   }
 }
 
@@ -55,4 +55,4 @@ boost::asio::awaitable<void> CoroutineGroup::done() {
   while (!members_.empty()) co_await ended_.changed();
 }
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -1,6 +1,6 @@
 // To the pool and back, by two posts.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/blocking_work.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/executor_work_guard.hpp>
@@ -11,7 +11,7 @@
 #include <memory>
 #include <utility>
 
-namespace skep::agent {
+namespace skep::async {
 namespace {
 
 namespace asio = boost::asio;
@@ -50,4 +50,4 @@ asio::awaitable<Status> BlockingWork::run(std::function<Status()> work) {
       start, asio::use_awaitable, std::move(loop), std::move(work));
 }
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -14,7 +14,7 @@
 #include <list>
 #include <memory>
 
-namespace skep::agent {
+namespace skep::async {
 
 class Signal {
  public:
@@ -36,4 +36,4 @@ class Signal {
   std::shared_ptr<Waiters> waiters_;
 };
 
-}  // namespace skep::agent
+}  // namespace skep::async

@@ -13,9 +13,9 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <list>
 
-#include "daemon/agent/signal.hpp"
+#include "daemon/base/async/signal.hpp"
 
-namespace skep::agent {
+namespace skep::async {
 
 class CoroutineGroup {
  public:
@@ -33,4 +33,4 @@ class CoroutineGroup {
   bool cancelled_ = false;
 };
 
-}  // namespace skep::agent
+}  // namespace skep::async
