@@ -31,7 +31,6 @@ find_program(SKEP_MOLD mold)
 if(SKEP_MOLD)
   add_link_options(-fuse-ld=mold)
 endif()
-# Two compilers at once fill two cores; a third would only evict their caches.
 include(cmake/headers.cmake)
 include(cmake/units.cmake)
 include(cmake/skep.cmake)
@@ -41,11 +40,9 @@ enable_testing()
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
-foreach(room sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
+foreach(folder sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
     plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rexray tests)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/${room}/CMakeLists.txt)
-    add_subdirectory(${room})
-  endif()
+  add_subdirectory(${folder})
 endforeach()
 
 include(sdk/cmake/install.cmake)

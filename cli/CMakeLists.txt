@@ -7,8 +7,6 @@ find_package(OpenSSL REQUIRED)
 find_package(fmt REQUIRED)
 
 set(SKEP_HEADERS json)
-# A person waits for the network, not for us: the time to compile it matters more than its own.
-add_compile_options(-O1)
 
 skep_library(skep_engine_client SOURCES engine_client.cpp
   LINK skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
@@ -62,9 +60,7 @@ skep_library(skep_cli_commands
     commands/volumes.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin
   PRIVATE_LINK nlohmann_json::nlohmann_json OpenSSL::Crypto)
-# The client's version is the project's.
-set_source_files_properties(main.cpp commands/system.cpp PROPERTIES
-  COMPILE_DEFINITIONS SKEP_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")
 
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})

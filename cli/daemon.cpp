@@ -9,7 +9,7 @@ namespace skep::cli {
 namespace {
 
 constexpr const char* kDefaultHost = "unix:///run/skep/skep.sock";
-constexpr std::chrono::milliseconds kNoLimit{0};
+constexpr std::chrono::milliseconds kNoTimeout{0};
 
 Error refusal(const Error& error) {
   return {error.kind, "Error response from daemon: " + error.message};
@@ -62,7 +62,7 @@ Result<Json> Daemon::del(std::string_view path) const {
 
 Result<Json> Daemon::post_patiently(std::string_view path) const {
   RequestOptions options;
-  options.timeout = kNoLimit;
+  options.timeout = kNoTimeout;
   return exchange(Method::post, path, {}, options);
 }
 
@@ -71,7 +71,7 @@ Status Daemon::stream_lines(Method method, std::string_view path,
                             const std::vector<Header>& headers) const {
   constexpr size_t kLineBytesMax = 16 * 1024 * 1024;  // more is not a line of JSON
   RequestOptions options;
-  options.timeout = kNoLimit;
+  options.timeout = kNoTimeout;
   options.headers = headers;
   std::string pending;
   const ChunkSink sink = [&](std::string_view chunk) {
@@ -93,7 +93,7 @@ Status Daemon::stream_lines(Method method, std::string_view path,
 
 Status Daemon::stream(std::string_view path, const ChunkSink& sink) const {
   RequestOptions options;
-  options.timeout = kNoLimit;
+  options.timeout = kNoTimeout;
   SKEP_TRY_ASSIGN(const Response response, client_.stream(Method::get, path, {}, options, sink));
   if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
   return {};
@@ -101,7 +101,7 @@ Status Daemon::stream(std::string_view path, const ChunkSink& sink) const {
 
 Status Daemon::download(std::string_view path, const Json& body, const ChunkSink& sink) const {
   RequestOptions options;
-  options.timeout = kNoLimit;
+  options.timeout = kNoTimeout;
   SKEP_TRY_ASSIGN(const Response response,
                   client_.stream(Method::post, path, compact(body), options, sink));
   if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
@@ -110,7 +110,7 @@ Status Daemon::download(std::string_view path, const Json& body, const ChunkSink
 
 Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const {
   RequestOptions options;
-  options.timeout = kNoLimit;
+  options.timeout = kNoTimeout;
   options.headers.push_back({"Content-Type", "application/octet-stream"});
   return exchange(Method::post, path, bytes, options);
 }

@@ -22,7 +22,7 @@ namespace {
 termios saved_settings;
 volatile sig_atomic_t saved_file = -1;
 
-constexpr size_t kLineBytesMax = 4096;  // of what a person types or pipes in
+constexpr size_t kAnswerBytesMax = 4096;  // of what a person types or pipes in
 
 constexpr std::array<int, 4> kEndingSignals = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
 
@@ -73,7 +73,7 @@ Result<RawMode> RawMode::change(int file, void (*settings)(termios*)) {
 Result<std::string> read_line(int file) {
   std::string line;
   char one = 0;
-  while (line.size() < kLineBytesMax) {
+  while (line.size() < kAnswerBytesMax) {
     const ssize_t got = ::read(file, &one, 1);
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) {

@@ -32,11 +32,19 @@ set(skep_daemon_headers ${skep_json_headers} ${skep_proto_headers} boost/asio/an
   boost/asio/this_coro.hpp boost/asio/use_awaitable.hpp boost/asio/write.hpp)
 set(skep_test_headers ${skep_daemon_headers} catch2/catch.hpp)
 
+# Code of these kinds mostly waits for the network, the disk or containerd. It is optimised for size, which about
+# halves the time to compile it. The core and the host of plugins keep -O2. See docs/decisions/0023.
+foreach(kind json plugin daemon)
+  set(skep_${kind}_options -Oz)
+endforeach()
+set(skep_test_options -O0)
+
 # skep_headers(target): a target of C++ files starts from the precompiled headers of SKEP_HEADERS.
 function(skep_headers target)
   get_target_property(sources ${target} SOURCES)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND sources MATCHES "\\.(cpp|cc)")
     target_precompile_headers(${target} REUSE_FROM skep_headers_${SKEP_HEADERS})
+    target_compile_options(${target} PRIVATE ${skep_${SKEP_HEADERS}_options})
   endif()
 endfunction()
 
@@ -61,8 +69,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     add_library(skep_headers_${kind} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/headers/empty.cpp)
     target_precompile_headers(skep_headers_${kind} PRIVATE ${skep_${kind}_headers}
       ${CMAKE_BINARY_DIR}/headers/packages.hpp)
-    target_compile_options(skep_headers_${kind} PRIVATE "SHELL:-Xclang -fno-pch-timestamp")
+    target_compile_options(skep_headers_${kind} PRIVATE "SHELL:-Xclang -fno-pch-timestamp" ${skep_${kind}_options})
   endforeach()
-  target_compile_options(skep_headers_test PRIVATE -O0)
   set_target_properties(skep_headers_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden)
 endif()

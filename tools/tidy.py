@@ -279,13 +279,20 @@ def may_overload(one, other):
         a != b and (ours.match(a) and ours.match(b) or ("*" in a) != ("*" in b)) for a, b in zip(one, other))
 
 
+def module_of(path):
+    """The nearest folder with a CMakeLists.txt."""
+    folder = os.path.dirname(path)
+    return folder if os.path.exists(os.path.join(ROOT, folder, "CMakeLists.txt")) else module_of(folder)
+
+
 def check_units(paths):
-    """A first build joins files of a folder (cmake/units.cmake), and their unnamed namespaces with them."""
+    """A first build compiles a module's files together (cmake/units.cmake), which merges their unnamed namespaces."""
     seen = {}
     for path in paths:
-        if path.endswith(".cpp") and not re.match(r"tests/(?!unit/)|sdk/examples/", path):
+        if path.endswith(".cpp") and not re.match(r"tests/(?!unit/|integration/|sim/)|sdk/examples/", path):
+            scope = module_of(path), *re.findall(r"^namespace ([\w:]+)", read(path), re.M)[:1]
             for line, name, what in local_names(path):
-                others = seen.setdefault((os.path.dirname(path), name), [])
+                others = seen.setdefault((scope, name), [])
                 for other, before in others:
                     if other != path and not may_overload(what, before):
                         report(path, line, f"{name} is also in the unnamed namespace of {other}")

@@ -9,7 +9,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr int64_t kSecondNs = 1'000'000'000;
+constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 // spec[key] = *value, if it was given.
 template <class T>
@@ -45,7 +45,7 @@ void UpdatePolicyOptions::apply(Json& spec, const char* key) const {
   if (!policy.is_object()) {
     policy = {{"Parallelism", 1},
               {"FailureAction", "pause"},
-              {"Monitor", 5 * kSecondNs},
+              {"Monitor", 5 * kNsPerSecond},
               {"MaxFailureRatio", 0},
               {"Order", "stop-first"}};
   }
@@ -134,7 +134,7 @@ void ServiceFields::apply_restart(Json& task) const {
   if (!restart_condition && !restart_delay && !restart_max_attempts && !restart_window) return;
   Json& policy = task["RestartPolicy"];
   if (!policy.is_object()) {
-    policy = {{"Condition", "any"}, {"Delay", 5 * kSecondNs}, {"MaxAttempts", 0}};
+    policy = {{"Condition", "any"}, {"Delay", 5 * kNsPerSecond}, {"MaxAttempts", 0}};
   }
   set(policy, "Condition", restart_condition);
   set(policy, "Delay", restart_delay);

@@ -14,7 +14,7 @@ namespace {
 constexpr std::array<std::string_view, 7> kWords = {"help", "ops",     "log",    "kill",
                                                     "quit", "restart", "metrics"};
 
-std::string_view trimmed(std::string_view text) {
+std::string_view stripped(std::string_view text) {
   constexpr std::string_view kBlanks = " \t\r";
   const size_t first = text.find_first_not_of(kBlanks);
   if (first == std::string_view::npos) return {};
@@ -81,16 +81,16 @@ std::vector<const host::Operation*> operations_of(const std::vector<std::string>
 
 Result<ConsoleLine> parse_console_line(std::string_view line,
                                        const std::vector<std::string>& interfaces) {
-  line = trimmed(line);
+  line = stripped(line);
   if (line.empty() || line.starts_with('#')) return Nothing{};
   ConsoleCall call;
   if (line.starts_with('!')) {
     call.has_to_fail = true;
-    line = trimmed(line.substr(1));
+    line = stripped(line.substr(1));
   }
   const size_t end = std::min(line.find_first_of(" \t{"), line.size());
   const std::string_view word = line.substr(0, end);
-  const std::string_view rest = trimmed(line.substr(end));
+  const std::string_view rest = stripped(line.substr(end));
   const std::vector<const host::Operation*> operations = operations_of(interfaces);
   call.operation = find(word, operations);
   if (call.operation == nullptr) {

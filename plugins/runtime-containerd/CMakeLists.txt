@@ -42,10 +42,10 @@ add_custom_command(OUTPUT ${proto_generated} ${proto_headers}
 
 add_library(skep_containerd_messages STATIC ${proto_generated} ${proto_headers})
 target_include_directories(skep_containerd_messages SYSTEM PUBLIC ${proto_out})
-target_compile_options(skep_containerd_messages PRIVATE -O1 -g0 -w)
+target_compile_options(skep_containerd_messages PRIVATE -Oz -g0 -w)
 target_link_libraries(skep_containerd_messages PUBLIC protobuf)
 set_target_properties(skep_containerd_messages PROPERTIES CXX_VISIBILITY_PRESET hidden UNITY_BUILD ON
-  UNITY_BUILD_BATCH_SIZE 7)
+  UNITY_BUILD_BATCH_SIZE 0)
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
@@ -53,8 +53,6 @@ skep_add_plugin(runtime-containerd
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_common.cpp populate_record.cpp populate_view.cpp record.cpp rpc.cpp strays.cpp sweep.cpp text.cpp user.cpp)
 skep_warnings(runtime-containerd)
-# It waits for containerd all day: the time to compile it matters more than its own.
-target_compile_options(runtime-containerd PRIVATE -O1)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
   PkgConfig::SKEP_CRYPTO Threads::Threads ${CMAKE_DL_LIBS})

@@ -14,6 +14,7 @@ skep_library(skep_schemas SOURCES schemas.cpp ${embedded})
 
 # JSON Schema applied, and each operation's documents against them.
 find_package(nlohmann_json REQUIRED)
+set(SKEP_HEADERS json)
 skep_library(skep_json_schema SOURCES json_schema.cpp documents.cpp harmless.cpp
   LINK skep_schemas skep_model nlohmann_json::nlohmann_json)
 # Without it valijson ends the program where it can't read a schema.

@@ -1,7 +1,7 @@
 # Programs that print a figure; none of them is run as a test. `./dev bench` builds the one it needs; a build
 # that only checks the code builds them all.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ${SKEP_OPTIMIZE})
-set(SKEP_HEADERS daemon)
+set(SKEP_HEADERS std)
 add_compile_options(-O2)
 file(GLOB benches CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
 foreach(bench ${benches})

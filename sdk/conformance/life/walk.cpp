@@ -10,7 +10,7 @@
 namespace skep::conformance {
 namespace {
 
-std::string joined(const std::vector<std::string>& lines) {
+std::string joined_steps(const std::vector<std::string>& lines) {
   std::string text;
   for (const std::string& line : lines) text += (text.empty() ? "" : "; ") + line;
   return text;
@@ -110,7 +110,8 @@ Status Walk::check_there(Driver& driver) {
   SKEP_TRY(run_->that(count == 1, fmt::format("{} exists once", object_.id),
                       fmt::format("it is listed {} times", count)));
   const std::vector<std::string> wrong = run_->kind().wrong_with(*run_, driver, object_, done_);
-  return run_->that(wrong.empty(), fmt::format("{} is as it was made", object_.id), joined(wrong));
+  return run_->that(wrong.empty(), fmt::format("{} is as it was made", object_.id),
+                    joined_steps(wrong));
 }
 
 Status Walk::check_gone(Driver& driver) {
@@ -118,7 +119,7 @@ Status Walk::check_gone(Driver& driver) {
   SKEP_TRY(run_->that(std::ranges::find(ids, object_.id) == ids.end(),
                       fmt::format("{} is gone", object_.id), "it is still listed"));
   const std::vector<std::string> left = run_->kind().left_over(*run_, driver);
-  return run_->that(left.empty(), "nothing of it is left", joined(left));
+  return run_->that(left.empty(), "nothing of it is left", joined_steps(left));
 }
 
 }  // namespace skep::conformance

@@ -138,7 +138,7 @@ Status not_running(Run& run) {
 }
 
 // Each call may have been answered to a host that never heard it.
-Status repeated(Run& run) {
+Status exec_repeated(Run& run) {
   SKEP_TRY_ASSIGN(const Ready made, ready(run));
   Driver& driver = *made.driver;
   const json request = exec_request(run, made.id, 0, "exec sleep 1000");
@@ -209,7 +209,7 @@ std::vector<Case> runtime_exec_cases() {
       {"runtime.exec.repeated",
        "create and start again do nothing and answer the same",
        {rule(34)},
-       repeated},
+       exec_repeated},
       {"runtime.exec.repeated-after-restart",
        "the same after the driver was started again",
        {rule(34), rule(35)},

@@ -108,7 +108,7 @@ Status older_host(Run& run) {
 }
 
 // The host names one that was removed just before the crash.
-Status newer_host(Run& run) {
+Status restart_on_newer_host(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const json request, container_request(run, 0, "exec sleep 1000"));
@@ -183,7 +183,7 @@ std::vector<Case> runtime_restart_cases() {
       {"runtime.restart.newer-host",
        "what the host knows and is not there is NOTFOUND",
        {rule(35)},
-       newer_host,
+       restart_on_newer_host,
        kills},
       {"runtime.restart.stats", "stats go on", {rule(35)}, stats_after, kills},
       {"runtime.restart.writes-on",

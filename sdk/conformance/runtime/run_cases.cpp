@@ -10,7 +10,7 @@ namespace {
 constexpr int parallel_default = 200;
 constexpr int ended_badly = 42;
 constexpr int waiters = 100;
-constexpr int64_t cancel_answer_ms = 1'000;
+constexpr int64_t cancelled_run_answer_ms = 1'000;
 
 Status exit_code(Run& run) {
   SKEP_TRY(runtime_possible(run));
@@ -42,7 +42,7 @@ Status exit_code(Run& run) {
   return run.fails(waited(*driver, id), {SKEP_E_NOTFOUND});
 }
 
-Status nulls(Run& run) {
+Status null_members(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(json request, container_request(run, 0, "exit 42"));
@@ -71,7 +71,7 @@ Status many_waits(Run& run) {
   SKEP_TRY(inspected(run, *driver, id));
   for (const uint64_t number : numbers) driver->cancel(number);
   for (const uint64_t number : numbers) {
-    const Outcome outcome = driver->wait(number, cancel_answer_ms);
+    const Outcome outcome = driver->wait(number, cancelled_run_answer_ms);
     SKEP_TRY(
         run.that(outcome.answered, "an end within 1 s of the cancel", described(outcome), outcome));
     SKEP_TRY(run.fails(outcome, {SKEP_E_CANCELLED}));
@@ -193,7 +193,7 @@ std::vector<Case> runtime_run_cases() {
       {"runtime.create.null-members",
        "a member that is null is absent",
        {{"abi.h", "a member that is null is absent"}},
-       nulls},
+       null_members},
       {"runtime.run.exit-code",
        "an exit code reaches each waiter, early and late",
        {wait},

@@ -35,12 +35,12 @@ const host::Operation& operation(std::string_view interface, std::string_view na
   return *found;
 }
 
-json profile(const Run& run) {
+json runtime_profile(const Run& run) {
   return run.fact("runtime", json::object());
 }
 
 std::string cgroup_parent(const Run& run) {
-  return profile(run).value("cgroup_parent", std::string("/skep-conformance"));
+  return runtime_profile(run).value("cgroup_parent", std::string("/skep-conformance"));
 }
 
 std::string netns_path(const Run& run, int number) {
@@ -179,7 +179,7 @@ const host::Operation& runtime_images(std::string_view name) {
 
 Status runtime_possible(Run& run) {
   if (geteuid() != 0) return run.skip("containers need root");
-  if (!profile(run).contains("image")) {
+  if (!runtime_profile(run).contains("image")) {
     return run.skip("the profile names no image: {\"runtime\": {\"image\": ..}}");
   }
   return {};
@@ -202,7 +202,7 @@ Result<json> container_request(Run& run, int number, const std::string& script) 
   fs::permissions(marks(run, number), fs::perms::all);
   return json{
       {"id", container_id(run, number)},
-      {"image", profile(run).at("image")},
+      {"image", runtime_profile(run).at("image")},
       {"command", {"sh", "-c", script}},
       {"netns", netns},
       {"hostname", "conformance"},

@@ -13,7 +13,7 @@ namespace skep::conformance {
 namespace {
 
 constexpr int fast_tasks = 100;
-constexpr int at_once = 10;
+constexpr int watched_at_once = 10;
 constexpr int64_t item_patience_ms = 10'000;
 constexpr std::array<std::string_view, 4> life_order{"create", "start", "exit", "delete"};
 
@@ -35,7 +35,7 @@ Status ended(Run& run, Driver& driver, uint64_t stream) {
 // The life of `at_once` containers numbered from `from`, each step for all of them together.
 Status fast_lives(Run& run, Driver& driver, int from) {
   std::vector<json> requests;
-  for (int i = 0; i < at_once; ++i) {
+  for (int i = 0; i < watched_at_once; ++i) {
     SKEP_TRY_ASSIGN(json request, container_request(run, from + i, "exit 0"));
     requests.push_back(std::move(request));
   }
@@ -55,7 +55,7 @@ Status order(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const uint64_t events, watching(run, *driver));
-  for (int from = 0; from < fast_tasks; from += at_once) {
+  for (int from = 0; from < fast_tasks; from += watched_at_once) {
     SKEP_TRY(fast_lives(run, *driver, from));
   }
   std::map<std::string, size_t> reached;  // how many of life_order each id has shown

@@ -16,7 +16,7 @@ target_compile_definitions(wrong_vxlan PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE
 foreach(body volumes balancer networks containers ebpf vxlan)
   target_include_directories(wrong_${body} PRIVATE ${CMAKE_SOURCE_DIR})
   target_link_libraries(wrong_${body} PRIVATE skep::sdk nlohmann_json::nlohmann_json)
-  target_compile_options(wrong_${body} PRIVATE -O2 -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
+  target_compile_options(wrong_${body} PRIVATE -Oz -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
 endforeach()
 add_custom_target(wrong_drivers)
 add_dependencies(wrong_drivers lb-ebpf net-vxlan)
