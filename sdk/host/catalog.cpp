@@ -24,7 +24,7 @@ constexpr int64_t container_ms = 60'000;  // create and remove: an image is unpa
 constexpr int64_t image_remove_ms = 120'000;
 constexpr int64_t network_ms = 10'000;
 constexpr int64_t attach_ms = 10'000;
-constexpr int64_t apply_ms = 2'000;
+constexpr int64_t apply_ms = 10'000;  // the first one may load eBPF programs or kernel modules
 constexpr int64_t volume_ms = 120'000;
 constexpr int64_t publish_ms = 60'000;
 

@@ -3,7 +3,7 @@
 # profile skips the case that measures speed.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
-# Loading these on demand would count against the deadline of the first apply.
+# An emulated processor would spend much of the first apply on loading these.
 modules='ip_vs_wrr nf_tables nft_chain_nat nft_nat nft_ct nft_meta_bridge'
 exec "$tree/tests/vm/run" --timeout 1100 sh -c "modprobe -a $modules"' && exec "$@"' - \
   "${SKEP%/*}/skep-plugin-test" "${SKEP%/*}/../lib/skep/plugins/lb-ipvs.so" \

@@ -61,8 +61,7 @@ vip = virtual_ip("web", "front")
 wait_until(30, "traffic", wrong_traffic)
 victims = [victim_of(task) for task in tasks]
 states = [victim.state() for victim in victims]
-# Not an empty output: on a busy machine it may list a call that timed out and was repeated.
-expect("named without damage", re.findall("|".join(sentence for _, sentence in KINDS.values()), skep("net check")), [])
+expect("differences without damage", re.findall(rf"^{PREFIX}\d .*", skep("net check"), re.M), [])
 
 for kinds in ROUNDS:
     for victim, kind in zip(victims, kinds):
