@@ -8,7 +8,7 @@
 #include "ingress.hpp"
 #include "overlay.hpp"
 #include "sdk/net/netlink.hpp"
-#include "switches.hpp"
+#include "sdk/net/sysctl.hpp"
 
 namespace skep::lb_ipvs {
 namespace {
@@ -22,19 +22,19 @@ constexpr uint32_t idle_s_max = 5 * 24 * 3600;
 constexpr std::chrono::milliseconds cut_poll{2};
 constexpr std::chrono::seconds cut_limit{2};
 
-Switches director_switches(const Director::Place& place) {
-  return {{"ip_forward", 1},
-          {"icmp_ratemask", 0},  // a service without backends refuses by ICMP
-          {"vs/expire_nodest_conn", 1},
-          {"vs/expire_quiescent_template", 1},
-          {"vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
+net::Sysctls director_sysctls(const Director::Place& place) {
+  return {{"ipv4/ip_forward", 1},
+          {"ipv4/icmp_ratemask", 0},  // a service without backends refuses by ICMP
+          {"ipv4/vs/expire_nodest_conn", 1},
+          {"ipv4/vs/expire_quiescent_template", 1},
+          {"ipv4/vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
 }
 
 // Replies leave by the link they came from. A redirect would lead them past IPVS.
 void stop_redirects() {
-  for (const fs::path& link : fs::directory_iterator(fs::path(switch_folder) / "conf")) {
+  for (const fs::path& link : fs::directory_iterator("/proc/sys/net/ipv4/conf")) {
     try {
-      set_switches({{"conf" / link.filename() / "send_redirects", 0}});
+      net::write_sysctls({{"ipv4/conf" / link.filename() / "send_redirects", 0}});
     } catch (const sdk::Failure&) {
       if (fs::exists(link)) throw;  // A task's link may go at any moment.
     }
@@ -69,7 +69,7 @@ Director::Director(Place place, const Entries& all)
   inside([&] {
     ipvs_.emplace();
     stop_redirects();
-    set_switches(director_switches(place_));
+    net::write_sysctls(director_sysctls(place_));
     if (overlay) rules_.emplace();
   });
   ipvs_->set_idle_limit(idle_s_max);
@@ -95,7 +95,7 @@ void Director::remove(const fs::path& file) {
       Rules().uninstall();
       Ipvs ipvs;
       ipvs.change(ipvs.read(), {});
-      set_switches({{"ip_forward", 0}});
+      net::write_sysctls({{"ipv4/ip_forward", 0}});
     });
   }
   fs::remove(file);
@@ -132,7 +132,9 @@ int64_t Director::cut(const Table& services, const std::set<RealServer>& servers
   while ((left = flows()) != 0 && std::chrono::steady_clock::now() < deadline)
     std::this_thread::sleep_for(cut_poll);
   ipvs_->change(without, services);
-  return std::max<int64_t>(before - left, 0);
+  if (left != 0)
+    throw sdk::Failure(SKEP_E_BUSY, "IPVS still has " + std::to_string(left) + " of the flows");
+  return before;
 }
 
 std::vector<std::string> Director::drift(const Entries& all) {
@@ -141,7 +143,7 @@ std::vector<std::string> Director::drift(const Entries& all) {
     sentences.insert(sentences.end(), more.begin(), more.end());
   };
   if (!net::is_namespace(place_.file)) add({"the namespace of the IPVS table is missing"});
-  inside([&] { add(switch_drift(director_switches(place_))); });
+  inside([&] { add(net::sysctl_drift(director_sysctls(place_))); });
   if (rules_) add(rules_->drift(elements_of(all)));
   if (rules_ && place_.is_ingress()) add(director_drift(netns_.descriptor(), *place_.fabric));
   return sentences;

@@ -13,7 +13,7 @@
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/net/netlink.hpp"
-#include "switches.hpp"
+#include "sdk/net/sysctl.hpp"
 
 namespace skep::lb_ipvs {
 namespace {
@@ -25,8 +25,8 @@ constexpr const char* director_link = "eth0";
 constexpr const char* director_mac = "02:42:f0:00:00:02";
 
 // Clients of 127.0.0.1 leave the node by the veth.
-Switches veth_switches() {
-  return {{std::string("conf/") + veth_name + "/route_localnet", 1}};
+net::Sysctls veth_sysctls() {
+  return {{std::string("ipv4/conf/") + veth_name + "/route_localnet", 1}};
 }
 
 struct NodeRoute {
@@ -129,7 +129,7 @@ void connect_director(int director, const sdk::LbFabric& fabric) {
     node.remove_link(veth_name);  // left over from another namespace
     node.make_veth({veth_name, 0, director_link, director_mac, director, any_size});
   }
-  set_switches(veth_switches());
+  net::write_sysctls(veth_sysctls());
   const int veth = bring_up(node, veth_name, veth_address);
   inside.add_default_route(bring_up(inside, director_link, director_address), veth_address);
   send_route(node, RTM_NEWROUTE, {behind_veth, director_address, veth});
@@ -146,7 +146,7 @@ void connect_director(int director, const sdk::LbFabric& fabric) {
 std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabric) {
   net::Netlink node(net::LinkGroup{});
   if (!node.link(veth_name)) return {std::string("link ") + veth_name + " is missing"};
-  std::vector<std::string> drift = switch_drift(veth_switches());
+  std::vector<std::string> drift = net::sysctl_drift(veth_sysctls());
   int way_back = 0;
   net::in_namespace(director, [&] { way_back = routed_link(veth_address); });
   if (routed_link(director_address) == 0 || way_back == 0)

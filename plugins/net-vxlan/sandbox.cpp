@@ -5,7 +5,8 @@
 #include <linux/if_link.h>
 
 #include <filesystem>
-#include <fstream>
+
+#include "sdk/net/sysctl.hpp"
 
 namespace skep::net_vxlan {
 namespace {
@@ -45,10 +46,7 @@ void compare_table(const std::string& noun,
 
 // A kernel without the feature has no such setting.
 void set_if_present(const std::string& name, int value) {
-  const std::string path = "/proc/sys/net/" + name;
-  if (!std::filesystem::exists(path)) return;
-  std::ofstream file(path);
-  if (!(file << value << std::flush)) throw sdk::Failure(SKEP_E_DENIED, "can't write " + path);
+  if (net::read_sysctl(name)) net::write_sysctls({{name, value}});
 }
 
 }  // namespace

@@ -1,0 +1,25 @@
+// Numeric kernel settings of the calling thread's network namespace.
+//
+// A setting is named by its path below /proc/sys/net, such as "ipv4/ip_forward". [any thread]
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace skep::net {
+
+using Sysctls = std::map<std::string, int>;
+
+// Empty if the kernel has no such setting.
+std::optional<int> read_sysctl(const std::string& name);
+
+// Throws sdk::Failure for the first one that can't be written.
+void write_sysctls(const Sysctls& settings);
+
+// One message for each setting that has another value.
+std::vector<std::string> sysctl_drift(const Sysctls& settings);
+
+}  // namespace skep::net
