@@ -1,0 +1,58 @@
+// What lb-ipvs refuses, and the aliases that it gives to backends on other nodes.
+// SPDX-License-Identifier: Apache-2.0
+#include "plugins/lb-ipvs/entries.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace skep::lb_ipvs {
+namespace {
+
+Translator ingress() {
+  return Translator({.ingress = true, .scheduler = "wrr", .node_address = "192.0.2.1"});
+}
+
+sdk::LbService with_remote_backends(size_t count) {
+  sdk::LbService service = {.service = "web", .ports = {{"tcp", 8080, 80}}};
+  while (service.backends.size() < count) {
+    service.backends.push_back({.task = std::to_string(service.backends.size()),
+                                .address = "172.30.0.2",
+                                .node_address = "192.0.2.2"});
+  }
+  return service;
+}
+
+TEST_CASE("a service that IPVS can't serve is refused with the reason") {
+  sdk::LbService service = with_remote_backends(1);
+  const auto refuses = [&](const std::string& what) {
+    CHECK_THROWS_WITH(ingress().entries_of(service), "lb-ipvs doesn't support " + what);
+    service = with_remote_backends(1);
+  };
+  service.ports[0].protocol = "sctp";
+  refuses("sctp");
+  service.ports[0].mode = "host";
+  refuses("host-mode ports");
+  service.backends[0].weight = 65'536;
+  refuses("weights above 65535");
+  service.backends[0].address = "fd00::1";
+  refuses("the address fd00::1");
+  service.affinity_s = 86'401;
+  refuses("an affinity of more than a day");
+}
+
+TEST_CASE("backends whose hashes collide get different aliases, and keep them") {
+  // This many 24-bit hashes have about seven collisions.
+  const sdk::LbService service = with_remote_backends(15'000);
+  Translator translator = ingress();
+  const Entries entries = translator.entries_of(service);
+  CHECK(entries.table.begin()->second.weights.size() == service.backends.size());
+
+  sdk::LbService reversed = service;
+  std::reverse(reversed.backends.begin(), reversed.backends.end());
+  CHECK((translator.entries_of(reversed).servers_by_task == entries.servers_by_task));
+  // Without the earlier aliases the order decides, which shows that there were collisions.
+  translator.free_aliases(entries, {});
+  CHECK((translator.entries_of(reversed).servers_by_task != entries.servers_by_task));
+}
+
+}  // namespace
+}  // namespace skep::lb_ipvs
