@@ -19,6 +19,14 @@ add_library(skep_test_main STATIC unit/main.cpp)
 target_link_libraries(skep_test_main PUBLIC Catch2::Catch2)
 add_custom_target(skep_unit_tests)
 
+# skep_isolated_test(name timeout_s command...): a test that uses machine-wide names, and still runs beside others
+# (see isolated.sh). Exit status 77 means that it can't run here, and has printed why.
+function(skep_isolated_test name timeout_s)
+  add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated.sh ${ARGN})
+  set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT ${timeout_s}
+    ENVIRONMENT "SKEP=$<TARGET_FILE:skep>;SKEP_FAULT_DISK=$<TARGET_FILE:skep_fault_disk>")
+endfunction()
+
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   fakes/CMakeLists.txt
   fakes/*/CMakeLists.txt

@@ -1,12 +1,11 @@
-# Every *_test.sh is a test by the name of its file: one feature, real nodes, seen from outside.
-#
-# They share the machine's one playground, so none runs beside another; 77 means "can't run here", and the
-# script has said why. SKEP names the program of this build.
+# Every *_test.sh is a test, named after its file: one feature on real nodes, seen from outside.
 file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.sh)
 foreach(script ${scripts})
   string(REGEX REPLACE "_test\\.sh$" "" name ${script})
-  add_test(NAME integration_${name} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script})
-  set_tests_properties(integration_${name} PROPERTIES
-    RUN_SERIAL ON SKIP_RETURN_CODE 77 TIMEOUT 600
-    ENVIRONMENT "SKEP=$<TARGET_FILE:skep>;SKEP_FAULT_DISK=$<TARGET_FILE:skep_fault_disk>")
+  skep_isolated_test(integration_${name} 600 bash ${CMAKE_CURRENT_SOURCE_DIR}/${script})
 endforeach()
+
+# These hold skep to deadlines of a few seconds, so they get the processors to themselves.
+set_tests_properties(integration_load integration_networks integration_net_repair PROPERTIES RUN_SERIAL ON)
+# The first reconfigures the build folder, from which the others install.
+set_tests_properties(integration_driver_guide integration_balancer_guide PROPERTIES RESOURCE_LOCK build_folder)

@@ -3,10 +3,10 @@
 # Whole nodes. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's own.
 # On a busy host one processor is faster than two, which wait for each other.
 foreach(name walkthrough swap)
-  add_test(NAME endurance_vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 4 --cpus 1 --mem 3072
+  add_test(NAME endurance_vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
     --timeout 1100 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
   set_tests_properties(endurance_vm_${name} PROPERTIES
-    LABELS endurance RUN_SERIAL ON SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
+    LABELS endurance SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
 endforeach()
 
 # lb-ipvs with the network drivers alone: a few cases for `./dev test`, and all of them for `--all`.

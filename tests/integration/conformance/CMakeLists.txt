@@ -13,15 +13,12 @@ foreach(kind runtime network)
     if(mode STREQUAL in-process)
       set(name ${kind}_conformance_in_process)
     endif()
-    add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE}
+    skep_isolated_test(${name} 600 ${Python3_EXECUTABLE}
       ${CMAKE_CURRENT_SOURCE_DIR}/${kind}_conformance.py $<TARGET_FILE:skep-plugin-test>
       $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:${driver}> ${mode})
-    set_tests_properties(${name} PROPERTIES
-      RUN_SERIAL ON SKIP_RETURN_CODE 77 TIMEOUT 300)
   endforeach()
 endforeach()
 # In a process of its own only: one of the cases compares the answers of both modes.
-add_test(NAME overlay_conformance COMMAND ${Python3_EXECUTABLE}
+skep_isolated_test(overlay_conformance 600 ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/network_conformance.py $<TARGET_FILE:skep-plugin-test>
   $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:net-vxlan> process)
-set_tests_properties(overlay_conformance PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77 TIMEOUT 300)

@@ -11,5 +11,4 @@ target_compile_definitions(runtime_plugin_test PRIVATE
   SKEP_TEST_IMAGE_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/make_image.sh")
 skep_warnings(runtime_plugin_test)
 add_dependencies(runtime_plugin_test runtime-containerd)
-add_test(NAME integration.runtime_plugin COMMAND runtime_plugin_test)
-set_tests_properties(integration.runtime_plugin PROPERTIES LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77)
+skep_isolated_test(integration.runtime_plugin 300 $<TARGET_FILE:runtime_plugin_test>)
