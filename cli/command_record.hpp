@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -32,6 +33,7 @@ struct CommandRecord {
   Action action;
   std::vector<OptionRecord> options;
   std::vector<std::unique_ptr<CommandRecord>> children;
+  std::map<std::string, std::string> library_groups;  // registered directly on `app`: name, about
   std::vector<std::shared_ptr<void>> kept;
 };
 

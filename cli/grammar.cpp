@@ -381,6 +381,10 @@ CLI::App& Grammar::library_app() {
 }
 
 int Grammar::parse_and_run(int argc, char** argv) {
+  for (const CLI::App* app : root_->app->get_subcommands({})) {
+    if (std::ranges::none_of(root_->children, [&](const auto& child) { return child->app == app; }))
+      root_->library_groups[app->get_name()] = app->get_description();
+  }
   try {
     root_->app->parse(argc, argv);
   } catch (const CLI::RuntimeError& end) {  // a command that runs as CLI11's callback has failed

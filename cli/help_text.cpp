@@ -73,6 +73,9 @@ std::string child_rows(const CommandRecord& command, bool groups) {
   for (const auto& child : command.children) {
     if (child->is_group == groups) rows.push_back({child->name, child->about});
   }
+  if (groups) {
+    for (const auto& [name, about] : command.library_groups) rows.push_back({name, about});
+  }
   std::ranges::sort(rows, {}, &Row::name);
   return columns_of(rows);
 }
