@@ -6,6 +6,8 @@
 #include <boost/asio/detached.hpp>
 #include <optional>
 
+#include "daemon/base/async/signal.hpp"
+
 namespace skep::manager {
 namespace {
 
@@ -15,20 +17,20 @@ constexpr std::chrono::milliseconds kForwardTimeout{1'500};
 
 struct Forwarder::Dial {
   Dial(asio::any_io_executor loop, std::string to)
-      : address(std::move(to)), over(std::make_shared<Bell>(std::move(loop))) {}
+      : address(std::move(to)), finished(std::move(loop)) {}
 
   // Settles it, once; what comes later is dropped.
   void end(Result<std::shared_ptr<transport::RpcClient>> with) {
     if (outcome) return;
     outcome = std::move(with);
-    over->ring();
+    finished.notify();
   }
   // On its way, or a connection that stands.
   bool good() const { return !outcome || (*outcome && (**outcome)->open()); }
 
   std::string address;
   std::optional<Result<std::shared_ptr<transport::RpcClient>>> outcome;
-  std::shared_ptr<Bell> over;
+  async::Signal finished;
 };
 
 std::shared_ptr<Forwarder::Dial> Forwarder::dial_to(const std::string& address) {
@@ -64,7 +66,7 @@ asio::awaitable<Result<std::string>> Forwarder::call(std::string address, transp
                                                      std::chrono::milliseconds deadline) {
   const std::shared_ptr<Forwarder> self = shared_from_this();
   const std::shared_ptr<Dial> dial = dial_to(address);
-  if (!dial->outcome) co_await dial->over->wait(0, 2 * kForwardTimeout);
+  if (!dial->outcome) co_await dial->finished.changed_within(2 * kForwardTimeout);
   if (!dial->outcome) co_return fail(ErrorKind::unavailable, "no connection to " + address);
   if (!*dial->outcome) co_return fail(dial->outcome->error());
   const std::shared_ptr<transport::RpcClient> client = **dial->outcome;

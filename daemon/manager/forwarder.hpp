@@ -15,7 +15,6 @@
 #include <memory>
 #include <string>
 
-#include "daemon/manager/bell.hpp"
 #include "daemon/transport/rpc_client.hpp"
 
 namespace skep::manager {

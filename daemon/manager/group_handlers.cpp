@@ -128,9 +128,8 @@ asio::awaitable<Result<std::string>> Manager::forwarded(std::string payload) {
   // sending the asker away would cost him more.
   const auto end = base::mono_now() + kLeaderLimit;
   const std::weak_ptr<int> alive = alive_;
-  const std::shared_ptr<Bell> changed = lead_changed_;
   while (queue_->member().raft().is_leader() && !queue_->leading() && base::mono_now() < end) {
-    co_await changed->wait(changed->strokes(), kRetryPause);
+    co_await leader_changed_.changed_within(kRetryPause);
     if (alive.expired()) co_return fail(ErrorKind::cancelled, "this manager is stopping");
   }
   SKEP_CO_TRY_ASSIGN(std::string result, co_await perform_here(std::move(asked.write), asked.id));
@@ -231,11 +230,10 @@ asio::awaitable<Result<std::string>> Manager::write(Write write) {
 asio::awaitable<Result<std::string>> Manager::write(Write write, model::RequestId id) {
   const auto end = base::mono_now() + kWriteLimit;
   const std::weak_ptr<int> alive = alive_;
-  const std::shared_ptr<Bell> changed = lead_changed_;
   Error last = no_leader();
   auto led = base::mono_now();
   while (!alive.expired()) {
-    const uint64_t seen = changed->strokes();
+    const uint64_t seen = leader_changes_;
     Result<std::string> outcome = fail(no_leader());
     const std::string address = leader_address();
     if (queue_->leading()) {
@@ -258,7 +256,7 @@ asio::awaitable<Result<std::string>> Manager::write(Write write, model::RequestI
     }
     if (last.kind != ErrorKind::unknown_outcome) last = outcome.error();
     if (base::mono_now() >= end || base::mono_now() - led >= kLeaderLimit) co_return fail(last);
-    co_await changed->wait(seen, kRetryPause);
+    if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
   }
   // Whoever was told so by a leader whose disk failed must not hear that nothing happened.
   if (last.kind == ErrorKind::unknown_outcome) co_return fail(last);
@@ -268,13 +266,12 @@ asio::awaitable<Result<std::string>> Manager::write(Write write, model::RequestI
 asio::awaitable<Status> Manager::fresh() {
   const auto end = base::mono_now() + kLeaderLimit;
   const std::weak_ptr<int> alive = alive_;
-  const std::shared_ptr<Bell> changed = lead_changed_;
   while (!alive.expired()) {
-    const uint64_t seen = changed->strokes();
+    const uint64_t seen = leader_changes_;
     const Status read = co_await queue_->member().read();
     if (read || read.error().kind == ErrorKind::cancelled) co_return read;
-    if (base::mono_now() >= end) break;
-    co_await changed->wait(seen, kRetryPause);
+    if (alive.expired() || base::mono_now() >= end) break;
+    if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
   }
   co_return fail(no_leader());
 }

@@ -5,8 +5,6 @@
 // was given.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <boost/asio/redirect_error.hpp>
-#include <boost/asio/use_awaitable.hpp>
 
 #include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
@@ -328,8 +326,7 @@ asio::awaitable<Status> Manager::session(transport::Caller caller, std::string p
     session->managers_dirty = false;
     SKEP_CO_TRY(co_await sink.send(std::move(item)));
     while (!session->row_dirty && !session->ended && !sink.closed()) {
-      boost::system::error_code rung;
-      co_await session->row_bell.async_wait(asio::redirect_error(asio::use_awaitable, rung));
+      co_await session->row_signal.changed();
       const auto state = co_await asio::this_coro::cancellation_state;
       if (state.cancelled() != asio::cancellation_type::none) co_return Status{};
     }
@@ -349,8 +346,7 @@ asio::awaitable<Status> Manager::assignments(transport::Caller caller, std::stri
       SKEP_CO_TRY(co_await sink.send(std::move(*item)));
       continue;
     }
-    boost::system::error_code rung;
-    co_await session->task_bell.async_wait(asio::redirect_error(asio::use_awaitable, rung));
+    co_await session->task_signal.changed();
     const auto state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return Status{};
   }
@@ -388,7 +384,7 @@ asio::awaitable<Result<std::string>> Manager::status(transport::Caller caller,
   if (request.network_check() > session->checks_answered) {
     SKEP_CO_TRY_ASSIGN(session->network_report, transport::decode_report(request.network_report()));
     session->checks_answered = std::min(request.network_check(), session->checks_asked);
-    session->check_bell->ring();
+    session->check_signal.notify();
   }
   if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
   std::vector<planner::StatusReport> reports;

@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/manager.hpp"
 
-#include <boost/asio/redirect_error.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <set>
 
 #include "core/model/update_state.hpp"
@@ -146,7 +144,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   queue_events.send = [self](const raft::Message& message) { self->peers_->send(message); };
   queue_events.broken = [self](const Error& why) {
     self->trouble_ = why;
-    self->ready_timer_.cancel();
+    self->readiness_.notify();
     if (self->options_.log_failed) self->options_.log_failed(why);
   };
   Result<std::unique_ptr<Queue>> queue =
@@ -172,8 +170,9 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
       options_(std::move(options)),
       events_(std::move(events)),
       leases_(model::ClusterSpec{}.heartbeat_period),
+      leader_changed_(loop.get_executor()),
       lease_timer_(loop),
-      ready_timer_(loop) {
+      readiness_(loop.get_executor()) {
   transport::ServerOptions server;
   server.credentials = options_.credentials;
   // Asked at each request: the list is sorted once for each row of the cluster.
@@ -199,7 +198,6 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
     if (members_) members_->look();
   });
   forwarder_ = std::make_shared<Forwarder>(loop.get_executor(), options_.credentials);
-  lead_changed_ = std::make_shared<Bell>(loop.get_executor());
 }
 
 Manager::~Manager() {
@@ -211,22 +209,25 @@ void Manager::stop() {
   server_->stop();
   lease_timer_.cancel();
   trouble_ = Error{ErrorKind::cancelled, "the daemon is stopping"};
-  ready_timer_.cancel();
+  readiness_.notify();
   for (const auto& [node, session] : sessions_) session->end("the manager is stopping");
   sessions_.clear();
   if (members_) members_->stop();
   if (queue_) queue_->stop();
   peers_->stop();
   forwarder_->stop();
-  lead_changed_->ring();
+  leader_changed_.notify();
 }
 
 asio::awaitable<Status> Manager::ready() {
-  ready_timer_.expires_after(kReadyWait);
+  const auto deadline = base::mono_now() + kReadyWait;
+  const std::weak_ptr<int> alive = alive_;
   while (!trouble_ && !(queue_->leading() && queue_->store().cluster())) {
-    boost::system::error_code woken;
-    co_await ready_timer_.async_wait(asio::redirect_error(asio::use_awaitable, woken));
-    if (!woken) co_return fail(ErrorKind::unavailable, "the manager did not become leader in time");
+    if (base::mono_now() >= deadline) {
+      co_return fail(ErrorKind::unavailable, "the manager did not become leader in time");
+    }
+    co_await readiness_.changed_within(deadline - base::mono_now());
+    if (alive.expired()) co_return fail(ErrorKind::cancelled, "the daemon is stopping");
   }
   if (trouble_) co_return fail(*trouble_);
   co_return Status{};
@@ -253,7 +254,8 @@ void Manager::note_leader() {
     forwarding_to_ = present;
     forwarder_->abandon("another manager leads");
   }
-  lead_changed_->ring();
+  ++leader_changes_;
+  leader_changed_.notify();
 }
 
 model::NodeId Manager::leader() const {
@@ -334,7 +336,7 @@ void Manager::on_leading() {
   arm_leases();
   if (members_) members_->look();
   base::log_info("manager", "leading the cluster");
-  ready_timer_.cancel();
+  readiness_.notify();
   note_leader();
 }
 
@@ -349,7 +351,7 @@ void Manager::on_applied(const store::Applied& applied) {
       const bool relocked = !cluster->before || !cluster->after ||
                             cluster->before->unlock_key != cluster->after->unlock_key;
       if (relocked && options_.lock_changed) options_.lock_changed();
-      ready_timer_.cancel();
+      readiness_.notify();
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       const model::NodeId id = node->after ? node->after->id : node->before->id;

@@ -22,9 +22,9 @@
 #include <vector>
 
 #include "core/dispatcher/leases.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/assignments.hpp"
-#include "daemon/manager/bell.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/manager/forwarder.hpp"
 #include "daemon/manager/members.hpp"
@@ -198,7 +198,8 @@ class Manager {
   std::unique_ptr<Queue> queue_;
   std::unique_ptr<Members> members_;
   std::shared_ptr<Forwarder> forwarder_;
-  std::shared_ptr<Bell> lead_changed_;                  // rings when another answer may be had
+  async::Signal leader_changed_;
+  uint64_t leader_changes_ = 0;
   std::pair<raft::Term, raft::RaftId> forwarding_to_;   // whom forwarded calls are meant for
   std::map<raft::RaftId, model::NodeId> member_nodes_;  // as the rows say
   Queue::Request founding_;
@@ -209,7 +210,7 @@ class Manager {
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;
   asio::steady_timer lease_timer_;
-  asio::steady_timer ready_timer_;  // cancelled when ready() should look again
+  async::Signal readiness_;  // wakes ready()
   std::optional<Error> trouble_;
   // Calls outlive the server that took them by a turn of the loop: they look at this after each
   // wait, and before they begin.

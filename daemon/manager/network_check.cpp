@@ -138,9 +138,7 @@ asio::awaitable<Result<netcheck::Reports>> Manager::ask_nodes(netcheck::NodeChoi
   const auto deadline = base::mono_now() + kNodesAnswerLimit;
   for (const NetworkQuestion& question : questions) {
     while (question.waits() && base::mono_now() < deadline) {
-      Bell& bell = *question.session->check_bell;
-      const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - base::mono_now());
-      co_await bell.wait(bell.strokes(), left);
+      co_await question.session->check_signal.changed_within(deadline - base::mono_now());
     }
   }
   if (alive.expired()) co_return fail(ErrorKind::cancelled, "this manager is stopping");
