@@ -1,16 +1,22 @@
-// The life of a manager: its log, its leases, and the events it tells.
+// Opens the log, builds the manager's components, and passes the queue's events on to them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/manager.hpp"
 
 #include <set>
 
-#include "core/model/update_state.hpp"
-#include "core/planner/requests.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/base/random_ids.hpp"
-#include "daemon/manager/session.hpp"
+#include "daemon/manager/certificate_authority.hpp"
+#include "daemon/manager/cluster_events.hpp"
+#include "daemon/manager/dispatcher.hpp"
+#include "daemon/manager/group_handlers.hpp"
+#include "daemon/manager/leader_client.hpp"
+#include "daemon/manager/members.hpp"
+#include "daemon/manager/network_check.hpp"
+#include "daemon/manager/peers.hpp"
+#include "daemon/manager/roster.hpp"
+#include "daemon/manager/routes.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 
 namespace skep::manager {
@@ -19,43 +25,6 @@ namespace {
 // The one voter of a cluster with one manager.
 constexpr raft::RaftId kFirstMember{1};
 constexpr std::chrono::seconds kReadyWait{20};
-
-std::string_view state_text(model::NodeState state) {
-  switch (state) {
-    case model::NodeState::unknown:
-      return "unknown";
-    case model::NodeState::down:
-      return "down";
-    case model::NodeState::ready:
-      return "ready";
-    case model::NodeState::disconnected:
-      return "disconnected";
-  }
-  return "unknown";
-}
-
-std::string update_state_text(const model::Service& service) {
-  if (!service.update_status) return "";
-  return std::string(model::update_state_name(service.update_status->state));
-}
-
-std::string_view availability_text(model::NodeAvailability availability) {
-  switch (availability) {
-    case model::NodeAvailability::active:
-      return "active";
-    case model::NodeAvailability::pause:
-      return "pause";
-    case model::NodeAvailability::drain:
-      return "drain";
-  }
-  return "active";
-}
-
-bool changes_trust(const store::Replaced<model::Cluster>& change) {
-  if (!change.before || !change.after) return false;
-  return change.before->ca_certificate_pem != change.after->ca_certificate_pem ||
-         change.before->root_rotation != change.after->root_rotation;
-}
 
 bool concerns_members(const store::Replaced<model::Node>& change) {
   const auto seen = [](const store::Row<model::Node>& row) {
@@ -155,24 +124,14 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
     return fail(ErrorKind::internal, "the raft log can't be applied: " + queue.error().message);
   }
   manager->queue_ = std::move(*queue);
-  manager->note_members();
-  Reach reach{[self](raft::RaftId member) { return self->peers_->reachable(member); },
-              [self](raft::RaftId member) { self->peers_->probe(member); }};
-  manager->members_ = std::make_unique<Members>(loop, *manager->queue_, std::move(reach));
+  manager->build_components(loop);
   manager->queue_->start();
-  manager->register_handlers();
   SKEP_TRY(manager->server_->listen(manager->options_.listen_address));
   return manager;
 }
 
 Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink events)
-    : loop_(loop),
-      options_(std::move(options)),
-      events_(std::move(events)),
-      leases_(model::ClusterSpec{}.heartbeat_period),
-      leader_changed_(loop.get_executor()),
-      lease_timer_(loop),
-      readiness_(loop.get_executor()) {
+    : options_(std::move(options)), events_(std::move(events)), readiness_(loop.get_executor()) {
   transport::ServerOptions server;
   server.credentials = options_.credentials;
   // Asked at each request: the list is sorted once for each row of the cluster.
@@ -197,7 +156,23 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   peers_ = std::make_unique<Peers>(loop.get_executor(), std::move(peers), [this] {
     if (members_) members_->look();
   });
-  forwarder_ = std::make_shared<Forwarder>(loop.get_executor(), options_.credentials);
+}
+
+void Manager::build_components(asio::io_context& loop) {
+  const LocalNode local{options_.credentials.identity.node, options_.advertise_address,
+                        options_.own_address};
+  roster_ = std::make_unique<Roster>(*queue_, local.id);
+  note_members();
+  Reach reach{[this](raft::RaftId member) { return peers_->reachable(member); },
+              [this](raft::RaftId member) { peers_->probe(member); }};
+  members_ = std::make_unique<Members>(loop, *queue_, std::move(reach));
+  leader_ = std::make_unique<LeaderClient>(loop, *queue_, *roster_, *peers_, ids_,
+                                           options_.credentials, alive_);
+  authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, ids_, alive_);
+  dispatcher_ = std::make_unique<Dispatcher>(loop, *queue_, *roster_, ids_, local, alive_);
+  checker_ = std::make_unique<NetworkChecker>(*queue_, *dispatcher_, *leader_, alive_);
+  group_ = std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *checker_, alive_);
+  add_routes(*server_, *authority_, *dispatcher_, *group_, alive_);
 }
 
 Manager::~Manager() {
@@ -207,21 +182,18 @@ Manager::~Manager() {
 void Manager::stop() {
   alive_.reset();
   server_->stop();
-  lease_timer_.cancel();
   trouble_ = Error{ErrorKind::cancelled, "the daemon is stopping"};
   readiness_.notify();
-  for (const auto& [node, session] : sessions_) session->end("the manager is stopping");
-  sessions_.clear();
+  if (dispatcher_) dispatcher_->stop("the manager is stopping");
   if (members_) members_->stop();
   if (queue_) queue_->stop();
   peers_->stop();
-  forwarder_->stop();
-  leader_changed_.notify();
+  if (leader_) leader_->stop();
 }
 
 asio::awaitable<Status> Manager::ready() {
   const auto deadline = base::mono_now() + kReadyWait;
-  const std::weak_ptr<int> alive = alive_;
+  const Alive alive = alive_;
   while (!trouble_ && !(queue_->leading() && queue_->store().cluster())) {
     if (base::mono_now() >= deadline) {
       co_return fail(ErrorKind::unavailable, "the manager did not become leader in time");
@@ -233,42 +205,24 @@ asio::awaitable<Status> Manager::ready() {
   co_return Status{};
 }
 
-// Sessions are the leader's: a node is told to look for it.
-void Manager::on_following() {
-  for (const auto& [node, session] : std::exchange(sessions_, {})) {
-    session->end("this manager does not lead any more");
-  }
-  endpoints_.reset();
-  leases_ = dispatcher::Leases(model::ClusterSpec{}.heartbeat_period);
-  lease_timer_.cancel();
-  if (members_) members_->look();
-  note_leader();
+asio::awaitable<Result<std::string>> Manager::write(Write write) {
+  return leader_->write(std::move(write));
 }
 
-// A call that waits for an earlier leader would wait in vain: one that was cut off says nothing.
-// While nobody is known to lead, the one that was known may still answer.
-void Manager::note_leader() {
-  const raft::Raft& raft = queue_->member().raft();
-  const std::pair present(raft.term(), raft.leader());
-  if (present.second && present != forwarding_to_) {
-    forwarding_to_ = present;
-    forwarder_->abandon("another manager leads");
-  }
-  ++leader_changes_;
-  leader_changed_.notify();
+asio::awaitable<Status> Manager::fresh() {
+  return leader_->fresh();
+}
+
+asio::awaitable<Result<netcheck::Reports>> Manager::check_networks(netcheck::NodeChoice nodes) {
+  return checker_->check_networks(std::move(nodes));
+}
+
+bool Manager::has_session(model::NodeId node) const {
+  return dispatcher_->find_session(node) != nullptr;
 }
 
 model::NodeId Manager::leader() const {
-  const raft::RaftId member = queue_->member().raft().leader();
-  const auto node = member_nodes_.find(member);
-  return member && node != member_nodes_.end() ? node->second : model::NodeId{};
-}
-
-std::string Manager::leader_address() const {
-  const model::NodeId leads = leader();
-  const store::Row<model::Node> node = leads ? queue_->store().node(leads) : nullptr;
-  const bool self = leads == options_.credentials.identity.node;
-  return node && node->manager && !self ? node->manager->address : std::string();
+  return roster_->leader();
 }
 
 bool Manager::votes() const {
@@ -283,13 +237,13 @@ bool Manager::alone() const {
 Status Manager::set_credentials(transport::NodeCredentials credentials) {
   SKEP_TRY(server_->set_credentials(credentials));
   peers_->set_credentials(credentials);
-  forwarder_->set_credentials(credentials);
+  leader_->set_credentials(credentials);
   options_.credentials = std::move(credentials);
   return {};
 }
 
 asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey> key) {
-  const std::weak_ptr<int> alive = alive_;
+  const Alive alive = alive_;
   SKEP_CO_TRY_ASSIGN(const bool old_keys, co_await queue_->member().set_unlock_key(std::move(key)));
   // Whoever saw the old data keys could read what they seal, lock or no lock.
   if (old_keys && !alive.expired()) queue_->snapshot_soon();
@@ -298,17 +252,8 @@ asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey
 
 // Who is behind each raft id, from the rows.
 void Manager::note_members() {
-  std::map<raft::RaftId, PeerPlace> places;
-  member_nodes_.clear();
-  queue_->store().each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
-    const raft::RaftId id{node->manager->raft_id};
-    member_nodes_[id] = node->id;
-    if (node->id != options_.credentials.identity.node) {
-      places[id] = {node->id, node->manager->address};
-    }
-  });
-  peers_->set_places(std::move(places));
+  roster_->refresh();
+  peers_->set_places(roster_->peers());
   if (members_) members_->look();
 }
 
@@ -322,151 +267,42 @@ void Manager::note_generation(raft::Generation seen) {
 }
 
 void Manager::on_leading() {
-  const store::Row<model::Cluster> cluster = queue_->store().cluster();
-  if (!cluster && founding_) queue_->post(founding_);
-  if (cluster) leases_.set_beat(cluster->spec.heartbeat_period);
-  // Nothing is known of beats before this moment: every live node gets one full lease, and a daemon
-  // that is being restarted as long as it was promised.
-  queue_->store().each_node([&](const store::Row<model::Node>& node) {
-    if (node->status.state != model::NodeState::ready) return;
-    const std::chrono::nanoseconds away = node->status.away_until - queue_->now();
-    leases_.renew(node->id, base::mono_now(),
-                  std::clamp(away, std::chrono::nanoseconds(0), kAwayMax));
-  });
-  arm_leases();
-  if (members_) members_->look();
+  if (!queue_->store().cluster() && founding_) queue_->post(founding_);
+  dispatcher_->start();
+  members_->look();
   base::log_info("manager", "leading the cluster");
   readiness_.notify();
-  note_leader();
+  leader_->note_leader();
+}
+
+// Sessions are the leader's: a node is told to look for it.
+void Manager::on_following() {
+  dispatcher_->stop("this manager does not lead any more");
+  members_->look();
+  leader_->note_leader();
 }
 
 void Manager::on_applied(const store::Applied& applied) {
+  dispatcher_->on_applied(applied);
   bool members_changed = false;
   for (const store::RowChange& change : applied.changes) {
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-      if (cluster->after) leases_.set_beat(cluster->after->spec.heartbeat_period);
-      if (changes_trust(*cluster)) {
-        for (const auto& [id, session] : sessions_) session->node_changed();
-      }
       const bool relocked = !cluster->before || !cluster->after ||
                             cluster->before->unlock_key != cluster->after->unlock_key;
       if (relocked && options_.lock_changed) options_.lock_changed();
       readiness_.notify();
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-      const model::NodeId id = node->after ? node->after->id : node->before->id;
       members_changed = members_changed || concerns_members(*node);
-      const auto it = sessions_.find(id);
-      if (it != sessions_.end() && node->after) it->second->node_changed();
-      if (node->after && node->after->status.state == model::NodeState::down) leases_.forget(id);
       if (!node->after) {
-        leases_.forget(id);
-        if (it != sessions_.end()) {
-          it->second->end("this node was removed from the cluster");
-          sessions_.erase(it);
-        }
-        server_->disconnect(id, "this node was removed from the cluster");
+        server_->disconnect(node->before->id, "this node was removed from the cluster");
       }
     }
-    if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-      for (const store::Row<model::Task>& row : {task->before, task->after}) {
-        if (!row || !row->node) continue;
-        const auto it = sessions_.find(row->node);
-        if (it != sessions_.end()) it->second->task_changed(change);
-      }
-    }
-    tell(change, applied.time);
-  }
-  if (endpoints_) {
-    for (const endpoints::Topic topic : endpoints_->follow(applied)) {
-      for (const auto& [node, session] : sessions_) session->topic_changed(topic);
-    }
+    if (const auto event = event_of(change, queue_->store(), applied.time)) events_(*event);
   }
   if (!members_changed) return;
   note_members();
-  for (const auto& [node, session] : sessions_) session->managers_changed();
-}
-
-void Manager::tell(const store::RowChange& change, model::WallTime time) {
-  using Kind = Control::ClusterEvent::Kind;
-  using Action = Control::ClusterEvent::Action;
-  const auto action = [](const auto& replaced) {
-    if (!replaced.before) return Action::create;
-    return replaced.after ? Action::update : Action::remove;
-  };
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    const model::Node& row = node->after ? *node->after : *node->before;
-    model::Labels attributes;
-    if (node->before && node->after) {
-      if (node->before->status.state != row.status.state) {
-        attributes["state.new"] = state_text(row.status.state);
-        attributes["state.old"] = state_text(node->before->status.state);
-      }
-      if (node->before->spec.availability != row.spec.availability) {
-        attributes["availability.new"] = availability_text(row.spec.availability);
-        attributes["availability.old"] = availability_text(node->before->spec.availability);
-      }
-    }
-    events_({Kind::node, action(*node), row.id.str(), row.description.hostname,
-             std::move(attributes), time});
-  } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    const model::Service& row = service->after ? *service->after : *service->before;
-    model::Labels attributes;
-    if (service->before && service->after) {
-      const auto now = queue_->store().spec_of(row);
-      const auto then = queue_->store().spec_of(*service->before);
-      if (now && then && now->replicas != then->replicas) {
-        attributes["replicas.new"] = std::to_string(now->replicas);
-        attributes["replicas.old"] = std::to_string(then->replicas);
-      }
-      if (now && then && now->task.container.image != then->task.container.image) {
-        attributes["image.new"] = now->task.container.image;
-        attributes["image.old"] = then->task.container.image;
-      }
-      const std::string state_now = update_state_text(row);
-      const std::string state_then = update_state_text(*service->before);
-      if (state_now != state_then) {
-        attributes["updatestate.new"] = state_now;
-        if (!state_then.empty()) attributes["updatestate.old"] = state_then;
-      }
-    }
-    events_({Kind::service, action(*service), row.id.str(), row.name, std::move(attributes), time});
-  } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
-    if (network->before && network->after) return;  // only the allocator's cursor changes
-    const model::Network& row = network->after ? *network->after : *network->before;
-    events_({Kind::network, action(*network), row.id.str(), row.spec.name, {}, time});
-  }
-}
-
-void Manager::arm_leases() {
-  const std::optional<dispatcher::Instant> next = leases_.next_expiry();
-  if (!next || !alive_) return;
-  lease_timer_.expires_after(std::max(*next - base::mono_now(), std::chrono::nanoseconds(0)));
-  lease_timer_.async_wait(
-      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
-        if (!error && !alive.expired()) expire_leases();
-      });
-}
-
-void Manager::expire_leases() {
-  if (!queue_->leading()) return;  // whoever leads next grants leases anew
-  for (const model::NodeId node : leases_.expire(base::mono_now())) {
-    base::log_warning("manager", "node " + node.str() + " is silent: its lease has run out");
-    const auto it = sessions_.find(node);
-    if (it != sessions_.end()) {
-      it->second->end("the lease has run out");
-      sessions_.erase(it);
-    }
-    const store::Row<model::Node> row = queue_->store().node(node);
-    if (!row || row->status.state == model::NodeState::down) continue;
-    queue_->post([node](store::Draft& draft) {
-      planner::node_down(draft, node, "heartbeat failure");
-      return Status{};
-    });
-    // Until it is committed that the node is down, it is looked at again.
-    leases_.renew(node, base::mono_now());
-  }
-  arm_leases();
+  dispatcher_->on_managers_changed();
 }
 
 }  // namespace skep::manager

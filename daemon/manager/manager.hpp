@@ -4,41 +4,42 @@
 // certificates, and passes writes on to the leader. The leader alone holds the nodes' sessions and
 // leases and decides who is of the group (Members); any other manager sends a node there.
 //
-// Serves the node RPC (joining, sessions, assignments, status), keeps the leases, signs
-// certificates with the cluster's root, and tells whoever subscribed what was committed. It decides
-// nothing about tasks: handlers turn calls into requests for the queue, and what follows is the
-// planner's.
+// This class owns and connects the components that do the work; none of them refers back to it:
+//   Queue, Peers, Members  the replicated store, and the raft group under it
+//   Roster                 which nodes are managers, and which one leads
+//   LeaderClient           writes and fresh reads, across elections
+//   CertificateAuthority   certificates for joining and renewing nodes
+//   Dispatcher             the nodes' sessions; its FailureDetector declares nodes down
+//   NetworkChecker         `skep net check`
+//   GroupHandlers          calls from other managers
 //
 // All on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "core/dispatcher/leases.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/manager/assignments.hpp"
 #include "daemon/manager/control.hpp"
-#include "daemon/manager/forwarder.hpp"
-#include "daemon/manager/members.hpp"
-#include "daemon/manager/peers.hpp"
 #include "daemon/manager/queue.hpp"
 #include "daemon/manager/writes.hpp"
 #include "daemon/transport/rpc_server.hpp"
 
-namespace skep::rpc {
-class NetworkCheck;
-class SessionItem;
-}  // namespace skep::rpc
-
 namespace skep::manager {
+
+class CertificateAuthority;
+class Dispatcher;
+class GroupHandlers;
+class LeaderClient;
+class Members;
+class NetworkChecker;
+class Peers;
+class Roster;
 
 struct ManagerOptions {
   std::string log_path;  // raft.db
@@ -95,7 +96,6 @@ class Manager {
   Manager& operator=(const Manager&) = delete;
 
   Queue& queue() { return *queue_; }
-  model::IdSource& ids() { return ids_; }
   // Resolves when this manager leads and the cluster object exists, or with why not.
   asio::awaitable<Status> ready();
 
@@ -103,8 +103,6 @@ class Manager {
   // perform() says. Errors: the write's own; unavailable: there was no leader in time;
   // unknown_outcome: it may have been done.
   asio::awaitable<Result<std::string>> write(Write write);
-  // The same under an id of the asker's making: asked again, it does nothing twice.
-  asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);
   // Resolves when the store is as fresh as the moment of asking. Errors: unavailable.
   asio::awaitable<Status> fresh();
   // A report for each of these nodes, also for those that don't answer, within 15 s. Errors:
@@ -130,86 +128,35 @@ class Manager {
   // What the next start needs, durable when it resolves. Nothing happens if that is so already.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
   // True when the node's session stands.
-  bool has_session(model::NodeId node) const { return sessions_.count(node) != 0; }
+  bool has_session(model::NodeId node) const;
   // Stops listening, ends all sessions, answers all waiting.
   void stop();
 
  private:
-  struct Session;
-  struct NetworkQuestion;
-  // How long a node may ask to be counted as alive without beats.
-  static constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
-
   Manager(asio::io_context& loop, ManagerOptions options, EventSink events);
 
-  void register_handlers();
-  void register_streams();
-  void register_group_handlers();
-  Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
-  asio::awaitable<Result<std::string>> forwarded(std::string payload);
-  asio::awaitable<Result<std::string>> forwarded_check(const rpc::NetworkCheck& check);
-  asio::awaitable<Result<netcheck::Reports>> ask_nodes(netcheck::NodeChoice nodes);
-  asio::awaitable<Result<std::string>> asked_to_write(std::string payload);
-  asio::awaitable<Result<std::string>> get_config(std::string payload);
-  asio::awaitable<Result<std::string>> join_raft(transport::Caller caller, std::string payload);
-  asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id);
-  asio::awaitable<Result<std::string>> perform_there(const std::string& address, const Write& write,
-                                                     model::RequestId id);
-  void note_leader();
-  asio::awaitable<Result<std::string>> get_root();
-  asio::awaitable<Result<std::string>> issue_certificate(std::string payload);
-  asio::awaitable<Result<std::string>> certificate_status(std::string payload);
-  asio::awaitable<Result<std::string>> renew_certificate(transport::Caller caller,
-                                                         std::string payload);
-  asio::awaitable<Status> session(transport::Caller caller, std::string payload,
-                                  transport::ItemSink& sink);
-  asio::awaitable<Status> assignments(transport::Caller caller, std::string payload,
-                                      transport::ItemSink& sink);
-  asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
-  asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
-  asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
-  asio::awaitable<Result<std::string>> leave(transport::Caller caller);
-  asio::awaitable<Result<std::string>> managers();
-
-  Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
-  Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
-                                              const std::string& session);
-  std::string session_item(Session& session, bool first) const;
-  void tell_trust(Session& session, rpc::SessionItem* item) const;
-  std::string elsewhere_item(model::NodeId node) const;
-  void add_managers(rpc::SessionItem* item, model::NodeId node) const;
-  std::string leader_address() const;
+  void build_components(asio::io_context& loop);
   void note_members();
   void note_generation(raft::Generation seen);
   void on_following();
   void on_applied(const store::Applied& applied);
   void on_leading();
-  void tell(const store::RowChange& change, model::WallTime time);
-  void arm_leases();
-  void expire_leases();
 
-  asio::io_context& loop_;
   ManagerOptions options_;
   EventSink events_;
   base::RandomIds ids_;
-  dispatcher::Leases leases_;
   // In this order: each needs the ones before it.
   std::unique_ptr<Peers> peers_;
   std::unique_ptr<Queue> queue_;
+  std::unique_ptr<Roster> roster_;
   std::unique_ptr<Members> members_;
-  std::shared_ptr<Forwarder> forwarder_;
-  async::Signal leader_changed_;
-  uint64_t leader_changes_ = 0;
-  std::pair<raft::Term, raft::RaftId> forwarding_to_;   // whom forwarded calls are meant for
-  std::map<raft::RaftId, model::NodeId> member_nodes_;  // as the rows say
+  std::unique_ptr<LeaderClient> leader_;
+  std::unique_ptr<CertificateAuthority> authority_;
+  std::unique_ptr<Dispatcher> dispatcher_;
+  std::unique_ptr<NetworkChecker> checker_;
+  std::unique_ptr<GroupHandlers> group_;
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;
-  std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
-  std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
-  // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
-  std::map<model::NodeId, std::string> issued_;
-  std::deque<model::NodeId> issued_order_;
-  asio::steady_timer lease_timer_;
   async::Signal readiness_;  // wakes ready()
   std::optional<Error> trouble_;
   // Calls outlive the server that took them by a turn of the loop: they look at this after each

@@ -1,16 +1,11 @@
-// `skep net check` at the managers: the leader asks the nodes, any other manager asks the leader.
-//
-// Nobody dials a worker, so the question goes out on a node's session stream and the answer comes
-// back as a status call. Questions are numbered within a session, and an answer serves all up to
-// its number. Nothing is written to the log.
-//
-// A node whose view contradicts the store loses its session: the next one begins with full states.
+// All nodes are asked at once and share one deadline.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/network_check.hpp"
+
 #include <algorithm>
 
 #include "core/model/codec/common.hpp"
 #include "daemon/base/clock.hpp"
-#include "daemon/manager/session.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -42,10 +37,8 @@ void limit_findings(netcheck::Reports& reports) {
   }
 }
 
-}  // namespace
-
 // One node's part in one check.
-struct Manager::NetworkQuestion {
+struct NetworkQuestion {
   void ask(const model::Node& node, const netcheck::ViewDigests& all_topics) {
     report = {node.id, node.description.hostname};
     if (node.status.state == model::NodeState::down) return give_up("the node is down");
@@ -86,16 +79,16 @@ struct Manager::NetworkQuestion {
   netcheck::NodeReport report;
 };
 
-asio::awaitable<Result<netcheck::Reports>> Manager::check_networks(netcheck::NodeChoice nodes) {
-  if (queue_->leading()) co_return co_await ask_nodes(std::move(nodes));
-  const std::string address = leader_address();
-  if (address.empty()) co_return fail(ErrorKind::unavailable, "the swarm has no leader");
+}  // namespace
+
+asio::awaitable<Result<netcheck::Reports>> NetworkChecker::check_networks(
+    netcheck::NodeChoice nodes) {
+  if (queue_.leading()) co_return co_await ask_nodes(std::move(nodes));
   rpc::ForwardRequest request;
   rpc::NetworkCheck* check = request.mutable_network_check();
   for (const model::NodeId node : nodes) check->add_nodes(codec::encode_id(node));
-  const std::shared_ptr<Forwarder> forwarder = forwarder_;
-  const Result<std::string> answer = co_await forwarder->call(
-      address, identity::Method::forward, request.SerializeAsString(), kLeaderAnswerLimit);
+  const Result<std::string> answer =
+      co_await leader_.forward(request.SerializeAsString(), kLeaderAnswerLimit);
   if (!answer) {
     // An older leader takes the request for a malformed write.
     const bool old = answer.error().kind == ErrorKind::invalid;
@@ -113,8 +106,9 @@ asio::awaitable<Result<netcheck::Reports>> Manager::check_networks(netcheck::Nod
   co_return reports;
 }
 
-asio::awaitable<Result<std::string>> Manager::forwarded_check(const rpc::NetworkCheck& check) {
-  if (!queue_->leading()) co_return fail(ErrorKind::unavailable, "the leader has changed");
+asio::awaitable<Result<std::string>> NetworkChecker::forwarded_check(
+    const rpc::NetworkCheck& check) {
+  if (!queue_.leading()) co_return fail(ErrorKind::unavailable, "the leader has changed");
   netcheck::NodeChoice nodes;
   for (const std::string& bytes : check.nodes()) {
     SKEP_CO_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(bytes, "node"));
@@ -126,26 +120,26 @@ asio::awaitable<Result<std::string>> Manager::forwarded_check(const rpc::Network
   co_return reply.SerializeAsString();
 }
 
-asio::awaitable<Result<netcheck::Reports>> Manager::ask_nodes(netcheck::NodeChoice nodes) {
-  netcheck::StoreDigests digests{.before = netcheck::digests_of(queue_->store())};
+asio::awaitable<Result<netcheck::Reports>> NetworkChecker::ask_nodes(netcheck::NodeChoice nodes) {
+  netcheck::StoreDigests digests{.before = netcheck::digests_of(queue_.store())};
   std::vector<NetworkQuestion> questions;
-  queue_->store().each_node([&](const store::Row<model::Node>& node) {
+  queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (!nodes.empty() && !nodes.contains(node->id)) return;
-    questions.push_back({has_session(node->id) ? sessions_.at(node->id) : nullptr});
+    questions.push_back({dispatcher_.find_session(node->id)});
     questions.back().ask(*node, digests.before);
   });
-  const std::weak_ptr<int> alive = alive_;
+  const Alive alive = alive_;
   const auto deadline = base::mono_now() + kNodesAnswerLimit;
   for (const NetworkQuestion& question : questions) {
     while (question.waits() && base::mono_now() < deadline) {
       co_await question.session->check_signal.changed_within(deadline - base::mono_now());
     }
   }
-  if (alive.expired()) co_return fail(ErrorKind::cancelled, "this manager is stopping");
-  digests.after = netcheck::digests_of(queue_->store());
+  if (alive.expired()) co_return manager_stopping();
+  digests.after = netcheck::digests_of(queue_.store());
   netcheck::Reports reports;
   for (NetworkQuestion& question : questions) {
-    question.conclude(queue_->store(), digests);
+    question.conclude(queue_.store(), digests);
     reports.push_back(std::move(question.report));
   }
   limit_findings(reports);

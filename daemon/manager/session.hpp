@@ -13,12 +13,12 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/manager/assignments.hpp"
-#include "daemon/manager/manager.hpp"
+#include "daemon/netcheck/report.hpp"
 
 namespace skep::manager {
 
-struct Manager::Session {
-  Session(asio::io_context& loop, model::NodeId node_id, std::string session_id)
+struct Session {
+  Session(boost::asio::io_context& loop, model::NodeId node_id, std::string session_id)
       : node(node_id),
         id(std::move(session_id)),
         feed(node_id),
@@ -50,6 +50,7 @@ struct Manager::Session {
   model::NodeId node;
   std::string id;
   AssignmentFeed feed;
+  bool first_item = true;
   bool row_dirty = false;
   std::string told_roots;  // what the node was told to trust, and whose certificate to have
   std::string told_wanted;

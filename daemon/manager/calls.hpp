@@ -1,0 +1,33 @@
+// What the manager's RPC handlers share: decoding a request, and noticing that the manager stopped.
+//
+// A handler can resume after its manager was destroyed. So a coroutine copies its object's Alive
+// before it suspends, and checks the copy before it touches the object again.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "core/model/result.hpp"
+
+namespace skep::manager {
+
+// Expires when the manager stops.
+using Alive = std::weak_ptr<int>;
+
+// The error of a call that finds its Alive expired.
+inline tl::unexpected<Error> manager_stopping() {
+  return fail(ErrorKind::cancelled, "this manager is stopping");
+}
+
+// Decodes a protobuf request. Errors: invalid.
+template <class Message>
+Result<Message> parse_request(const std::string& payload) {
+  Message message;
+  if (!message.ParseFromString(payload)) {
+    return fail(ErrorKind::invalid, "the request can't be decoded");
+  }
+  return message;
+}
+
+}  // namespace skep::manager

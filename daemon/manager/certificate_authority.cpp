@@ -1,0 +1,130 @@
+// The root and the tokens are read from the cluster's row on each call, so rotations apply at once.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/certificate_authority.hpp"
+
+#include "core/identity/rotation.hpp"
+#include "core/identity/token.hpp"
+#include "core/model/codec/common.hpp"
+#include "core/planner/feature_level.hpp"
+#include "core/planner/requests.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::manager {
+namespace {
+
+// Joiners who were given a certificate and did not fetch it yet.
+constexpr size_t kIssuedMax = 1024;
+
+model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
+  switch (wanted) {
+    case proto::NODE_AVAILABILITY_PAUSE:
+      return model::NodeAvailability::pause;
+    case proto::NODE_AVAILABILITY_DRAIN:
+      return model::NodeAvailability::drain;
+    default:
+      return model::NodeAvailability::active;
+  }
+}
+
+}  // namespace
+
+asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::Caller,
+                                                                    std::string) {
+  // The present root alone, even while another one is to take its place: it is what tokens name.
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  rpc::GetRootReply reply;
+  reply.set_root_pem(cluster->ca_certificate_pem);
+  co_return reply.SerializeAsString();
+}
+
+Result<std::string> CertificateAuthority::sign(std::string_view csr, model::NodeId node,
+                                               model::NodeRole role) {
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster) return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  const identity::SigningRoot signer = identity::signing_root(*cluster);
+  const transport::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
+  const transport::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
+  SKEP_TRY_ASSIGN(std::string certificate,
+                  transport::sign_request(root, csr, order, base::wall_now()));
+  return certificate + signer.chain_pem;
+}
+
+asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(transport::Caller,
+                                                                             std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::IssueCertificateRequest>(payload));
+  const Alive alive = alive_;
+  // A token that was rotated elsewhere must not pass here.
+  SKEP_CO_TRY(co_await leader_.fresh());
+  if (alive.expired()) co_return manager_stopping();
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  const std::optional<model::NodeRole> role =
+      identity::role_of_token(request.token(), cluster->worker_token, cluster->manager_token);
+  if (!role) {
+    co_return fail(ErrorKind::invalid,
+                   "invalid join token: it is neither the worker's nor the manager's token of "
+                   "this cluster, or it was rotated");
+  }
+  if (*role == model::NodeRole::manager) {
+    const model::FeatureLevel reads{request.feature_level()};
+    SKEP_CO_TRY(planner::can_manage(queue_.store(), reads, "this node"));
+  }
+  const model::NodeId node{ids_.next()};
+  SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node, *role));
+  SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
+  SKEP_CO_TRY_ASSIGN(const model::Issuer issuer,
+                     transport::issuer_info(identity::wanted_root(*cluster)));
+  AdmitNode admit{node, *role, availability_of(request.availability()), fresh.expires_at, issuer};
+  SKEP_CO_TRY(co_await leader_.write(std::move(admit)));
+  if (alive.expired()) co_return manager_stopping();
+  issued_[node] = std::move(certificate);
+  issued_order_.push_back(node);
+  if (issued_order_.size() > kIssuedMax) {
+    issued_.erase(issued_order_.front());
+    issued_order_.pop_front();
+  }
+  rpc::IssueCertificateReply reply;
+  reply.set_node(codec::id_bytes(node.bits));
+  co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> CertificateAuthority::certificate_status(transport::Caller,
+                                                                              std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::CertificateStatusRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
+  rpc::CertificateStatusReply reply;
+  // A certificate is no secret: it is worth nothing without the key, which never left the joiner.
+  const auto it = issued_.find(node);
+  if (it == issued_.end()) {
+    reply.set_refused("no certificate was asked for under this node id");
+  } else {
+    reply.set_certificate_pem(it->second);
+  }
+  co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
+    transport::Caller caller, std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::RenewCertificateRequest>(payload));
+  const store::Row<model::Node> node = queue_.store().node(caller.identity->node);
+  if (!node) co_return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
+  SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node->id, node->role));
+  SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
+  const Alive alive = alive_;
+  // A node that is removed later is blocked for as long as this certificate would have been good.
+  Queue::Request note = [fresh](store::Draft& draft) {
+    return planner::node_renewed(draft, fresh.node, fresh.expires_at);
+  };
+  SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
+  if (alive.expired()) co_return manager_stopping();
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  rpc::RenewCertificateReply reply;
+  reply.set_certificate_pem(std::move(certificate));
+  reply.set_root_pem(identity::trusted_roots(*cluster));
+  co_return reply.SerializeAsString();
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,50 @@
+// Signs node certificates with the cluster's root, for joining machines and for renewals.
+//
+// The role in a certificate comes from the join token or from the node's row, never from the request.
+// A certificate is handed out only after its expiry is committed, so a removed node stays blocked for
+// as long as any of its certificates is valid. Any manager admits a joiner; only the leader renews.
+//
+// The public coroutines are the RPC methods of node_rpc.proto. Runs on the daemon's loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <map>
+#include <string>
+
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/leader_client.hpp"
+
+namespace skep::manager {
+
+class CertificateAuthority {
+ public:
+  // The references must stay valid until `alive` expires.
+  CertificateAuthority(Queue& queue, LeaderClient& leader, model::IdSource& ids, Alive alive)
+      : queue_(queue), leader_(leader), ids_(ids), alive_(std::move(alive)) {}
+
+  // The root certificate, which a joiner checks against its token.
+  asio::awaitable<Result<std::string>> get_root(transport::Caller caller, std::string payload);
+  // Checks the token, signs a certificate and creates the node's row.
+  asio::awaitable<Result<std::string>> issue_certificate(transport::Caller caller,
+                                                         std::string payload);
+  // Hands out the certificate that issue_certificate() signed on this manager.
+  asio::awaitable<Result<std::string>> certificate_status(transport::Caller caller,
+                                                          std::string payload);
+  // Signs a new key for the calling node.
+  asio::awaitable<Result<std::string>> renew_certificate(transport::Caller caller,
+                                                         std::string payload);
+
+ private:
+  Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
+
+  Queue& queue_;
+  LeaderClient& leader_;
+  model::IdSource& ids_;
+  // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
+  std::map<model::NodeId, std::string> issued_;
+  std::deque<model::NodeId> issued_order_;
+  Alive alive_;
+};
+
+}  // namespace skep::manager

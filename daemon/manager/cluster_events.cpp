@@ -1,0 +1,102 @@
+// An update carries the old and new values of the attributes that changed.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/cluster_events.hpp"
+
+#include "core/model/update_state.hpp"
+
+namespace skep::manager {
+namespace {
+
+std::string_view state_text(model::NodeState state) {
+  switch (state) {
+    case model::NodeState::unknown:
+      return "unknown";
+    case model::NodeState::down:
+      return "down";
+    case model::NodeState::ready:
+      return "ready";
+    case model::NodeState::disconnected:
+      return "disconnected";
+  }
+  return "unknown";
+}
+
+std::string update_state_text(const model::Service& service) {
+  if (!service.update_status) return "";
+  return std::string(model::update_state_name(service.update_status->state));
+}
+
+std::string_view availability_text(model::NodeAvailability availability) {
+  switch (availability) {
+    case model::NodeAvailability::active:
+      return "active";
+    case model::NodeAvailability::pause:
+      return "pause";
+    case model::NodeAvailability::drain:
+      return "drain";
+  }
+  return "active";
+}
+
+}  // namespace
+
+std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
+                                              const store::View& view, model::WallTime time) {
+  using Kind = Control::ClusterEvent::Kind;
+  using Action = Control::ClusterEvent::Action;
+  const auto action = [](const auto& replaced) {
+    if (!replaced.before) return Action::create;
+    return replaced.after ? Action::update : Action::remove;
+  };
+  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    const model::Node& row = node->after ? *node->after : *node->before;
+    model::Labels attributes;
+    if (node->before && node->after) {
+      if (node->before->status.state != row.status.state) {
+        attributes["state.new"] = state_text(row.status.state);
+        attributes["state.old"] = state_text(node->before->status.state);
+      }
+      if (node->before->spec.availability != row.spec.availability) {
+        attributes["availability.new"] = availability_text(row.spec.availability);
+        attributes["availability.old"] = availability_text(node->before->spec.availability);
+      }
+    }
+    return Control::ClusterEvent{
+        Kind::node, action(*node), row.id.str(), row.description.hostname, std::move(attributes),
+        time};
+  }
+  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+    const model::Service& row = service->after ? *service->after : *service->before;
+    model::Labels attributes;
+    if (service->before && service->after) {
+      const auto now = view.spec_of(row);
+      const auto then = view.spec_of(*service->before);
+      if (now && then && now->replicas != then->replicas) {
+        attributes["replicas.new"] = std::to_string(now->replicas);
+        attributes["replicas.old"] = std::to_string(then->replicas);
+      }
+      if (now && then && now->task.container.image != then->task.container.image) {
+        attributes["image.new"] = now->task.container.image;
+        attributes["image.old"] = then->task.container.image;
+      }
+      const std::string state_now = update_state_text(row);
+      const std::string state_then = update_state_text(*service->before);
+      if (state_now != state_then) {
+        attributes["updatestate.new"] = state_now;
+        if (!state_then.empty()) attributes["updatestate.old"] = state_then;
+      }
+    }
+    return Control::ClusterEvent{Kind::service, action(*service),      row.id.str(),
+                                 row.name,      std::move(attributes), time};
+  }
+  if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
+    if (network->before && network->after)
+      return std::nullopt;  // only the allocator's cursor changes
+    const model::Network& row = network->after ? *network->after : *network->before;
+    return Control::ClusterEvent{Kind::network, action(*network), row.id.str(), row.spec.name, {},
+                                 time};
+  }
+  return std::nullopt;
+}
+
+}  // namespace skep::manager

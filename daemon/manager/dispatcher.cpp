@@ -1,0 +1,259 @@
+// The node RPC, method by method: decode, ask the queue, answer.
+//
+// Who may call what was decided by the access table before a handler runs; what is checked here is
+// that a node speaks for itself: its identity is the certificate's, and its session is the one it
+// was given.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/dispatcher.hpp"
+
+#include <algorithm>
+#include <boost/asio/this_coro.hpp>
+
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/common.hpp"
+#include "core/planner/requests.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/transport/network_report.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::manager {
+namespace {
+
+bool changes_trust(const store::Replaced<model::Cluster>& change) {
+  if (!change.before || !change.after) return false;
+  return change.before->ca_certificate_pem != change.after->ca_certificate_pem ||
+         change.before->root_rotation != change.after->root_rotation;
+}
+
+}  // namespace
+
+Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roster,
+                       model::IdSource& ids, LocalNode local, Alive alive)
+    : loop_(loop),
+      queue_(queue),
+      ids_(ids),
+      local_(std::move(local)),
+      items_(queue, roster, local_),
+      detector_(
+          loop, queue, [this](model::NodeId node) { end_session(node, "the lease has run out"); },
+          alive),
+      alive_(std::move(alive)) {}
+
+asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
+                                            transport::ItemSink& sink) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
+                     codec::decode(request.description()));
+  const model::NodeTrust trust = codec::decode(request.trust());
+  if (!queue_.leading()) {
+    SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
+    co_return fail(ErrorKind::unavailable, "this manager does not lead");
+  }
+  const model::NodeId node = caller.identity->node;
+  auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
+  session->checks_networks = request.checks_networks();
+  end_session(node, "a newer session of this node has begun");
+  sessions_[node] = session;
+  detector_.grant(node);
+  // The manager's own node dials over loopback; it is known by the address it advertises.
+  std::string address = caller.remote_address;
+  if (node == local_.id) {
+    address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
+  }
+  Queue::Request report_in = [=](store::Draft& draft) {
+    return planner::node_ready(draft, node, description, address, trust);
+  };
+  const Alive alive = alive_;
+  Status known = co_await queue_.submit(std::move(report_in));
+  if (alive.expired()) co_return manager_stopping();
+  if (!known && known.error().kind == ErrorKind::not_found) {
+    known = fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
+  }
+  if (!known) {
+    if (find_session(node) == session) sessions_.erase(node);
+    co_return known;
+  }
+  while (!session->ended) {
+    std::string item = items_.next(*session, sessions_.size());
+    SKEP_CO_TRY(co_await sink.send(std::move(item)));
+    while (!session->row_dirty && !session->ended && !sink.closed()) {
+      co_await session->row_signal.changed();
+      const auto state = co_await asio::this_coro::cancellation_state;
+      if (state.cancelled() != asio::cancellation_type::none) co_return Status{};
+    }
+    if (sink.closed()) co_return Status{};
+  }
+  co_return fail(ErrorKind::precondition, *session->ended);
+}
+
+asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::string payload,
+                                                transport::ItemSink& sink) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AssignmentsRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  session->feed = AssignmentFeed(session->node);  // a stream opened anew begins with the full state
+  if (!endpoints_) endpoints_.emplace(queue_.store());
+  while (!session->ended && !sink.closed()) {
+    if (std::optional<std::string> item = session->feed.next(queue_.store(), *endpoints_)) {
+      SKEP_CO_TRY(co_await sink.send(std::move(*item)));
+      continue;
+    }
+    co_await session->task_signal.changed();
+    const auto state = co_await asio::this_coro::cancellation_state;
+    if (state.cancelled() != asio::cancellation_type::none) co_return Status{};
+  }
+  if (!session->ended) co_return Status{};
+  co_return fail(ErrorKind::precondition, *session->ended);
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller caller,
+                                                           std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::HeartbeatRequest>(payload));
+  SKEP_CO_TRY(session_of(caller, request.session()));
+  detector_.renew(caller.identity->node);
+  if (request.has_trust()) {
+    const model::NodeId node = caller.identity->node;
+    const model::NodeTrust trust = codec::decode(request.trust());
+    Queue::Request note = [=](store::Draft& draft) {
+      return planner::node_trusts(draft, node, trust);
+    };
+    const Alive alive = alive_;
+    SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
+    if (alive.expired()) co_return manager_stopping();
+  }
+  rpc::HeartbeatReply reply;
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  const auto beat =
+      std::chrono::duration_cast<std::chrono::milliseconds>(cluster->spec.heartbeat_period);
+  reply.set_heartbeat_ms(static_cast<uint32_t>(beat.count()));
+  co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller,
+                                                        std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  if (request.network_check() > session->checks_answered) {
+    SKEP_CO_TRY_ASSIGN(session->network_report, transport::decode_report(request.network_report()));
+    session->checks_answered = std::min(request.network_check(), session->checks_asked);
+    session->check_signal.notify();
+  }
+  if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
+  std::vector<planner::StatusReport> reports;
+  for (const rpc::TaskStatusUpdate& update : request.updates()) {
+    const auto task = codec::decode_id<model::TaskId>(update.task(), "task");
+    Result<model::TaskStatus> observed = codec::decode(update.status());
+    if (task && observed) {
+      reports.push_back({*task, std::move(*observed)});
+      continue;
+    }
+    // A node that repeats what can't be read must not keep its other tasks' news from arriving.
+    base::log_warning("manager",
+                      "a report of node " + caller.identity->node.str() +
+                          " is left out: " + (task ? observed.error() : task.error()).message);
+  }
+  const model::NodeId node = caller.identity->node;
+  Queue::Request report = [this, node, reports = std::move(reports)](store::Draft& draft) {
+    planner::report_status(draft, node, reports, queue_.now());
+    return Status{};
+  };
+  SKEP_CO_TRY(co_await queue_.submit(std::move(report)));
+  co_return rpc::StatusReply().SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
+                                                      std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AwayRequest>(payload));
+  SKEP_CO_TRY(session_of(caller, request.session()));
+  const std::chrono::nanoseconds asked = std::chrono::milliseconds(request.keep_ms());
+  const std::chrono::nanoseconds keep = std::min(asked, kAwayMax);
+  const model::NodeId node = caller.identity->node;
+  detector_.renew(node, keep);
+  // The next leader is to know it too: it may be this very daemon that stops.
+  Queue::Request note = [this, node, keep](store::Draft& draft) {
+    planner::node_away(draft, node, queue_.now() + keep);
+    return Status{};
+  };
+  SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
+  co_return rpc::AwayReply().SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller, std::string) {
+  const model::NodeId node = caller.identity->node;
+  base::log_info("manager", "node " + node.str() + " leaves the cluster");
+  Queue::Request down = [node](store::Draft& draft) {
+    planner::node_down(draft, node, "node left the cluster");
+    return Status{};
+  };
+  const Alive alive = alive_;
+  SKEP_CO_TRY(co_await queue_.submit(std::move(down)));
+  if (alive.expired()) co_return manager_stopping();
+  detector_.forget(node);
+  end_session(node, "the node left the cluster");
+  co_return rpc::LeaveReply().SerializeAsString();
+}
+
+std::shared_ptr<Session> Dispatcher::find_session(model::NodeId node) const {
+  const auto found = sessions_.find(node);
+  return found != sessions_.end() ? found->second : nullptr;
+}
+
+Result<std::shared_ptr<Session>> Dispatcher::session_of(const transport::Caller& caller,
+                                                        const std::string& session) {
+  const auto it = sessions_.find(caller.identity->node);
+  if (it == sessions_.end() || it->second->id != session) {
+    return fail(ErrorKind::precondition, "this session has ended; open a new one");
+  }
+  return it->second;
+}
+
+void Dispatcher::end_session(model::NodeId node, std::string why) {
+  if (const auto entry = sessions_.extract(node)) entry.mapped()->end(std::move(why));
+}
+
+void Dispatcher::stop(const std::string& why) {
+  for (const auto& [node, session] : std::exchange(sessions_, {})) session->end(why);
+  endpoints_.reset();
+  detector_.stop();
+}
+
+void Dispatcher::on_applied(const store::Applied& applied) {
+  for (const store::RowChange& change : applied.changes) {
+    if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
+      if (cluster->after) detector_.set_heartbeat_period(cluster->after->spec.heartbeat_period);
+      if (changes_trust(*cluster)) {
+        for (const auto& [id, session] : sessions_) session->node_changed();
+      }
+    }
+    if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+      on_node_changed(*node);
+    }
+    if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
+      for (const store::Row<model::Task>& row : {task->before, task->after}) {
+        if (!row || !row->node) continue;
+        const auto it = sessions_.find(row->node);
+        if (it != sessions_.end()) it->second->task_changed(change);
+      }
+    }
+  }
+  if (endpoints_) {
+    for (const endpoints::Topic topic : endpoints_->follow(applied)) {
+      for (const auto& [node, session] : sessions_) session->topic_changed(topic);
+    }
+  }
+}
+
+void Dispatcher::on_node_changed(const store::Replaced<model::Node>& change) {
+  if (!change.after) {
+    detector_.forget(change.before->id);
+    end_session(change.before->id, "this node was removed from the cluster");
+    return;
+  }
+  if (const auto session = find_session(change.after->id)) session->node_changed();
+  if (change.after->status.state == model::NodeState::down) detector_.forget(change.after->id);
+}
+
+void Dispatcher::on_managers_changed() {
+  for (const auto& [node, session] : sessions_) session->managers_changed();
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,75 @@
+// The leader's end of the nodes' sessions: sends assignments, receives heartbeats and task status.
+//
+// A node has at most one session, and sessions end when this manager stops leading. A follower
+// redirects nodes to the leader. The dispatcher decides nothing about tasks: it turns calls into
+// requests for the queue, and committed changes into items on the sessions' streams.
+//
+// The public coroutines are the RPC methods of node_rpc.proto. Runs on the daemon's loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/failure_detector.hpp"
+#include "daemon/manager/session_items.hpp"
+#include "daemon/transport/call.hpp"
+
+namespace skep::manager {
+
+class Dispatcher {
+ public:
+  // The references must stay valid until `alive` expires.
+  Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roster, model::IdSource& ids,
+             LocalNode local, Alive alive);
+  Dispatcher(const Dispatcher&) = delete;
+  Dispatcher& operator=(const Dispatcher&) = delete;
+
+  // Replaces the node's session, marks the node ready, and streams its row.
+  asio::awaitable<Status> session(transport::Caller caller, std::string payload,
+                                  transport::ItemSink& sink);
+  // Streams the node's tasks and endpoints: the full state, then differences.
+  asio::awaitable<Status> assignments(transport::Caller caller, std::string payload,
+                                      transport::ItemSink& sink);
+  // Renews the node's lease.
+  asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
+  // Commits task status, or takes the answer to a network check.
+  asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
+  // Extends the lease of a node whose daemon restarts.
+  asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
+  // Marks the node down.
+  asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
+
+  // The node's current session, or null.
+  std::shared_ptr<Session> find_session(model::NodeId node) const;
+
+  // Call when this manager becomes the leader.
+  void start() { detector_.start(); }
+  // Ends all sessions with this reason and drops all leases. start() may follow.
+  void stop(const std::string& why);
+  // Wakes the sessions that a committed transaction concerns.
+  void on_applied(const store::Applied& applied);
+  // Sends every node the list of managers again.
+  void on_managers_changed();
+
+ private:
+  Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
+                                              const std::string& session);
+  void end_session(model::NodeId node, std::string why);
+  void on_node_changed(const store::Replaced<model::Node>& change);
+
+  asio::io_context& loop_;
+  Queue& queue_;
+  model::IdSource& ids_;
+  LocalNode local_;
+  SessionItems items_;
+  FailureDetector detector_;
+  std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
+  std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
+  Alive alive_;
+};
+
+}  // namespace skep::manager

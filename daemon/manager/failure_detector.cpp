@@ -1,0 +1,72 @@
+// One timer, set to the earliest expiry. Heartbeats don't move it: it may fire with nothing to do.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/failure_detector.hpp"
+
+#include <algorithm>
+
+#include "core/planner/requests.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::manager {
+
+FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired on_expired,
+                                 Alive alive)
+    : queue_(queue), on_expired_(std::move(on_expired)), timer_(loop), alive_(std::move(alive)) {}
+
+void FailureDetector::start() {
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (cluster) leases_.set_beat(cluster->spec.heartbeat_period);
+  // Nothing is known of beats before this moment: every live node gets one full lease, and a daemon
+  // that is being restarted as long as it was promised.
+  queue_.store().each_node([&](const store::Row<model::Node>& node) {
+    if (node->status.state != model::NodeState::ready) return;
+    const std::chrono::nanoseconds away = node->status.away_until - queue_.now();
+    leases_.renew(node->id, base::mono_now(),
+                  std::clamp(away, std::chrono::nanoseconds(0), kAwayMax));
+  });
+  arm_timer();
+}
+
+void FailureDetector::stop() {
+  leases_ = dispatcher::Leases(model::ClusterSpec{}.heartbeat_period);
+  timer_.cancel();
+}
+
+void FailureDetector::grant(model::NodeId node) {
+  leases_.forget(node);  // a long one that an `away` granted has served its purpose
+  leases_.renew(node, base::mono_now());
+  arm_timer();
+}
+
+void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
+  leases_.renew(node, base::mono_now(), keep);
+}
+
+void FailureDetector::arm_timer() {
+  const std::optional<dispatcher::Instant> next = leases_.next_expiry();
+  if (!next || alive_.expired()) return;
+  timer_.expires_after(std::max(*next - base::mono_now(), std::chrono::nanoseconds(0)));
+  timer_.async_wait([this, alive = alive_](const boost::system::error_code& error) {
+    if (!error && !alive.expired()) expire_leases();
+  });
+}
+
+void FailureDetector::expire_leases() {
+  if (!queue_.leading()) return;  // whoever leads next grants leases anew
+  for (const model::NodeId node : leases_.expire(base::mono_now())) {
+    base::log_warning("manager", "node " + node.str() + " is silent: its lease has run out");
+    on_expired_(node);
+    const store::Row<model::Node> row = queue_.store().node(node);
+    if (!row || row->status.state == model::NodeState::down) continue;
+    queue_.post([node](store::Draft& draft) {
+      planner::node_down(draft, node, "heartbeat failure");
+      return Status{};
+    });
+    // Until it is committed that the node is down, it is looked at again.
+    leases_.renew(node, base::mono_now());
+  }
+  arm_timer();
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,52 @@
+// Declares a node down when its lease expires.
+//
+// core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the
+// verdict to the node's row. Leases aren't replicated: a new leader grants every ready node a new one.
+//
+// Runs on the daemon's loop, and acts only on the leader.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/steady_timer.hpp>
+#include <functional>
+
+#include "core/dispatcher/leases.hpp"
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/queue.hpp"
+
+namespace skep::manager {
+
+// How long a node may ask to be counted as alive without beats.
+inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
+
+class FailureDetector {
+ public:
+  using OnExpired = std::function<void(model::NodeId)>;
+
+  // `queue` must stay valid until `alive` expires.
+  FailureDetector(asio::io_context& loop, Queue& queue, OnExpired on_expired, Alive alive);
+
+  // Call when this manager becomes the leader.
+  void start();
+  // Drops all leases.
+  void stop();
+
+  // Replaces the node's lease with one of the normal length.
+  void grant(model::NodeId node);
+  // Extends the node's lease by the normal length, or by `keep` if that is longer.
+  void renew(model::NodeId node, std::chrono::nanoseconds keep = {});
+  void forget(model::NodeId node) { leases_.forget(node); }
+  void set_heartbeat_period(std::chrono::nanoseconds period) { leases_.set_beat(period); }
+
+ private:
+  void arm_timer();
+  void expire_leases();
+
+  Queue& queue_;
+  OnExpired on_expired_;
+  dispatcher::Leases leases_{model::ClusterSpec{}.heartbeat_period};
+  asio::steady_timer timer_;
+  Alive alive_;
+};
+
+}  // namespace skep::manager

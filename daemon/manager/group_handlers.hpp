@@ -1,0 +1,49 @@
+// The RPC methods of the manager group: raft messages, writes and reads, joining and listing it.
+//
+// Each method takes and gives the serialised messages of node_rpc.proto. The class keeps no state.
+// Runs on the daemon's loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "daemon/manager/leader_client.hpp"
+#include "daemon/manager/network_check.hpp"
+
+namespace skep::manager {
+
+class GroupHandlers {
+ public:
+  // The references must stay valid until `alive` expires.
+  GroupHandlers(Queue& queue, const Roster& roster, Peers& peers, LeaderClient& leader,
+                NetworkChecker& checker, Alive alive)
+      : queue_(queue),
+        roster_(roster),
+        peers_(peers),
+        leader_(leader),
+        checker_(checker),
+        alive_(std::move(alive)) {}
+
+  // Raft and Snapshot: passes a batch of messages to raft.
+  Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
+  // A write or network check that a follower sends to the leader. It isn't forwarded again.
+  asio::awaitable<Result<std::string>> forward(transport::Caller caller, std::string payload);
+  // A write that is sent to any manager.
+  asio::awaitable<Result<std::string>> write(transport::Caller caller, std::string payload);
+  // A linearizable read of one config.
+  asio::awaitable<Result<std::string>> get_config(transport::Caller caller, std::string payload);
+  // Gives the calling node a raft id.
+  asio::awaitable<Result<std::string>> join_raft(transport::Caller caller, std::string payload);
+  // Lists the managers. Workers may call this too.
+  asio::awaitable<Result<std::string>> managers(transport::Caller caller, std::string payload);
+
+ private:
+  Queue& queue_;
+  const Roster& roster_;
+  Peers& peers_;
+  LeaderClient& leader_;
+  NetworkChecker& checker_;
+  Alive alive_;
+};
+
+}  // namespace skep::manager

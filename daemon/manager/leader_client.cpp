@@ -1,0 +1,176 @@
+// Retry loops that pause between attempts, unless the leader has changed.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/leader_client.hpp"
+
+#include "core/model/codec/common.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::manager {
+namespace {
+
+using identity::Method;
+using std::chrono::milliseconds;
+
+// How long a caller waits for a leader who does what he asked, elections included.
+constexpr milliseconds kWriteLimit{20'000};
+constexpr milliseconds kForwardDeadline{10'000};
+// How long anybody waits while nobody is known to lead.
+constexpr milliseconds kLeaderLimit{5'000};
+constexpr milliseconds kRetryPause{100};
+
+Error no_leader() {
+  return {ErrorKind::unavailable,
+          "The swarm does not have a leader. It's possible that too few managers are online. Make "
+          "sure more than half of the managers are online."};
+}
+
+}  // namespace
+
+LeaderClient::LeaderClient(asio::io_context& loop, Queue& queue, const Roster& roster,
+                           const Peers& peers, model::IdSource& ids,
+                           transport::NodeCredentials credentials, Alive alive)
+    : queue_(queue),
+      roster_(roster),
+      peers_(peers),
+      ids_(ids),
+      forwarder_(std::make_shared<Forwarder>(loop.get_executor(), std::move(credentials))),
+      leader_changed_(loop.get_executor()),
+      alive_(std::move(alive)) {}
+
+asio::awaitable<Result<std::string>> LeaderClient::write(Write write) {
+  return this->write(std::move(write), model::RequestId{ids_.next()});
+}
+
+asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::RequestId id) {
+  const auto end = base::mono_now() + kWriteLimit;
+  const Alive alive = alive_;
+  Error last = no_leader();
+  auto led = base::mono_now();
+  while (!alive.expired()) {
+    const uint64_t seen = leader_changes_;
+    Result<std::string> outcome = fail(no_leader());
+    const std::string address = roster_.leader_address();
+    if (queue_.leading()) {
+      outcome = co_await perform_here(write, id);
+    } else if (!address.empty()) {
+      outcome = co_await perform_there(address, write, id);
+    }
+    if (outcome) co_return outcome;
+    if (alive.expired() && outcome.error().kind == ErrorKind::unknown_outcome) co_return outcome;
+    if (alive.expired()) break;
+    // An election takes a second or two; who has seen none for longer is cut off with this manager.
+    if (queue_.leading() || !address.empty()) led = base::mono_now();
+    const ErrorKind kind = outcome.error().kind;
+    // These alone may be another leader's to decide; the request id makes repeating safe.
+    if (kind != ErrorKind::unavailable && kind != ErrorKind::unknown_outcome) {
+      // A refusal that judged nothing does not take back that it may have been done.
+      const bool unjudged = kind == ErrorKind::exhausted || kind == ErrorKind::internal;
+      if (unjudged && last.kind == ErrorKind::unknown_outcome) co_return fail(last);
+      co_return outcome;
+    }
+    if (last.kind != ErrorKind::unknown_outcome) last = outcome.error();
+    if (base::mono_now() >= end || base::mono_now() - led >= kLeaderLimit) co_return fail(last);
+    if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
+  }
+  // Whoever was told so by a leader whose disk failed must not hear that nothing happened.
+  if (last.kind == ErrorKind::unknown_outcome) co_return fail(last);
+  co_return manager_stopping();
+}
+
+asio::awaitable<Status> LeaderClient::fresh() {
+  const auto end = base::mono_now() + kLeaderLimit;
+  const Alive alive = alive_;
+  while (!alive.expired()) {
+    const uint64_t seen = leader_changes_;
+    const Status read = co_await queue_.member().read();
+    if (read || read.error().kind == ErrorKind::cancelled) co_return read;
+    if (alive.expired() || base::mono_now() >= end) break;
+    if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
+  }
+  co_return fail(no_leader());
+}
+
+asio::awaitable<void> LeaderClient::finish_election() {
+  // Elected, but not sure yet of what was committed before: that is a matter of one flush, and
+  // sending the asker away would cost him more.
+  const auto end = base::mono_now() + kLeaderLimit;
+  const Alive alive = alive_;
+  while (queue_.member().raft().is_leader() && !queue_.leading() && base::mono_now() < end) {
+    co_await leader_changed_.changed_within(kRetryPause);
+    if (alive.expired()) co_return;
+  }
+}
+
+asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id) {
+  // What was done already is told so, however little could be done now.
+  if (const auto before = queue_.store().answered(id)) co_return before->outcome;
+  // What nodes report goes on: a cluster that no longer knows what runs would be worse off.
+  if (const auto& full = queue_.member().read_only()) co_return fail(*full);
+  Queue::Asked request = [this, write = std::move(write)](store::Draft& draft) {
+    GroupFacts facts;
+    facts.configuration = queue_.member().raft().configuration();
+    facts.reachable = [this](raft::RaftId member) {
+      return member == queue_.member().raft().self() || peers_.reachable(member);
+    };
+    return perform(write, draft, facts, ids_, queue_.now());
+  };
+  co_return co_await queue_.submit_once(id, std::move(request));
+}
+
+asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::string& address,
+                                                                 const Write& write,
+                                                                 model::RequestId id) {
+  if (!readable_by_all(write, queue_.store())) {
+    // This store may be behind, and the last manager have been upgraded a moment ago.
+    const Alive alive = alive_;
+    SKEP_CO_TRY(co_await fresh());
+    if (alive.expired()) co_return manager_stopping();
+    SKEP_CO_TRY(readable_by_all(write, queue_.store()));
+  }
+  rpc::ForwardRequest request;
+  request.set_request_id(codec::encode_id(id));
+  encode(write, &request);
+  std::string payload = request.SerializeAsString();
+  const auto forwarder = forwarder_;
+  SKEP_CO_TRY_ASSIGN(
+      const std::string answer,
+      co_await forwarder->call(address, Method::forward, std::move(payload), kForwardDeadline));
+  rpc::ForwardReply reply;
+  if (!reply.ParseFromString(answer)) {
+    co_return fail(ErrorKind::internal, "the leader's answer can't be read");
+  }
+  co_return reply.result();
+}
+
+asio::awaitable<Result<std::string>> LeaderClient::forward(std::string payload,
+                                                           milliseconds deadline) {
+  const std::string address = roster_.leader_address();
+  if (address.empty()) co_return fail(ErrorKind::unavailable, "the swarm has no leader");
+  const std::shared_ptr<Forwarder> forwarder = forwarder_;
+  co_return co_await forwarder->call(address, Method::forward, std::move(payload), deadline);
+}
+
+// A call that waits for an earlier leader would wait in vain: one that was cut off says nothing.
+// While nobody is known to lead, the one that was known may still answer.
+void LeaderClient::note_leader() {
+  const raft::Raft& raft = queue_.member().raft();
+  const std::pair present(raft.term(), raft.leader());
+  if (present.second && present != forwarding_to_) {
+    forwarding_to_ = present;
+    forwarder_->abandon("another manager leads");
+  }
+  ++leader_changes_;
+  leader_changed_.notify();
+}
+
+void LeaderClient::set_credentials(transport::NodeCredentials credentials) {
+  forwarder_->set_credentials(std::move(credentials));
+}
+
+void LeaderClient::stop() {
+  forwarder_->stop();
+  leader_changed_.notify();
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,68 @@
+// Takes writes and read barriers to the leader, whichever manager that is.
+//
+// A write goes into the local queue if this manager leads, and is forwarded otherwise. It is retried
+// across elections under the same request id, so it takes effect at most once. If the outcome of one
+// attempt is unknown, a later timeout never claims that nothing was written.
+//
+// Runs on the daemon's loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "daemon/base/async/signal.hpp"
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/forwarder.hpp"
+#include "daemon/manager/roster.hpp"
+#include "daemon/manager/writes.hpp"
+
+namespace skep::manager {
+
+class LeaderClient {
+ public:
+  // The references must stay valid until `alive` expires.
+  LeaderClient(asio::io_context& loop, Queue& queue, const Roster& roster, const Peers& peers,
+               model::IdSource& ids, transport::NodeCredentials credentials, Alive alive);
+
+  // Resolves with the result of perform(). Errors: the write's own; unavailable if there was no
+  // leader in time; unknown_outcome if it may have been committed.
+  asio::awaitable<Result<std::string>> write(Write write);
+  // The same under an id of the asker's making: asked again, it does nothing twice.
+  asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);
+  // Resolves when the store is as fresh as the moment of asking. Errors: unavailable.
+  asio::awaitable<Status> fresh();
+
+  // If this manager was just elected, waits a bounded time until its queue accepts writes.
+  asio::awaitable<void> finish_election();
+  // One attempt at a write on this manager. Errors: as write(); unavailable on a follower.
+  asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id);
+  // One Forward call to the leader. Errors: unavailable if no other manager is known to lead;
+  // those of Forwarder::call().
+  asio::awaitable<Result<std::string>> forward(std::string payload,
+                                               std::chrono::milliseconds deadline);
+
+  // Call when raft's leader may have changed: pending requests are retried at once.
+  void note_leader();
+  // Applies to new connections.
+  void set_credentials(transport::NodeCredentials credentials);
+  // Ends all pending requests. Requires: `alive` has expired.
+  void stop();
+
+ private:
+  asio::awaitable<Result<std::string>> perform_there(const std::string& address, const Write& write,
+                                                     model::RequestId id);
+
+  Queue& queue_;
+  const Roster& roster_;
+  const Peers& peers_;
+  model::IdSource& ids_;
+  std::shared_ptr<Forwarder> forwarder_;
+  std::pair<raft::Term, raft::RaftId> forwarding_to_;  // whom forwarded calls are meant for
+  async::Signal leader_changed_;
+  uint64_t leader_changes_ = 0;  // reveals a change that happened during an attempt
+  Alive alive_;
+};
+
+}  // namespace skep::manager

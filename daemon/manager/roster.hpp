@@ -1,0 +1,40 @@
+// The managers according to the node rows: which node has which raft id, and which one leads.
+//
+// This is a cache that its owner refreshes when such a row changes. It doesn't say who votes: that
+// is in raft's configuration.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "daemon/manager/peers.hpp"
+#include "daemon/manager/queue.hpp"
+
+namespace skep::manager {
+
+class Roster {
+ public:
+  // Empty until refresh(). `queue` must outlive the roster.
+  Roster(const Queue& queue, model::NodeId self) : queue_(queue), self_(self) {}
+
+  // Reads all node rows again.
+  void refresh();
+
+  // The node with this raft id; none if no row has it.
+  model::NodeId node_of(raft::RaftId member) const;
+  // All managers but this one.
+  const std::map<raft::RaftId, PeerPlace>& peers() const { return peers_; }
+  // The leader's node; none if it is unknown.
+  model::NodeId leader() const;
+  // The leader's host:port; empty if it is unknown or is this manager.
+  std::string leader_address() const;
+
+ private:
+  const Queue& queue_;
+  model::NodeId self_;
+  std::map<raft::RaftId, model::NodeId> nodes_;
+  std::map<raft::RaftId, PeerPlace> peers_;
+};
+
+}  // namespace skep::manager

@@ -1,0 +1,20 @@
+// Which object serves which method of the node RPC.
+//
+// Who may call a method is in core/identity/access.hpp; the server checks that before a handler runs.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/manager/calls.hpp"
+#include "daemon/transport/rpc_server.hpp"
+
+namespace skep::manager {
+
+class CertificateAuthority;
+class Dispatcher;
+class GroupHandlers;
+
+// Registers all methods. Once `alive` has expired, calls fail without touching these objects.
+void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
+                Dispatcher& dispatcher, GroupHandlers& group, const Alive& alive);
+
+}  // namespace skep::manager

@@ -1,0 +1,88 @@
+// An absent field means "unchanged" to the node (see SessionItem in node_rpc.proto).
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/session_items.hpp"
+
+#include <algorithm>
+
+#include "core/identity/rotation.hpp"
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/common.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::manager {
+namespace {
+
+// Of a rotation's renewals: so much for each node, and no more than that in all.
+constexpr std::chrono::milliseconds kRenewalSpread{10};
+constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
+
+}  // namespace
+
+std::string SessionItems::next(Session& session, size_t session_count) const {
+  session.row_dirty = false;
+  rpc::SessionItem item;
+  item.set_session(session.id);
+  item.set_network_check(session.checks_asked);
+  item.set_generation(queue_.member().identity().generation.value);
+  if (const store::Row<model::Node> node = queue_.store().node(session.node)) {
+    codec::encode(*node, item.mutable_node());
+  }
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (std::exchange(session.first_item, false) && cluster) {
+    const auto beat =
+        std::chrono::duration_cast<std::chrono::milliseconds>(cluster->spec.heartbeat_period);
+    item.set_heartbeat_ms(static_cast<uint32_t>(beat.count()));
+  }
+  if (std::exchange(session.managers_dirty, false)) add_managers(&item, session.node);
+  add_trust(&item, session, session_count);
+  return item.SerializeAsString();
+}
+
+std::string SessionItems::redirect(model::NodeId node) const {
+  rpc::SessionItem item;
+  item.set_elsewhere(true);
+  item.set_generation(queue_.member().identity().generation.value);
+  if (roster_.leader()) add_managers(&item, node);
+  return item.SerializeAsString();
+}
+
+// All managers, the leader first. A manager's own node is told how to reach it without a network.
+void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) const {
+  item->set_has_managers(true);
+  const model::NodeId leads = roster_.leader();
+  const auto add = [&](const store::Row<model::Node>& row) {
+    const bool own = row->id == node && row->id == local_.id;
+    rpc::Manager* out = item->add_managers();
+    out->set_node(codec::id_bytes(row->id.bits));
+    out->set_address(own ? local_.own_address : row->manager->address);
+  };
+  const store::Row<model::Node> first = leads ? queue_.store().node(leads) : nullptr;
+  if (first && first->manager) add(first);
+  queue_.store().each_node([&](const store::Row<model::Node>& row) {
+    if (row->manager && row->id != leads) add(row);
+  });
+}
+
+// All nodes hear of a new root at once; their renewals are spread, or the handshakes and signatures
+// would hold up everything else.
+void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) const {
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster) return;
+  const std::string roots = identity::trusted_roots(*cluster);
+  const std::string& wanted = identity::wanted_root(*cluster);
+  if (session.told_roots == roots && session.told_wanted == wanted) return;
+  const Result<model::Issuer> issuer = transport::issuer_info(wanted);
+  if (!issuer) {
+    base::log_error("manager", "the cluster's root can't be read: " + issuer.error().message);
+    return;
+  }
+  item->set_roots_pem(roots);
+  codec::encode(*issuer, item->mutable_wanted_issuer());
+  const std::chrono::milliseconds within = kRenewalSpread * session_count;
+  item->set_renew_within_ms(static_cast<uint32_t>(std::min(within, kRenewalSpreadMax).count()));
+  session.told_roots = roots;
+  session.told_wanted = wanted;
+}
+
+}  // namespace skep::manager
