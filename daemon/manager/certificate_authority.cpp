@@ -39,6 +39,17 @@ asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::C
   co_return reply.SerializeAsString();
 }
 
+// Callers without a valid token must not use up the joiners' permits. They can't be refused outright
+// either: the token may be newer than this manager's store. So they have a bucket of their own.
+Status CertificateAuthority::take_join_permit(const std::string& token) {
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  const bool valid =
+      cluster && identity::role_of_token(token, cluster->worker_token, cluster->manager_token);
+  transport::PermitBucket& permits = valid ? valid_tokens_ : unknown_tokens_;
+  if (permits.take(std::chrono::steady_clock::now())) return {};
+  return fail(ErrorKind::unavailable, "too many machines ask for certificates at once");
+}
+
 Result<std::string> CertificateAuthority::sign(std::string_view csr, model::NodeId node,
                                                model::NodeRole role) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
@@ -54,6 +65,7 @@ Result<std::string> CertificateAuthority::sign(std::string_view csr, model::Node
 asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(transport::Caller,
                                                                              std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::IssueCertificateRequest>(payload));
+  SKEP_CO_TRY(take_join_permit(request.token()));
   const Alive alive = alive_;
   // A token that was rotated elsewhere must not pass here.
   SKEP_CO_TRY(co_await leader_.fresh());

@@ -14,6 +14,7 @@
 
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/leader_client.hpp"
+#include "daemon/transport/rate_limit.hpp"
 
 namespace skep::manager {
 
@@ -36,6 +37,10 @@ class CertificateAuthority {
                                                          std::string payload);
 
  private:
+  // For all joiners together. Each costs a round to the quorum, a signature and a write.
+  static constexpr transport::Rate kJoinRate{.per_second = 20, .burst = 40};
+
+  Status take_join_permit(const std::string& token);
   Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
 
   Queue& queue_;
@@ -44,6 +49,8 @@ class CertificateAuthority {
   // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;
+  transport::PermitBucket valid_tokens_{kJoinRate};
+  transport::PermitBucket unknown_tokens_{kJoinRate};
   Alive alive_;
 };
 

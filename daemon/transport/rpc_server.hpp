@@ -2,7 +2,7 @@
 //
 // Accepts TLS connections, learns from the certificate who is there, and hands each request to the
 // handler of its method, after it has checked, in this order: protocol version, cluster, method,
-// removal, access table, size, rate. A handler therefore never sees a caller that may not call it.
+// removal, access table, size. A handler therefore never sees a caller that may not call it.
 // A method without a handler answers "unimplemented".
 //
 // Everything on the loop of the executor; no thread of its own.
@@ -26,7 +26,6 @@ struct ServerOptions {
   // True: this node was removed and its certificate is refused. Asked at each request.
   std::function<bool(model::NodeId)> removed;
   Log log;
-  Rate issue_certificate = {20, 40};  // IssueCertificate, all callers together
   size_t connections_max = 16'384;
   size_t anonymous_connections_max = 256;  // without a certificate
   std::chrono::milliseconds handshake_timeout{10'000};

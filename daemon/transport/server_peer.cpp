@@ -207,10 +207,6 @@ Status ServerPeer::admit(const rpc::Request& request) {
     return fail(ErrorKind::unavailable,
                 std::to_string(calls_max) + " calls run on this connection already");
   }
-  if (method->method == Method::issue_certificate &&
-      !room_->issue.take(std::chrono::steady_clock::now())) {
-    return fail(ErrorKind::unavailable, "too many machines ask for certificates at once");
-  }
   if (!room_->unary.contains(method->method) && !room_->prompt.contains(method->method) &&
       !room_->streams.contains(method->method)) {
     return fail(ErrorKind::unimplemented, name + " isn't built yet");

@@ -18,13 +18,11 @@ namespace skep::transport {
 
 // What all peers of one server share.
 struct ServerRoom {
-  explicit ServerRoom(ServerOptions given)
-      : options(std::move(given)), issue(options.issue_certificate) {}
+  explicit ServerRoom(ServerOptions given) : options(std::move(given)) {}
   ServerOptions options;
   std::map<Method, UnaryHandler> unary;
   std::map<Method, PromptHandler> prompt;
   std::map<Method, StreamHandler> streams;
-  PermitBucket issue;
 };
 
 class ServerPeer : public std::enable_shared_from_this<ServerPeer> {

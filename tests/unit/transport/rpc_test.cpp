@@ -229,22 +229,6 @@ TEST_CASE("a stopping server ends the calls of its clients with that reason") {
   world.settle();
 }
 
-TEST_CASE("machines that ask for certificates too often are told to wait") {
-  World world;
-  ServerOptions options = world.server_options();
-  options.issue_certificate = {0.001, 3};
-  RpcServer server(world.loop.get_executor(), std::move(options));
-  server.handle(Method::issue_certificate, echo);
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, std::nullopt);
-  for (int i = 0; i < 3; ++i) {
-    CHECK(world.run((*client)->call(Method::issue_certificate, "", kLong)));
-  }
-  const auto fourth = world.run((*client)->call(Method::issue_certificate, "", kLong));
-  REQUIRE_FALSE(fourth);
-  CHECK(fourth.error().kind == ErrorKind::unavailable);
-}
-
 TEST_CASE("a port that is taken, or no IP address, is an error that names it") {
   World world;
   RpcServer first(world.loop.get_executor(), world.server_options());
