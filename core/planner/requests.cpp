@@ -203,7 +203,7 @@ Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, mode
   model::Node updated = *node;
   updated.spec = std::move(spec);
   // A manager's certificate comes before its place in the group; losing both goes the other way.
-  if (wanted == NodeRole::manager) updated.role = NodeRole::manager;
+  if (wanted == NodeRole::manager || !updated.manager) updated.role = wanted;
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node"));
   draft.put(updated);
   return {};
@@ -215,6 +215,7 @@ Status demote_node(store::Draft& draft, model::NodeId id) {
   SKEP_TRY(may_be_worker(draft, *node));
   model::Node updated = *node;
   updated.spec.role = NodeRole::worker;
+  if (!updated.manager) updated.role = NodeRole::worker;
   draft.put(std::move(updated));
   return {};
 }

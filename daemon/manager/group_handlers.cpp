@@ -35,6 +35,13 @@ Result<Asked> read_write(const rpc::ForwardRequest& request) {
   return Asked{id, std::move(write)};
 }
 
+// A manager that is being demoted keeps its rights until it has left the raft group.
+Status require_manager(const store::View& view, const transport::Caller& caller) {
+  const store::Row<model::Node> node = view.node(caller.identity->node);
+  if (node && (node->spec.role == model::NodeRole::manager || node->manager)) return {};
+  return fail(ErrorKind::denied, "node " + caller.identity->node.str() + " is no longer a manager");
+}
+
 std::string reply_with(std::string result) {
   rpc::ForwardReply reply;
   reply.set_result(std::move(result));
@@ -65,27 +72,41 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
   return reply.SerializeAsString();
 }
 
-asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller,
+asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller caller,
                                                             std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::ForwardRequest>(payload));
-  if (request.has_network_check())
+  if (request.has_network_check()) {
+    if (queue_.leading()) SKEP_CO_TRY(require_manager(queue_.store(), caller));
     co_return co_await checker_.forwarded_check(request.network_check());
+  }
   SKEP_CO_TRY_ASSIGN(Asked asked, read_write(request));
   const Alive alive = alive_;
   co_await leader_.finish_election();
   if (alive.expired()) co_return manager_stopping();
+  // A follower performs nothing, so it needn't judge the caller. A repeated request gets its stored
+  // answer: it may be the one that demoted the caller.
+  if (queue_.leading() && !queue_.store().answered(asked.id)) {
+    SKEP_CO_TRY(require_manager(queue_.store(), caller));
+  }
   SKEP_CO_TRY_ASSIGN(std::string result,
                      co_await leader_.perform_here(std::move(asked.write), asked.id));
   co_return reply_with(std::move(result));
 }
 
-asio::awaitable<Result<std::string>> GroupHandlers::write(transport::Caller, std::string payload) {
+asio::awaitable<Result<std::string>> GroupHandlers::write(transport::Caller caller,
+                                                          std::string payload) {
   SKEP_CO_TRY_ASSIGN(Asked asked, parse_request<rpc::ForwardRequest>(payload).and_then(read_write));
+  if (!queue_.leading()) {
+    const Alive alive = alive_;
+    SKEP_CO_TRY(co_await leader_.fresh());
+    if (alive.expired()) co_return manager_stopping();
+  }
+  SKEP_CO_TRY(require_manager(queue_.store(), caller));
   SKEP_CO_TRY_ASSIGN(std::string result, co_await leader_.write(std::move(asked.write), asked.id));
   co_return reply_with(std::move(result));
 }
 
-asio::awaitable<Result<std::string>> GroupHandlers::get_config(transport::Caller,
+asio::awaitable<Result<std::string>> GroupHandlers::get_config(transport::Caller caller,
                                                                std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::GetConfigRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const auto id,
@@ -93,6 +114,7 @@ asio::awaitable<Result<std::string>> GroupHandlers::get_config(transport::Caller
   const Alive alive = alive_;
   SKEP_CO_TRY(co_await leader_.fresh());
   if (alive.expired()) co_return manager_stopping();
+  SKEP_CO_TRY(require_manager(queue_.store(), caller));
   const store::Row<model::Config> config = queue_.store().config(id);
   if (!config) co_return fail(ErrorKind::not_found, "config " + id.str() + " not found");
   rpc::GetConfigReply reply;
