@@ -12,6 +12,8 @@ namespace {
 constexpr uint32_t kSmall = 4 * 1024;         // ids and numbers
 constexpr uint32_t kCertificate = 64 * 1024;  // PEM texts, with room for a bundle of roots
 constexpr uint32_t kLarge = 4 * 1024 * 1024;  // whatever a node has
+// A node's description (32 KiB) and its trust (64 KiB).
+constexpr uint32_t kSessionRequest = 128 * 1024;
 // A piece of a snapshot and what stands around it, the group's members among that.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
 
@@ -22,7 +24,7 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::get_root, "GetRoot", Access::anyone, kSmall, kCertificate},
       {Method::issue_certificate, "IssueCertificate", Access::anyone, kCertificate, kCertificate},
       {Method::certificate_status, "CertificateStatus", Access::anyone, kSmall, kCertificate},
-      {Method::session, "Session", Access::worker, kLarge, kLarge},
+      {Method::session, "Session", Access::worker, kSessionRequest, kLarge},
       {Method::heartbeat, "Heartbeat", Access::worker, kCertificate, kSmall},
       {Method::assignments, "Assignments", Access::worker, kSmall, kLarge},
       {Method::status, "Status", Access::worker, kLarge, kSmall},

@@ -122,6 +122,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::RenewCertificateRequest>(payload));
   const store::Row<model::Node> node = queue_.store().node(caller.identity->node);
   if (!node) co_return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
+  SKEP_CO_TRY(limits_.admit(node->id, NodeLimits::Call::renewal));
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node->id, node->role));
   SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
   const Alive alive = alive_;

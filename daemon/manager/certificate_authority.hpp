@@ -14,6 +14,7 @@
 
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/leader_client.hpp"
+#include "daemon/manager/node_limits.hpp"
 #include "daemon/transport/rate_limit.hpp"
 
 namespace skep::manager {
@@ -21,8 +22,9 @@ namespace skep::manager {
 class CertificateAuthority {
  public:
   // The references must stay valid until `alive` expires.
-  CertificateAuthority(Queue& queue, LeaderClient& leader, model::IdSource& ids, Alive alive)
-      : queue_(queue), leader_(leader), ids_(ids), alive_(std::move(alive)) {}
+  CertificateAuthority(Queue& queue, LeaderClient& leader, NodeLimits& limits, model::IdSource& ids,
+                       Alive alive)
+      : queue_(queue), leader_(leader), limits_(limits), ids_(ids), alive_(std::move(alive)) {}
 
   // The root certificate, which a joiner checks against its token.
   asio::awaitable<Result<std::string>> get_root(transport::Caller caller, std::string payload);
@@ -45,6 +47,7 @@ class CertificateAuthority {
 
   Queue& queue_;
   LeaderClient& leader_;
+  NodeLimits& limits_;
   model::IdSource& ids_;
   // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
   std::map<model::NodeId, std::string> issued_;

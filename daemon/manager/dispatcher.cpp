@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
@@ -25,12 +26,52 @@ bool changes_trust(const store::Replaced<model::Cluster>& change) {
          change.before->root_rotation != change.after->root_rotation;
 }
 
+Result<model::NodeDescription> read_description(const rpc::SessionRequest& request) {
+  const size_t bytes = request.description().ByteSizeLong();
+  if (bytes <= kDescriptionBytesMax) return codec::decode(request.description());
+  return fail(ErrorKind::too_large, "this node's description (engine labels, drivers) has " +
+                                        std::to_string(bytes) + " bytes; the limit is " +
+                                        std::to_string(kDescriptionBytesMax));
+}
+
+// The session keeps the report, so an oversized one is replaced by a single finding.
+Result<netcheck::NodeReport> read_network_report(const rpc::StatusRequest& request) {
+  if (request.network_report().ByteSizeLong() <= kNetworkReportBytesMax) {
+    return transport::decode_report(request.network_report());
+  }
+  netcheck::NodeReport report;
+  report.findings.push_back({"", "too much to list: see this node's log"});
+  return report;
+}
+
+// Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
+Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest& request,
+                                                        model::NodeId node) {
+  if (request.updates_size() > kStatusUpdatesMax) {
+    return fail(ErrorKind::too_large, "too many status updates in one call");
+  }
+  std::vector<planner::StatusReport> reports;
+  bool logged = false;
+  for (const rpc::TaskStatusUpdate& update : request.updates()) {
+    const auto task = codec::decode_id<model::TaskId>(update.task(), "task");
+    Result<model::TaskStatus> observed = codec::decode(update.status());
+    if (task && observed) {
+      reports.push_back({*task, std::move(*observed)});
+    } else if (!std::exchange(logged, true)) {
+      base::log_warning("manager", "a report of node " + node.str() + " is left out: " +
+                                       (task ? observed.error() : task.error()).message);
+    }
+  }
+  return reports;
+}
+
 }  // namespace
 
 Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roster,
-                       model::IdSource& ids, LocalNode local, Alive alive)
+                       NodeLimits& limits, model::IdSource& ids, LocalNode local, Alive alive)
     : loop_(loop),
       queue_(queue),
+      limits_(limits),
       ids_(ids),
       local_(std::move(local)),
       items_(queue, roster, local_),
@@ -42,14 +83,14 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
 asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
                                             transport::ItemSink& sink) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
-  SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
-                     codec::decode(request.description()));
+  SKEP_CO_TRY_ASSIGN(const model::NodeDescription description, read_description(request));
   const model::NodeTrust trust = codec::decode(request.trust());
   if (!queue_.leading()) {
     SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
     co_return fail(ErrorKind::unavailable, "this manager does not lead");
   }
   const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));
   auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
   session->checks_networks = request.checks_networks();
   end_session(node, "a newer session of this node has begun");
@@ -90,6 +131,7 @@ asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::s
                                                 transport::ItemSink& sink) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AssignmentsRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  SKEP_CO_TRY(limits_.admit(session->node, NodeLimits::Call::assignments));
   session->feed = AssignmentFeed(session->node);  // a stream opened anew begins with the full state
   if (!endpoints_) endpoints_.emplace(queue_.store());
   while (!session->ended && !sink.closed()) {
@@ -112,6 +154,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
   detector_.renew(caller.identity->node);
   if (request.has_trust()) {
     const model::NodeId node = caller.identity->node;
+    SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
     const model::NodeTrust trust = codec::decode(request.trust());
     Queue::Request note = [=](store::Draft& draft) {
       return planner::node_trusts(draft, node, trust);
@@ -130,28 +173,23 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
 
 asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller,
                                                         std::string payload) {
+  const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY_ASSIGN(const auto delay, limits_.status_delay(node, payload.size()));
+  if (delay.count() > 0) {
+    const Alive alive = alive_;
+    asio::steady_timer timer(loop_, delay);
+    co_await timer.async_wait(asio::use_awaitable);
+    if (alive.expired()) co_return manager_stopping();
+  }
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   if (request.network_check() > session->checks_answered) {
-    SKEP_CO_TRY_ASSIGN(session->network_report, transport::decode_report(request.network_report()));
+    SKEP_CO_TRY_ASSIGN(session->network_report, read_network_report(request));
     session->checks_answered = std::min(request.network_check(), session->checks_asked);
     session->check_signal.notify();
   }
   if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
-  std::vector<planner::StatusReport> reports;
-  for (const rpc::TaskStatusUpdate& update : request.updates()) {
-    const auto task = codec::decode_id<model::TaskId>(update.task(), "task");
-    Result<model::TaskStatus> observed = codec::decode(update.status());
-    if (task && observed) {
-      reports.push_back({*task, std::move(*observed)});
-      continue;
-    }
-    // A node that repeats what can't be read must not keep its other tasks' news from arriving.
-    base::log_warning("manager",
-                      "a report of node " + caller.identity->node.str() +
-                          " is left out: " + (task ? observed.error() : task.error()).message);
-  }
-  const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports, read_reports(request, node));
   Queue::Request report = [this, node, reports = std::move(reports)](store::Draft& draft) {
     planner::report_status(draft, node, reports, queue_.now());
     return Status{};
@@ -167,6 +205,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   const std::chrono::nanoseconds asked = std::chrono::milliseconds(request.keep_ms());
   const std::chrono::nanoseconds keep = std::min(asked, kAwayMax);
   const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   detector_.renew(node, keep);
   // The next leader is to know it too: it may be this very daemon that stops.
   Queue::Request note = [this, node, keep](store::Draft& draft) {
@@ -179,6 +218,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
 
 asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller, std::string) {
   const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   base::log_info("manager", "node " + node.str() + " leaves the cluster");
   Queue::Request down = [node](store::Draft& draft) {
     planner::node_down(draft, node, "node left the cluster");

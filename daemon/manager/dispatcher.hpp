@@ -15,6 +15,7 @@
 
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/failure_detector.hpp"
+#include "daemon/manager/node_limits.hpp"
 #include "daemon/manager/session_items.hpp"
 #include "daemon/transport/call.hpp"
 
@@ -23,8 +24,8 @@ namespace skep::manager {
 class Dispatcher {
  public:
   // The references must stay valid until `alive` expires.
-  Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roster, model::IdSource& ids,
-             LocalNode local, Alive alive);
+  Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roster, NodeLimits& limits,
+             model::IdSource& ids, LocalNode local, Alive alive);
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
 
@@ -63,6 +64,7 @@ class Dispatcher {
 
   asio::io_context& loop_;
   Queue& queue_;
+  NodeLimits& limits_;
   model::IdSource& ids_;
   LocalNode local_;
   SessionItems items_;

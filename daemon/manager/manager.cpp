@@ -168,8 +168,8 @@ void Manager::build_components(asio::io_context& loop) {
   members_ = std::make_unique<Members>(loop, *queue_, std::move(reach));
   leader_ = std::make_unique<LeaderClient>(loop, *queue_, *roster_, *peers_, ids_,
                                            options_.credentials, alive_);
-  authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, ids_, alive_);
-  dispatcher_ = std::make_unique<Dispatcher>(loop, *queue_, *roster_, ids_, local, alive_);
+  authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, limits_, ids_, alive_);
+  dispatcher_ = std::make_unique<Dispatcher>(loop, *queue_, *roster_, limits_, ids_, local, alive_);
   checker_ = std::make_unique<NetworkChecker>(*queue_, *dispatcher_, *leader_, alive_);
   group_ = std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *checker_, alive_);
   add_routes(*server_, *authority_, *dispatcher_, *group_, alive_);
@@ -295,6 +295,7 @@ void Manager::on_applied(const store::Applied& applied) {
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       members_changed = members_changed || concerns_members(*node);
       if (!node->after) {
+        limits_.forget(node->before->id);
         server_->disconnect(node->before->id, "this node was removed from the cluster");
       }
     }

@@ -10,6 +10,7 @@
 //   LeaderClient           writes and fresh reads, across elections
 //   CertificateAuthority   certificates for joining and renewing nodes
 //   Dispatcher             the nodes' sessions; its FailureDetector declares nodes down
+//   NodeLimits             how often each node may call those two
 //   NetworkChecker         `skep net check`
 //   GroupHandlers          calls from other managers
 //
@@ -26,6 +27,7 @@
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/control.hpp"
+#include "daemon/manager/node_limits.hpp"
 #include "daemon/manager/queue.hpp"
 #include "daemon/manager/writes.hpp"
 #include "daemon/transport/rpc_server.hpp"
@@ -145,6 +147,7 @@ class Manager {
   ManagerOptions options_;
   EventSink events_;
   base::RandomIds ids_;
+  NodeLimits limits_;
   // In this order: each needs the ones before it.
   std::unique_ptr<Peers> peers_;
   std::unique_ptr<Queue> queue_;

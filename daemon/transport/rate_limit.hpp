@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 
 namespace skep::transport {
 
@@ -17,18 +18,25 @@ struct Rate {
 class PermitBucket {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
+  using Duration = std::chrono::nanoseconds;
   explicit PermitBucket(Rate rate) : rate_(rate), permits_(rate.burst) {}
 
   // False: too often.
-  bool take(TimePoint now) {
+  bool take(TimePoint now) { return reserve(now, 1, Duration(0)).has_value(); }
+
+  // Takes `count` permits, borrowing from the future if needed, and gives the time to wait for them.
+  // Takes nothing and gives nullopt if that would be longer than `wait_max`.
+  std::optional<Duration> reserve(TimePoint now, double count, Duration wait_max) {
     if (last_ != TimePoint()) {
       const std::chrono::duration<double> passed = now - last_;
       permits_ = std::min(rate_.burst, permits_ + passed.count() * rate_.per_second);
     }
     last_ = now;
-    if (permits_ < 1) return false;
-    permits_ -= 1;
-    return true;
+    const std::chrono::duration<double> wait(
+        count > permits_ ? (count - permits_) / rate_.per_second : 0);
+    if (wait > wait_max) return std::nullopt;
+    permits_ -= count;
+    return std::chrono::ceil<Duration>(wait);
   }
 
  private:

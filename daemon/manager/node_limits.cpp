@@ -1,0 +1,45 @@
+// The rates, and why an agent stays below them.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/node_limits.hpp"
+
+namespace skep::manager {
+namespace {
+
+// An agent retries at least once a second, so a refused one gets in before its 3 s lease expires.
+constexpr transport::Rate kNodeCallRate{.per_second = 2, .burst = 20};
+// An agent renews once for each change of role or root, and backs off after a failure.
+constexpr transport::Rate kNodeRenewalRate{.per_second = 0.5, .burst = 10};
+// A status call costs one permit, and one more for each kStatusPermitBytes: 800 KiB a second.
+constexpr transport::Rate kStatusRate{.per_second = 100, .burst = 600};
+constexpr size_t kStatusPermitBytes = 8 * 1024;
+// Enough for the largest call (4 MiB), and below the agent's deadline of 10 s.
+constexpr std::chrono::seconds kStatusDelayMax{6};
+
+tl::unexpected<Error> over_rate_limit() {
+  return fail(ErrorKind::unavailable, "this node calls too often; try again later");
+}
+
+}  // namespace
+
+Status NodeLimits::admit(model::NodeId node, Call call, TimePoint now) {
+  const transport::Rate rate = call == Call::renewal ? kNodeRenewalRate : kNodeCallRate;
+  transport::PermitBucket& bucket = calls_[node].try_emplace(call, rate).first->second;
+  if (!bucket.take(now)) return over_rate_limit();
+  return {};
+}
+
+Result<std::chrono::nanoseconds> NodeLimits::status_delay(model::NodeId node, size_t bytes,
+                                                          TimePoint now) {
+  transport::PermitBucket& bucket = status_.try_emplace(node, kStatusRate).first->second;
+  const double permits = 1 + static_cast<double>(bytes) / kStatusPermitBytes;
+  const auto delay = bucket.reserve(now, permits, kStatusDelayMax);
+  if (!delay) return over_rate_limit();
+  return *delay;
+}
+
+void NodeLimits::forget(model::NodeId node) {
+  calls_.erase(node);
+  status_.erase(node);
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,47 @@
+// How much one node may send to the managers, and how often.
+//
+// What a node reports is replicated and kept in every manager's memory, so a compromised worker must
+// not set the pace. Rates count per node id, across its connections and sessions, and lie well above
+// what an agent needs. Plain heartbeats write nothing and aren't limited.
+//
+// Most calls over their limit are refused. Status calls are delayed instead: an agent drops its
+// session on a refusal, while a delay only makes its next batch larger. Time is handed in.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <chrono>
+#include <map>
+
+#include "core/model/ids.hpp"
+#include "core/model/result.hpp"
+#include "daemon/transport/rate_limit.hpp"
+
+namespace skep::manager {
+
+// Encoded sizes. A typical description or report has less than 1 KiB.
+inline constexpr size_t kDescriptionBytesMax = 32 * 1024;
+inline constexpr size_t kNetworkReportBytesMax = 256 * 1024;
+// In one status call. An agent sends at most 2000.
+inline constexpr int kStatusUpdatesMax = 10'000;
+
+class NodeLimits {
+ public:
+  using TimePoint = transport::PermitBucket::TimePoint;
+  // Each has its own bucket. A row update is Away, Leave, or a heartbeat that reports new trust.
+  enum class Call : uint8_t { session, assignments, row_update, renewal };
+
+  // Takes a permit. Errors: unavailable.
+  Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());
+  // How long a status call of this size must wait. Errors: unavailable if too much already waits,
+  // which can't happen to a node that sends one call at a time.
+  Result<std::chrono::nanoseconds> status_delay(model::NodeId node, size_t bytes,
+                                                TimePoint now = TimePoint::clock::now());
+  // Frees the buckets of a removed node.
+  void forget(model::NodeId node);
+
+ private:
+  std::map<model::NodeId, std::map<Call, transport::PermitBucket>> calls_;
+  std::map<model::NodeId, transport::PermitBucket> status_;
+};
+
+}  // namespace skep::manager

@@ -1,0 +1,102 @@
+// A worker with a valid certificate that sends too much, or too often.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/unit/manager/manager_fixture.hpp"
+
+namespace skep::manager {
+
+namespace {
+
+struct HostileWorker : ManagerFixture {
+  // Opens a stream and closes it after its first item.
+  Result<std::string> first_item(const Client& client, Method method,
+                                 const google::protobuf::MessageLite& request) {
+    std::optional<std::string> first;
+    const Status end = run(
+        client->open_stream(method, request.SerializeAsString(), [&](std::string item) -> Status {
+          first = std::move(item);
+          return fail(ErrorKind::cancelled, "one item is enough");
+        }));
+    if (!first) return fail(end.error());
+    return *first;
+  }
+  // Gives the id of the new session.
+  Result<std::string> open_session(const Client& client, size_t hostname_bytes = 1) {
+    rpc::SessionRequest request;
+    request.mutable_description()->set_hostname(std::string(hostname_bytes, 'x'));
+    request.set_checks_networks(true);
+    SKEP_TRY_ASSIGN(const std::string bytes, first_item(client, Method::session, request));
+    rpc::SessionItem item;
+    REQUIRE(item.ParseFromString(bytes));
+    return item.session();
+  }
+  template <class Request>
+  Request in_session() const {
+    Request request;
+    request.set_session(session);
+    return request;
+  }
+
+  const Client worker = add_node(2);
+  const std::string session = open_session(worker).value();
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(HostileWorker, "a description of more than 32 KiB is refused") {
+  CHECK(open_session(worker, 31 * 1024));
+  CHECK(failed_with(ErrorKind::too_large, open_session(worker, 33 * 1024)));
+  CHECK(row(2)->description.hostname.size() == 31 * 1024);
+}
+
+TEST_CASE_METHOD(HostileWorker, "sessions are rate limited for each node, across its connections") {
+  const Client other = add_node(3);
+  const transport::NodeCredentials credentials = node(2, Role::worker);
+  CHECK(is_rate_limited([&] { return open_session(connect(credentials)); }));
+  CHECK(open_session(other));
+}
+
+TEST_CASE_METHOD(HostileWorker,
+                 "a node's costly calls are rate limited, and its heartbeats aren't") {
+  rpc::RenewCertificateRequest renew;
+  renew.set_csr_pem(transport::make_request()->csr_pem);
+  CHECK(is_rate_limited([&] { return call(worker, Method::renew_certificate, renew); }));
+  const auto assignments = in_session<rpc::AssignmentsRequest>();
+  CHECK(is_rate_limited([&] { return first_item(worker, Method::assignments, assignments); }));
+  const auto away = in_session<rpc::AwayRequest>();
+  CHECK(is_rate_limited([&] { return call(worker, Method::away, away); }));
+  auto beat = in_session<rpc::HeartbeatRequest>();
+  CHECK_FALSE(is_rate_limited([&] { return call(worker, Method::heartbeat, beat); }));
+  beat.mutable_trust();
+  CHECK(is_rate_limited([&] { return call(worker, Method::heartbeat, beat); }));
+  CHECK(is_rate_limited([&] { return call(worker, Method::leave, rpc::LeaveRequest()); }));
+}
+
+TEST_CASE_METHOD(HostileWorker,
+                 "a node that reports megabytes of status is slowed down, not refused") {
+  auto request = in_session<rpc::StatusRequest>();
+  request.add_updates()->mutable_status()->set_message(std::string(1 << 20, 'x'));
+  const auto start = std::chrono::steady_clock::now();
+  for (int i = 0; i < 6; ++i) CHECK(call(worker, Method::status, request));
+  CHECK(std::chrono::steady_clock::now() - start > std::chrono::milliseconds(1500));
+}
+
+TEST_CASE_METHOD(HostileWorker, "a status call with too many updates is refused") {
+  auto request = in_session<rpc::StatusRequest>();
+  for (int i = 0; i <= 10'000; ++i) request.add_updates();
+  CHECK(failed_with(ErrorKind::too_large, call(worker, Method::status, request)));
+}
+
+TEST_CASE_METHOD(HostileWorker, "an oversized network report isn't kept") {
+  std::optional<Result<netcheck::Reports>> reports;
+  asio::co_spawn(
+      loop, manager->check_networks({id(2)}),
+      [&](std::exception_ptr, Result<netcheck::Reports> all) { reports = std::move(all); });
+  auto request = in_session<rpc::StatusRequest>();
+  request.set_network_check(1);
+  request.mutable_network_report()->add_findings()->set_text(std::string(1 << 20, 'x'));
+  CHECK(call(worker, Method::status, request));
+  until([&] { return reports.has_value(); });
+  CHECK(reports->value().at(0).findings.at(0).text.starts_with("too much to list"));
+}
+
+}  // namespace skep::manager
