@@ -11,6 +11,8 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "core/model/ids.hpp"
@@ -36,7 +38,7 @@ class Leases {
   // A sign of life: the lease runs anew from `now`, or for `keep` when that is longer (a daemon
   // that says it will be away for an upgrade).
   void renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep = {});
-  void forget(model::NodeId node) { expires_.erase(node); }
+  void forget(model::NodeId node);
   bool holds(model::NodeId node) const { return expires_.count(node) != 0; }
 
   // The nodes whose lease has run out; they are forgotten. In id order. Called more than a beat
@@ -50,6 +52,7 @@ class Leases {
   std::chrono::nanoseconds beat_{};
   std::chrono::nanoseconds lease_{};
   std::map<model::NodeId, Instant> expires_;
+  std::set<std::pair<Instant, model::NodeId>> by_expiry_;  // the same leases, earliest first
 };
 
 }  // namespace skep::dispatcher

@@ -144,12 +144,11 @@ asio::awaitable<Result<std::string>> GroupHandlers::join_raft(transport::Caller 
 
 asio::awaitable<Result<std::string>> GroupHandlers::managers(transport::Caller, std::string) {
   rpc::ManagersReply reply;
-  queue_.store().each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
+  for (const PeerPlace& manager : roster_.managers()) {
     rpc::Manager* out = reply.add_managers();
-    out->set_node(codec::id_bytes(node->id.bits));
-    out->set_address(node->manager->address);
-  });
+    out->set_node(codec::id_bytes(manager.node.bits));
+    out->set_address(manager.address);
+  }
   co_return reply.SerializeAsString();
 }
 

@@ -5,13 +5,15 @@
 namespace skep::manager {
 
 void Roster::refresh() {
+  managers_.clear();
   nodes_.clear();
   peers_.clear();
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (!node->manager) return;
     const raft::RaftId id{node->manager->raft_id};
+    managers_.push_back({node->id, node->manager->address});
     nodes_[id] = node->id;
-    if (node->id != self_) peers_[id] = {node->id, node->manager->address};
+    if (node->id != self_) peers_[id] = managers_.back();
   });
 }
 

@@ -7,6 +7,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "daemon/manager/peers.hpp"
 #include "daemon/manager/queue.hpp"
@@ -23,6 +24,8 @@ class Roster {
 
   // The node with this raft id; none if no row has it.
   model::NodeId node_of(raft::RaftId member) const;
+  // All managers, in the order of their rows.
+  const std::vector<PeerPlace>& managers() const { return managers_; }
   // All managers but this one.
   const std::map<raft::RaftId, PeerPlace>& peers() const { return peers_; }
   // The leader's node; none if it is unknown.
@@ -33,6 +36,7 @@ class Roster {
  private:
   const Queue& queue_;
   model::NodeId self_;
+  std::vector<PeerPlace> managers_;
   std::map<raft::RaftId, model::NodeId> nodes_;
   std::map<raft::RaftId, PeerPlace> peers_;
 };

@@ -50,18 +50,16 @@ std::string SessionItems::redirect(model::NodeId node) const {
 // All managers, the leader first. A manager's own node is told how to reach it without a network.
 void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) const {
   item->set_has_managers(true);
-  const model::NodeId leads = roster_.leader();
-  const auto add = [&](const store::Row<model::Node>& row) {
-    const bool own = row->id == node && row->id == local_.id;
+  std::vector<PeerPlace> managers = roster_.managers();
+  const model::NodeId leader = roster_.leader();
+  const auto first = std::ranges::find(managers, leader, &PeerPlace::node);
+  if (first != managers.end()) std::rotate(managers.begin(), first, first + 1);
+  for (const PeerPlace& manager : managers) {
+    const bool own = manager.node == node && node == local_.id;
     rpc::Manager* out = item->add_managers();
-    out->set_node(codec::id_bytes(row->id.bits));
-    out->set_address(own ? local_.own_address : row->manager->address);
-  };
-  const store::Row<model::Node> first = leads ? queue_.store().node(leads) : nullptr;
-  if (first && first->manager) add(first);
-  queue_.store().each_node([&](const store::Row<model::Node>& row) {
-    if (row->manager && row->id != leads) add(row);
-  });
+    out->set_node(codec::id_bytes(manager.node.bits));
+    out->set_address(own ? local_.own_address : manager.address);
+  }
 }
 
 // All nodes hear of a new root at once; their renewals are spread, or the handshakes and signatures
