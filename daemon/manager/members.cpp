@@ -5,13 +5,11 @@
 #include <algorithm>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
-#include <boost/asio/redirect_error.hpp>
-#include <boost/asio/steady_timer.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <chrono>
 #include <map>
 #include <set>
 
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -42,22 +40,21 @@ void insert(std::vector<RaftId>& to, RaftId id) {
 class Members::Loop : public std::enable_shared_from_this<Loop> {
  public:
   Loop(asio::io_context& loop, Queue& queue, Reach reach)
-      : loop_(loop), queue_(queue), reach_(std::move(reach)), bell_(loop) {}
+      : loop_(loop), queue_(queue), reach_(std::move(reach)), wake_(loop.get_executor()) {}
 
   void start() {
     asio::co_spawn(
         loop_, [self = shared_from_this()]() -> asio::awaitable<void> { co_await self->run(); },
         asio::detached);
   }
-  void look() { bell_.cancel(); }
+  void look() { wake_.notify(); }
   void stop() {
     stopped_ = true;
-    bell_.cancel();
+    wake_.notify();
   }
 
  private:
   asio::awaitable<void> run();
-  asio::awaitable<void> rest(std::chrono::milliseconds time);
   asio::awaitable<bool> step();
   asio::awaitable<bool> take_out(const model::Node& node, RaftId member);
   asio::awaitable<bool> take_in(const model::Node& node, RaftId member);
@@ -71,7 +68,7 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
   asio::io_context& loop_;
   Queue& queue_;  // valid until stop()
   Reach reach_;   // as above
-  asio::steady_timer bell_;
+  async::Signal wake_;
   std::map<RaftId, std::chrono::nanoseconds> since_;  // those that are being taken in
   std::chrono::nanoseconds handed_over_{};            // for want of room on the disk
   bool stopped_ = false;
@@ -81,18 +78,12 @@ asio::awaitable<void> Members::Loop::run() {
   while (!stopped_) {
     if (!queue_.leading()) {
       since_.clear();
-      co_await rest(std::chrono::hours(1));
+      co_await wake_.changed_within(std::chrono::hours(1));
       continue;
     }
     const bool did_something = co_await step();
-    if (!did_something && !stopped_) co_await rest(kLookPeriod);
+    if (!did_something && !stopped_) co_await wake_.changed_within(kLookPeriod);
   }
-}
-
-asio::awaitable<void> Members::Loop::rest(std::chrono::milliseconds time) {
-  boost::system::error_code woken;
-  bell_.expires_after(time);
-  co_await bell_.async_wait(asio::redirect_error(asio::use_awaitable, woken));
 }
 
 // True: look again at once.
@@ -151,7 +142,7 @@ asio::awaitable<bool> Members::Loop::take_out(const model::Node& node, RaftId me
     if (wanted.voters.size() < 2) co_return false;  // nobody else could decide anything
     base::log_info("manager", "handing over: this node is to be a worker");
     queue_.member().transfer(RaftId{});
-    co_await rest(kLookPeriod);
+    co_await wake_.changed_within(kLookPeriod);
     co_return true;
   }
   drop(wanted.voters, member);
@@ -214,7 +205,7 @@ asio::awaitable<bool> Members::Loop::change(raft::Configuration wanted, std::str
     co_return true;
   }
   base::log_info("manager", what + ": not yet: " + changed.error().message);
-  co_await rest(kAfterFailure);
+  co_await wake_.changed_within(kAfterFailure);
   co_return false;
 }
 

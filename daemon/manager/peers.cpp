@@ -10,13 +10,11 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/redirect_error.hpp>
-#include <boost/asio/steady_timer.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <deque>
 #include <random>
 
 #include "core/raft/codec/message_codec.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -69,7 +67,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
         member_(member),
         place_(std::move(place)),
         method_(method),
-        bell_(shared_->loop) {}
+        wake_(shared_->loop) {}
 
   void start() {
     asio::co_spawn(
@@ -82,23 +80,23 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
     if (queue_.size() >= kQueueMessagesMax || queued_ + message.size() > kQueueBytesMax) return;
     queued_ += message.size();
     queue_.push_back(std::move(message));
-    bell_.cancel();
+    wake_.notify();
   }
   void probe() {
     probing_ = true;
-    bell_.cancel();
+    wake_.notify();
   }
   void hurry() {
     if (!pausing_) return;
     pausing_ = false;
-    bell_.cancel();
+    wake_.notify();
   }
   void redial() {
     if (client_) client_->close("this manager has a new certificate");
   }
   void stop() {
     stopped_ = true;
-    bell_.cancel();
+    wake_.notify();
     if (client_) client_->close("this manager has no more to say");
   }
   bool reachable() const { return answered_ && base::mono_now() - *answered_ <= kReachableFor; }
@@ -111,7 +109,6 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   bool may_deliver() const {
     return (!queue_.empty() || probing_) && (!asking_ || told_bytes_ < kUnansweredBytesMax);
   }
-  asio::awaitable<void> rest(milliseconds time);
   std::string take_batch();
   void note(Status outcome);
   void note_generation(const std::string& answer);
@@ -121,7 +118,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   raft::RaftId member_;
   PeerPlace place_;
   Method method_;
-  asio::steady_timer bell_;
+  async::Signal wake_;
   std::deque<std::string> queue_;
   size_t queued_ = 0;
   std::shared_ptr<transport::RpcClient> client_;
@@ -140,7 +137,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
 asio::awaitable<void> Peers::Lane::run() {
   while (!over()) {
     if (!may_deliver() && !lost_) {
-      co_await rest(std::chrono::hours(1));
+      co_await wake_.changed_within(std::chrono::hours(1));
       continue;
     }
     Status done;
@@ -162,7 +159,7 @@ asio::awaitable<void> Peers::Lane::run() {
     // Messages that come meanwhile ring the bell and find that it is not the time yet.
     pausing_ = true;
     while (!over() && pausing_ && base::mono_now() < until) {
-      co_await rest(std::chrono::ceil<milliseconds>(until - base::mono_now()));
+      co_await wake_.changed_within(std::chrono::ceil<milliseconds>(until - base::mono_now()));
     }
     pausing_ = false;
   }
@@ -228,7 +225,7 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
   } else {
     lost_ = answer.error();
   }
-  bell_.cancel();
+  wake_.notify();
 }
 
 // Later: whoever hears of it may destroy this lane.
@@ -274,12 +271,6 @@ void Peers::Lane::note(Status outcome) {
       if (!shared->stopped && shared->changed) shared->changed();
     });
   }
-}
-
-asio::awaitable<void> Peers::Lane::rest(milliseconds time) {
-  boost::system::error_code woken;
-  bell_.expires_after(time);
-  co_await bell_.async_wait(asio::redirect_error(asio::use_awaitable, woken));
 }
 
 struct Peers::Link {
