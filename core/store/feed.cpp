@@ -14,7 +14,7 @@ size_t weight(const Applied& applied) {
     std::visit(
         [&]<class T>(const Replaced<T>& replaced) {
           for (const Row<T>& row : {replaced.before, replaced.after}) {
-            if (row) bytes += sizeof(T) + Noun<T>::text_bytes(*row);
+            if (row) bytes += sizeof(T) + Noun<T>::heap_bytes(*row);
           }
         },
         change);

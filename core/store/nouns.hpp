@@ -45,7 +45,7 @@ enum class Kind : uint8_t {
 // What the store has to know of a noun T:
 //   kind             its table
 //   Message          its protobuf message, by which its field in a transaction is found
-//   text_bytes(row)  size of the texts that can be long; the feed and snapshots are bounded by it
+//   heap_bytes(row)  size of its strings, lists and maps; bounds the feed and snapshot frames
 //   name(row)        only for nouns of which two never share a name: they are found by it
 //   same_spec(a, b)  only for nouns that clients change by quoting a version: whether two states of
 //                    one row are the same to them
@@ -56,7 +56,7 @@ template <>
 struct Noun<model::Cluster> {
   static constexpr Kind kind = Kind::cluster;
   using Message = proto::Cluster;
-  static size_t text_bytes(const model::Cluster&) { return 8 * 1024; }  // certificates and keys
+  static size_t heap_bytes(const model::Cluster& row);
   // The trust too: keys and tokens are made ready from what they are at the quoted version.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
@@ -71,9 +71,7 @@ template <>
 struct Noun<model::Network> {
   static constexpr Kind kind = Kind::network;
   using Message = proto::Network;
-  static size_t text_bytes(const model::Network& row) {
-    return 64 * (row.spec.labels.size() + row.spec.options.size());
-  }
+  static size_t heap_bytes(const model::Network& row);
   static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
@@ -81,9 +79,7 @@ template <>
 struct Noun<model::Config> {
   static constexpr Kind kind = Kind::config;
   using Message = proto::Config;
-  static size_t text_bytes(const model::Config& row) {
-    return row.spec.data.size() + 64 * row.spec.labels.size();
-  }
+  static size_t heap_bytes(const model::Config& row);
   static const std::string& name(const model::Config& row) { return row.spec.name; }
   static bool same_spec(const model::Config& a, const model::Config& b) { return a.spec == b.spec; }
 };
@@ -92,11 +88,7 @@ template <>
 struct Noun<model::Node> {
   static constexpr Kind kind = Kind::node;
   using Message = proto::Node;
-  static size_t text_bytes(const model::Node& row) {
-    return row.status.message.size() +
-           64 * (row.spec.labels.size() + row.description.plugins.size() +
-                 row.description.engine_labels.size());
-  }
+  static size_t heap_bytes(const model::Node& row);
   static bool same_spec(const model::Node& a, const model::Node& b) { return a.spec == b.spec; }
 };
 
@@ -104,9 +96,7 @@ template <>
 struct Noun<model::Service> {
   static constexpr Kind kind = Kind::service;
   using Message = proto::Service;
-  static size_t text_bytes(const model::Service& row) {
-    return row.name.size() + 64 * (row.ports.size() + row.virtual_ips.size());
-  }
+  static size_t heap_bytes(const model::Service& row);
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
     return a.spec_version == b.spec_version;
@@ -117,9 +107,7 @@ template <>
 struct Noun<model::Task> {
   static constexpr Kind kind = Kind::task;
   using Message = proto::Task;
-  static size_t text_bytes(const model::Task& row) {
-    return row.status.message.size() + row.status.error.size();
-  }
+  static size_t heap_bytes(const model::Task& row);
 };
 
 template <class... T>

@@ -105,7 +105,7 @@ Status encode(const State& state, const Sink& sink) {
   });
   each_noun([&]<class T>() {
     state.rows<T>().each([&](const IdOf<T>&, const Row<T>& row) {
-      writer.add(Upsert<T>{row}, Noun<T>::text_bytes(*row));
+      writer.add(Upsert<T>{row}, Noun<T>::heap_bytes(*row));
     });
   });
   state.answered.each([&](auto, const auto& request) { writer.add(request); });

@@ -72,3 +72,21 @@ TEST_CASE("a store tells its changes, and a loaded one begins anew") {
   apply(loaded, at(0), [](auto& draft) { draft.put(config(2, "b")); });
   CHECK(versions(loaded.feed().since(2)) == std::vector<uint64_t>{3});
 }
+
+TEST_CASE("the feed counts a row's real size, whichever field is large") {
+  const std::string large(30'000, 'x');
+  const auto counts = [&]<class T>(const T& row) {
+    store::Feed feed;
+    feed.add({1, at(0), {store::Replaced<T>{nullptr, std::make_shared<const T>(row)}}});
+    return feed.bytes() > large.size();
+  };
+  CHECK(counts(model::Node{.description = {.hostname = large}}));
+  CHECK(counts(model::Node{.description = {.engine_labels = {{"key", large}}}}));
+  CHECK(counts(model::Node{.description = {.plugins = {{"Volume", large}}}}));
+  CHECK(counts(model::Node{.description = {.routes = std::vector<model::Cidr>(large.size())}}));
+  CHECK(counts(model::Node{.trust = {.roots_pem = large}}));
+  CHECK(counts(model::Task{.status = {.container = model::ContainerStatus{large}}}));
+  CHECK(counts(model::Cluster{.spec = {.labels = {{"key", large}}}}));
+  CHECK(counts(model::Network{.spec = {.options = {{"key", large}}}}));
+  CHECK(counts(model::Config{.spec = {.labels = {{"key", large}}}}));
+}
