@@ -21,14 +21,15 @@ constexpr size_t kWriteBytes = 64 * 1024;  // small frames are joined up to this
 
 }  // namespace
 
-Connection::Connection(std::unique_ptr<TlsStream> stream, uint32_t frame_bytes_max)
+Connection::Connection(std::unique_ptr<TlsStream> stream, Limits limits)
     : stream_(std::move(stream)),
-      reader_(frame_bytes_max),
+      limits_(limits),
+      reader_(limits.frame_bytes_max),
       stall_(stream_->get_executor()),
-      room_(stream_->get_executor()),
+      drained_(stream_->get_executor()),
       linger_(stream_->get_executor()) {
   // Never expires: `cancel` is how waiters are woken.
-  room_.expires_at(asio::steady_timer::time_point::max());
+  drained_.expires_at(asio::steady_timer::time_point::max());
 }
 
 void Connection::start(OnFrame on_frame, OnClosed on_closed) {
@@ -58,12 +59,22 @@ void Connection::take(std::shared_ptr<Listener> listener, const boost::system::e
     return;
   }
   reader_.feed(std::string_view(chunk_.data(), size));
+  resume(std::move(listener));
+}
+
+// Delivers the buffered frames, then waits: for more input or, if paused, for the next write.
+void Connection::resume(std::shared_ptr<Listener> listener) {
   deliver(*listener);
-  if (!closed()) read(std::move(listener));
+  if (closed()) return;
+  if (!paused()) return read(std::move(listener));
+  drained_.async_wait([self = shared_from_this(),
+                       listener = std::move(listener)](const boost::system::error_code&) mutable {
+    self->resume(std::move(listener));
+  });
 }
 
 void Connection::deliver(const Listener& listener) {
-  while (!closed()) {
+  while (!closed() && !paused()) {
     const Result<std::optional<rpc::Frame>> frame = reader_.next();
     if (!frame) {
       close_with_goodbye(frame.error());
@@ -84,7 +95,7 @@ void Connection::send(const rpc::Frame& frame) {
   if (closed()) return;
   queue_.push_back(frame_bytes(frame));
   queued_bytes_ += queue_.back().size();
-  if (queued_bytes_ > kQueueBytesMax) {
+  if (queued_bytes_ > limits_.queue_bytes_max) {
     close(Error{ErrorKind::unavailable, "the peer doesn't read what it is sent"});
     return;
   }
@@ -103,9 +114,9 @@ void Connection::schedule_write() {
 }
 
 asio::awaitable<Status> Connection::send_wait(rpc::Frame frame) {
-  while (!closed() && queued_bytes_ > kRoomBytes) {
+  while (!closed() && queued_bytes_ > kSendWaitBytes) {
     boost::system::error_code code;
-    co_await room_.async_wait(asio::redirect_error(asio::use_awaitable, code));
+    co_await drained_.async_wait(asio::redirect_error(asio::use_awaitable, code));
     const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) {
       co_return fail(ErrorKind::cancelled, "the stream was cancelled");
@@ -131,8 +142,7 @@ void Connection::write() {
   stall_.expires_after(kStall);
   stall_.async_wait([self = shared_from_this(), number](const boost::system::error_code& code) {
     if (code || number != self->writes_ || self->writing_.empty()) return;
-    self->close(Error{ErrorKind::unavailable, "the peer hasn't read anything for 20 seconds"});
-    self->shut();
+    self->abort(Error{ErrorKind::unavailable, "the peer hasn't read anything for 20 seconds"});
   });
   asio::async_write(*stream_, asio::buffer(writing_),
                     [self = shared_from_this()](const boost::system::error_code& code, size_t) {
@@ -144,7 +154,7 @@ void Connection::wrote(const boost::system::error_code& code) {
   stall_.cancel();
   queued_bytes_ -= std::min(queued_bytes_, writing_.size());
   writing_.clear();
-  room_.cancel();
+  drained_.cancel();
   if (closed()) {
     if (!saying_goodbye_ || code) return shut();
     if (!queue_.empty()) return write();
@@ -168,6 +178,11 @@ void Connection::wrote(const boost::system::error_code& code) {
 void Connection::close(const Error& reason) {
   if (closed()) return;
   end(reason);
+  shut();
+}
+
+void Connection::abort(const Error& reason) {
+  if (!closed()) end(reason);
   shut();
 }
 
@@ -201,7 +216,7 @@ void Connection::drain() {
 
 void Connection::end(const Error& reason) {
   reason_ = reason;
-  room_.cancel();
+  drained_.cancel();
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
   // Not here: this may run inside either of the two functions, and they own what holds us.
@@ -213,7 +228,7 @@ void Connection::shut() {
   boost::system::error_code ignored;  // it is closed either way
   stall_.cancel();
   linger_.cancel();
-  room_.cancel();
+  drained_.cancel();
   stream_->next_layer().close(ignored);
 }
 

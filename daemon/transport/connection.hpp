@@ -6,6 +6,9 @@
 // too. `on_closed` is called once, later than the call that caused it, and nothing is delivered
 // after it. When this side found fault with what came in, it sends a Goodbye with the reason first.
 //
+// With `back_pressure`, no frame is read or delivered while output is queued, so a peer that
+// doesn't read its answers can't ask for more. Only one end may use it, or both could wait forever.
+//
 // Everything on the loop. Owned by shared_ptr; the pending operations hold it until it is closed,
 // so somebody must close it. The two functions, which usually hold the connection's owner, belong
 // to the pending read and not to the connection: no circle is left when the loop itself ends first.
@@ -31,15 +34,21 @@ namespace skep::transport {
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   static constexpr size_t kQueueBytesMax = 16 * 1024 * 1024;
-  static constexpr size_t kRoomBytes = 1024 * 1024;  // send_wait waits until less is queued
+  static constexpr size_t kSendWaitBytes = 1024 * 1024;  // send_wait waits until less is queued
   static constexpr std::chrono::seconds kStall{20};
   static constexpr std::chrono::seconds kLinger{1};  // for the Goodbye to be read
 
   using OnFrame = std::function<void(const rpc::Frame&)>;
   using OnClosed = std::function<void(const Error&)>;
 
+  struct Limits {
+    uint32_t frame_bytes_max = kFrameBytesMax;  // of incoming frames
+    size_t queue_bytes_max = kQueueBytesMax;
+    bool back_pressure = false;
+  };
+
   // After a successful handshake.
-  Connection(std::unique_ptr<TlsStream> stream, uint32_t frame_bytes_max);
+  Connection(std::unique_ptr<TlsStream> stream, Limits limits);
 
   void start(OnFrame on_frame, OnClosed on_closed);
   void send(const rpc::Frame& frame);
@@ -48,6 +57,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void close(const Error& reason);
   // The same, and tells the peer why first.
   void close_with_goodbye(const Error& reason);
+  // Like close(), but also cuts short a Goodbye in progress: the socket is closed on return.
+  void abort(const Error& reason);
   bool closed() const { return reason_.has_value(); }
   const Error& reason() const { return *reason_; }  // Requires: closed()
 
@@ -59,6 +70,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void read(std::shared_ptr<Listener> listener);
   void take(std::shared_ptr<Listener> listener, const boost::system::error_code& code, size_t size);
+  void resume(std::shared_ptr<Listener> listener);
+  bool paused() const { return limits_.back_pressure && queued_bytes_ > 0; }
   void deliver(const Listener& listener);
   void schedule_write();
   void write();
@@ -68,6 +81,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void drain();
 
   std::unique_ptr<TlsStream> stream_;
+  Limits limits_;
   FrameReader reader_;
   std::array<char, 32 * 1024> chunk_;
   std::deque<std::string> queue_;
@@ -76,7 +90,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   uint64_t writes_ = 0;
   bool write_scheduled_ = false;
   asio::steady_timer stall_;
-  asio::steady_timer room_;
+  asio::steady_timer drained_;  // wakes its waiters after each write, and on close
   asio::steady_timer linger_;
   std::weak_ptr<Listener> listener_;  // alive until `on_closed` is on its way
   std::optional<Error> reason_;

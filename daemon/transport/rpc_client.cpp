@@ -125,7 +125,8 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
 RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
                         std::unique_ptr<TlsStream> stream, std::optional<PeerIdentity> peer)
     : connection(std::make_shared<Connection>(
-          std::move(stream), options.root_pem.empty() ? kAnonymousFrameBytesMax : kFrameBytesMax)),
+          std::move(stream),
+          Connection::Limits{options.root_pem.empty() ? kAnonymousFrameBytesMax : kFrameBytesMax})),
       server(std::move(peer)),
       loop_(std::move(loop)),
       options_(std::move(options)),

@@ -7,6 +7,7 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
+#include <boost/asio/ip/network_v6.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/redirect_error.hpp>
@@ -21,6 +22,40 @@ namespace {
 
 using asio::ip::tcp;
 constexpr std::chrono::milliseconds kAcceptPause{100};
+constexpr Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
+                                                 .queue_bytes_max = 128 * 1024,
+                                                 .back_pressure = true};
+// The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
+constexpr int kAnonymousSendBufferBytes = 16 * 1024;
+
+// What per-address limits count by. For IPv6 that is the /64, which one host may own in full.
+std::string source_of(const asio::ip::address& address) {
+  if (address.is_v4() || address.to_v6().is_v4_mapped()) return address.to_string();
+  return asio::ip::network_v6(address.to_v6(), 64).network().to_string();
+}
+
+// A connection that holds its slot until it is destroyed. A closed connection still uses memory
+// while it says Goodbye, so it must still count.
+class CountedConnection final : public Connection {
+ public:
+  using Connection::Connection;
+  ~CountedConnection() {
+    if (slot_) slots_->release(*slot_);
+  }
+
+  // Returns false if the connection is refused. Call it once.
+  bool acquire_slot(std::shared_ptr<ConnectionSlots> slots, const std::string& source) {
+    slots_ = std::move(slots);
+    slot_ = slots_->acquire(source, std::chrono::steady_clock::now(), [this] {
+      abort(Error{ErrorKind::unavailable, "evicted: too many connections are open"});
+    });
+    return slot_.has_value();
+  }
+
+ private:
+  std::shared_ptr<ConnectionSlots> slots_;  // shared: a connection may outlive its server
+  std::optional<ConnectionSlots::Id> slot_;
+};
 
 }  // namespace
 
@@ -29,7 +64,10 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   State(asio::any_io_executor loop, ServerOptions options)
       : room(std::make_shared<ServerRoom>(std::move(options))),
         loop_(std::move(loop)),
-        acceptor_(loop_) {}
+        acceptor_(loop_),
+        handshake_slots_(room->options.handshakes),
+        anonymous_slots_(std::make_shared<ConnectionSlots>(room->options.anonymous)),
+        member_slots_(std::make_shared<ConnectionSlots>(room->options.members)) {}
 
   Status listen(const std::string& address);
   Status set_credentials(NodeCredentials credentials);
@@ -42,25 +80,28 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
  private:
   // The stream of a handshake on its way, so that its timer and stop() can end it.
   struct Handshake {
-    explicit Handshake(std::unique_ptr<TlsStream> given)
-        : stream(std::move(given)), timer(stream->get_executor()) {}
+    explicit Handshake(const asio::any_io_executor& loop) : timer(loop) {}
+    void abort() {
+      boost::system::error_code ignored;  // it is closed either way
+      if (stream) stream->next_layer().close(ignored);
+    }
     std::unique_ptr<TlsStream> stream;
     asio::steady_timer timer;
   };
 
   asio::awaitable<void> accept();
   asio::awaitable<void> welcome(tcp::socket socket);
-  void enter(std::unique_ptr<TlsStream> stream, Caller caller);
-  void log(const std::string& sentence) const {
-    if (room->options.log) room->options.log(sentence);
-  }
+  void enter(std::unique_ptr<TlsStream> stream, Caller caller, const std::string& source);
+  void log(const std::string& sentence) const { room->anonymous_log.write(sentence); }
 
   asio::any_io_executor loop_;
   tcp::acceptor acceptor_;
   TlsContext context_;
   uint16_t port_ = 0;
   bool stopped_ = false;
-  size_t anonymous_ = 0;
+  ConnectionSlots handshake_slots_;
+  std::shared_ptr<ConnectionSlots> anonymous_slots_;
+  std::shared_ptr<ConnectionSlots> member_slots_;
   std::set<std::shared_ptr<Handshake>> handshakes_;
   std::set<std::shared_ptr<ServerPeer>> peers_;
 };
@@ -105,10 +146,6 @@ asio::awaitable<void> RpcServer::State::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));
       continue;
     }
-    if (peers_.size() + handshakes_.size() >= room->options.connections_max) {
-      log("a connection was refused: too many are open");
-      continue;
-    }
     asio::co_spawn(
         loop_,
         [self = shared_from_this(), taken = std::move(socket)]() mutable -> asio::awaitable<void> {
@@ -124,21 +161,28 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   if (code) co_return;  // gone before it was greeted
   Caller caller;
   caller.remote_address = remote.address().to_string();
+  const std::string source = source_of(remote.address());
+  const auto handshake = std::make_shared<Handshake>(loop_);
+  const std::optional<ConnectionSlots::Id> slot = handshake_slots_.acquire(
+      source, std::chrono::steady_clock::now(), [handshake] { handshake->abort(); });
+  if (!slot) {
+    log("connection from " + caller.remote_address + " refused: too many handshakes in progress");
+    co_return;
+  }
   const Status watched = watch_for_loss(socket);
   if (!watched) log(caller.remote_address + ": " + watched.error().message);
 
-  const auto handshake =
-      std::make_shared<Handshake>(std::make_unique<TlsStream>(std::move(socket), *context_));
+  handshake->stream = std::make_unique<TlsStream>(std::move(socket), *context_);
   handshakes_.insert(handshake);
   handshake->timer.expires_after(room->options.handshake_timeout);
   handshake->timer.async_wait([handshake](const boost::system::error_code& late) {
-    boost::system::error_code ignored;  // it is closed either way
-    if (!late && handshake->stream) handshake->stream->next_layer().close(ignored);
+    if (!late) handshake->abort();
   });
   co_await handshake->stream->async_handshake(asio::ssl::stream_base::server,
                                               asio::redirect_error(asio::use_awaitable, code));
   handshake->timer.cancel();
   handshakes_.erase(handshake);
+  handshake_slots_.release(*slot);
   std::unique_ptr<TlsStream> stream = std::move(handshake->stream);
   if (stopped_) co_return;
   if (code) {
@@ -156,22 +200,32 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     log("connection from " + caller.remote_address + " refused: a certificate of another cluster");
     co_return;
   }
-  enter(std::move(stream), std::move(caller));
+  enter(std::move(stream), std::move(caller), source);
 }
 
-void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller) {
+void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
+                             const std::string& source) {
   const bool anonymous = !caller.identity;
-  if (anonymous && anonymous_ >= room->options.anonymous_connections_max) {
+  if (anonymous) {
+    boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds
+    stream->next_layer().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes),
+                                    ignored);
+  }
+  const auto connection = std::make_shared<CountedConnection>(
+      std::move(stream), anonymous ? kAnonymousLimits : Connection::Limits());
+  if (anonymous && !connection->acquire_slot(anonymous_slots_, source)) {
     log("connection from " + caller.remote_address + " refused: too many without a certificate");
     return;
   }
-  const auto connection = std::make_shared<Connection>(
-      std::move(stream), anonymous ? kAnonymousFrameBytesMax : kFrameBytesMax);
+  if (!anonymous && !connection->acquire_slot(member_slots_, caller.identity->node.str())) {
+    room->member_log.write("connection of node " + caller.identity->node.str() +
+                           " refused: too many are open");
+    return;
+  }
   const auto peer = std::make_shared<ServerPeer>(room, connection, std::move(caller), loop_);
   peers_.insert(peer);
   const auto life = std::make_shared<asio::steady_timer>(loop_);
   if (anonymous) {
-    ++anonymous_;
     life->expires_after(room->options.anonymous_life);
     life->async_wait([weak = std::weak_ptr(peer)](const boost::system::error_code& code) {
       const std::shared_ptr<ServerPeer> held = weak.lock();
@@ -179,9 +233,8 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller) {
       held->close(Error{ErrorKind::deadline, "a machine without a certificate may not stay"});
     });
   }
-  peer->start([self = shared_from_this(), weak = std::weak_ptr(peer), life, anonymous] {
+  peer->start([self = shared_from_this(), weak = std::weak_ptr(peer), life] {
     life->cancel();
-    if (anonymous) --self->anonymous_;
     self->peers_.erase(weak.lock());
   });
 }
@@ -198,9 +251,7 @@ void RpcServer::State::stop() {
   stopped_ = true;
   boost::system::error_code ignored;  // it is closed either way
   acceptor_.close(ignored);
-  for (const std::shared_ptr<Handshake>& handshake : handshakes_) {
-    handshake->stream->next_layer().close(ignored);
-  }
+  for (const std::shared_ptr<Handshake>& handshake : handshakes_) handshake->abort();
   for (const std::shared_ptr<ServerPeer>& peer : peers_) {
     peer->close(Error{ErrorKind::unavailable, "this manager is stopping"});
   }

@@ -5,6 +5,9 @@
 // removal, access table, size. A handler therefore never sees a caller that may not call it.
 // A method without a handler answers "unimplemented".
 //
+// Handshakes, anonymous connections (no certificate) and members' connections are limited
+// separately, so a flood of one kind doesn't use up the slots of another.
+//
 // Everything on the loop of the executor; no thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -17,6 +20,7 @@
 #include <string>
 
 #include "daemon/transport/call.hpp"
+#include "daemon/transport/connection_slots.hpp"
 #include "daemon/transport/rate_limit.hpp"
 
 namespace skep::transport {
@@ -26,8 +30,13 @@ struct ServerOptions {
   // True: this node was removed and its certificate is refused. Asked at each request.
   std::function<bool(model::NodeId)> removed;
   Log log;
-  size_t connections_max = 16'384;
-  size_t anonymous_connections_max = 256;  // without a certificate
+  // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
+  // members may share an address. Members give up on a handshake before it counts as stale.
+  SlotLimits handshakes = {.total = 512, .per_source = 256, .stale_after = std::chrono::seconds(2)};
+  // By address. A joining node gives up on a call after five seconds.
+  SlotLimits anonymous = {.total = 256, .per_source = 128, .stale_after = std::chrono::seconds(5)};
+  // By node. A manager needs a few connections to each other manager.
+  SlotLimits members = {.total = 16'384, .per_source = 256, .guaranteed = 8, .stale_after = {}};
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds anonymous_life{60'000};  // a join takes seconds
 };

@@ -104,7 +104,7 @@ std::string ServerPeer::who() const {
 }
 
 void ServerPeer::log(const std::string& sentence) const {
-  if (room_->options.log) room_->options.log(sentence);
+  (caller_.identity ? room_->member_log : room_->anonymous_log).write(sentence);
 }
 
 void ServerPeer::on_frame(const rpc::Frame& frame) {
@@ -202,7 +202,8 @@ Status ServerPeer::admit(const rpc::Request& request) {
                 name + ": a request of " + std::to_string(request.payload().size()) +
                     " bytes is over the limit of " + std::to_string(method->request_max));
   }
-  const size_t calls_max = role == model::NodeRole::manager ? kManagerCallsMax : kCallsMax;
+  size_t calls_max = kAnonymousCallsMax;
+  if (role) calls_max = role == model::NodeRole::manager ? kManagerCallsMax : kCallsMax;
   if (calls_.size() >= calls_max) {
     return fail(ErrorKind::unavailable,
                 std::to_string(calls_max) + " calls run on this connection already");

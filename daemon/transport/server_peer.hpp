@@ -12,6 +12,7 @@
 #include <string>
 
 #include "daemon/transport/connection.hpp"
+#include "daemon/transport/limited_log.hpp"
 #include "daemon/transport/rpc_server.hpp"
 
 namespace skep::transport {
@@ -20,6 +21,9 @@ namespace skep::transport {
 struct ServerRoom {
   explicit ServerRoom(ServerOptions given) : options(std::move(given)) {}
   ServerOptions options;
+  // Two limits, so that anonymous peers can't suppress the lines about members.
+  LimitedLog anonymous_log{options.log};
+  LimitedLog member_log{options.log};
   std::map<Method, UnaryHandler> unary;
   std::map<Method, PromptHandler> prompt;
   std::map<Method, StreamHandler> streams;
@@ -30,6 +34,7 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   // At once on one connection. A manager forwards what all its own callers ask for on a single one.
   static constexpr size_t kCallsMax = 256;
   static constexpr size_t kManagerCallsMax = 16'384;
+  static constexpr size_t kAnonymousCallsMax = 64;
 
   ServerPeer(std::shared_ptr<ServerRoom> room, std::shared_ptr<Connection> connection,
              Caller caller, asio::any_io_executor loop);

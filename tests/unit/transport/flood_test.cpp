@@ -1,0 +1,188 @@
+// Peers that try to exhaust a manager's memory, connections or log, and the members that must get
+// through meanwhile. Addresses of 127.0.0.0/8 stand for different machines.
+// SPDX-License-Identifier: Apache-2.0
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
+#include <list>
+
+#include "daemon/transport/server_peer.hpp"
+#include "tests/unit/transport/world.hpp"
+
+namespace skep::transport::flood_test {
+namespace {
+
+using asio::ip::tcp;
+using boost::system::error_code;
+using namespace std::chrono_literals;
+
+// A server, and the sockets of its attackers.
+struct Flood {
+  explicit Flood(const std::function<void(ServerOptions&)>& adjust = nullptr) {
+    ServerOptions options = world.server_options();
+    options.handshake_timeout = 1h;
+    if (adjust) adjust(options);
+    server.emplace(world.loop.get_executor(), std::move(options));
+    server->handle(Method::certificate_status, [this](Caller, std::string) { return hang(); });
+    server->handle_promptly(Method::get_root, [this](const Caller&, const std::string&) {
+      ++calls;
+      return std::string(1000, 'r');
+    });
+    server->handle_promptly(Method::heartbeat,
+                            [](const Caller&, const std::string& text) { return text; });
+    REQUIRE(server->listen("127.0.0.1:0"));
+  }
+  ~Flood() {
+    server->stop();
+    for (TlsStream& stream : streams) stream.next_layer().close();
+    world.settle();
+  }
+
+  asio::awaitable<Result<std::string>> hang() {
+    ++calls;
+    asio::steady_timer never(world.loop, 1h);
+    co_await never.async_wait(asio::use_awaitable);
+    co_return std::string();
+  }
+  TlsStream& connect_from(const char* address) {
+    tcp::socket socket(world.loop, tcp::endpoint(asio::ip::make_address(address), 0));
+    socket.connect({asio::ip::address_v4::loopback(), server->port()});
+    return streams.emplace_back(std::move(socket), *context);
+  }
+  TlsStream& anonymous_from(const char* address) {
+    TlsStream& stream = connect_from(address);
+    bool done = false;
+    stream.async_handshake(TlsStream::client, [&](error_code) { done = true; });
+    world.until([&] { return done; });
+    return stream;
+  }
+  // Sends requests without a certificate and reads no answer.
+  TlsStream& request(Method method, size_t count) {
+    rpc::Frame frame;
+    frame.mutable_request()->set_protocol_version(kProtocolVersion);
+    frame.mutable_request()->set_method(static_cast<uint32_t>(method));
+    for (size_t i = 1; i <= count; ++i) {
+      frame.set_stream(i);
+      requests += frame_bytes(frame);
+    }
+    TlsStream& stream = anonymous_from("127.0.0.2");
+    asio::async_write(stream, asio::buffer(requests), [](error_code, size_t) {});
+    return stream;
+  }
+  void read_answers(TlsStream& stream, size_t count) {
+    FrameReader reader(kFrameBytesMax);
+    std::string chunk(16'384, 0);
+    while (count > 0) {
+      const size_t size =
+          world.run(stream.async_read_some(asio::buffer(chunk), asio::use_awaitable));
+      reader.feed(chunk.substr(0, size));
+      while (count > 0 && reader.next().value()) --count;
+    }
+  }
+  // Connects from 127.0.0.1, makes a call and stays connected.
+  bool serves(std::optional<NodeCredentials> who) {
+    const Method method = who ? Method::heartbeat : Method::get_root;
+    auto client = world.run(RpcClient::connect(world.loop.get_executor(), world.address(*server),
+                                               world.client_options(std::move(who))));
+    if (!client) return false;
+    clients.push_back(std::move(*client));
+    return world.run(clients.back()->call(method, "", 10s)).has_value();
+  }
+  bool serves_worker(uint64_t id) { return serves(world.node(id, model::NodeRole::worker)); }
+
+  World world;
+  TlsContext context = *client_context("", nullptr);
+  std::optional<RpcServer> server;
+  std::list<TlsStream> streams;
+  std::vector<std::unique_ptr<RpcClient>> clients;
+  std::string requests;
+  size_t calls = 0;
+};
+
+}  // namespace
+
+TEST_CASE("an anonymous peer that reads no answers is not served until it does") {
+  constexpr size_t kRequests = 3000;
+  Flood flood;
+  TlsStream& stream = flood.request(Method::get_root, kRequests);
+  flood.world.until([&] { return flood.calls > 0; });
+  CHECK(flood.serves_worker(2));
+  flood.world.loop.poll();
+  CHECK(flood.calls < kRequests / 2);  // most of these answers are in the peer's receive buffer
+  flood.read_answers(stream, kRequests);
+}
+
+TEST_CASE("an anonymous peer has at most 64 calls in progress") {
+  Flood flood;
+  TlsStream& stream = flood.request(Method::certificate_status, 300);
+  flood.read_answers(stream, 1);  // the first refusal
+  CHECK(flood.calls == ServerPeer::kAnonymousCallsMax);
+}
+
+TEST_CASE("idle handshakes don't keep members out, and members may share an address") {
+  Flood flood([](ServerOptions& options) { options.handshakes = {4, 2, 1, 1h}; });
+  for (const char* address : {"127.0.0.2", "127.0.0.3"}) {
+    for (int i = 0; i < 8; ++i) flood.connect_from(address);
+  }
+  for (uint64_t id = 2; id < 10; ++id) CHECK(flood.serves_worker(id));
+}
+
+TEST_CASE("idle anonymous connections don't keep a joining node out") {
+  Flood flood([](ServerOptions& options) { options.anonymous = {4, 4, 1, 1h}; });
+  for (int i = 0; i < 6; ++i) flood.anonymous_from("127.0.0.2");
+  CHECK(flood.serves(std::nullopt));
+}
+
+TEST_CASE("one member can't take the connections of all") {
+  Flood flood([](ServerOptions& options) { options.members.per_source = 1; });
+  CHECK(flood.serves_worker(2));
+  CHECK_FALSE(flood.serves_worker(2));
+  CHECK(flood.serves_worker(3));
+  flood.clients.clear();
+  flood.world.until([&] { return flood.serves_worker(2); });
+}
+
+TEST_CASE("an anonymous peer can't flood the log or suppress lines about members") {
+  Flood flood;
+  flood.read_answers(flood.request(Method::heartbeat, 1000), 1000);
+  CHECK(flood.world.logged.size() < 200);
+  REQUIRE(flood.serves_worker(2));
+  flood.clients.clear();
+  flood.world.until([&] { return flood.world.was_logged("connection of node"); });
+}
+
+TEST_CASE("the log reports how many lines were suppressed") {
+  std::string last;
+  LimitedLog log([&](std::string_view line) { last = line; });
+  const PermitBucket::TimePoint start(1s);
+  for (int i = 0; i < LimitedLog::kLines.burst + 7; ++i) log.write("flood", start);
+  log.write("later", start + 1s);
+  CHECK(last == "later (7 earlier lines were suppressed)");
+}
+
+TEST_CASE("a connection is evicted only if it is stale or its source has more than its share") {
+  ConnectionSlots slots({.total = 3, .per_source = 2, .stale_after = 2s});
+  std::string evicted;
+  const auto acquire = [&](std::string source, std::chrono::seconds at) {
+    return slots.acquire(source, ConnectionSlots::TimePoint(at),
+                         [&, source] { evicted += source; });
+  };
+  CHECK(acquire("b", 0s));
+  CHECK(acquire("a", 0s));
+  CHECK(acquire("a", 0s));
+  CHECK_FALSE(acquire("a", 1s));  // at its own limit
+  CHECK_FALSE(acquire("b", 1s));  // would only swap their shares
+  CHECK(evicted.empty());
+  SECTION("fair shares") {
+    CHECK(acquire("c", 1s));
+    CHECK_FALSE(acquire("d", 1s));
+    CHECK(acquire("d", 2s));
+    CHECK(evicted == "ab");
+  }
+  SECTION("a source at its limit replaces only its own") {
+    CHECK(acquire("a", 2s));
+    CHECK(evicted == "a");
+  }
+}
+
+}  // namespace skep::transport::flood_test
