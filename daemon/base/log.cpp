@@ -4,6 +4,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include "core/model/printable.hpp"
+
 namespace skep::base {
 namespace {
 
@@ -28,7 +30,8 @@ void set_log_level(std::string_view level) {
 }
 
 void log(LogLevel level, std::string_view room, std::string_view message) {
-  spdlog::log(to_spdlog(level), "[{}] {}", room, message);
+  // Messages quote peers, users and drivers, none of which may forge a log line.
+  spdlog::log(to_spdlog(level), "[{}] {}", room, model::printable(message));
 }
 
 }  // namespace skep::base

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 
+#include "core/model/printable.hpp"
+
 namespace skep::transport {
 namespace {
 
@@ -66,7 +68,8 @@ void encode_failure(const Error& error, rpc::Failure* to) {
 
 Error decode_failure(const rpc::Failure& from) {
   Error error;
-  error.message = from.sentence().substr(0, kSentenceBytesMax);
+  // Escaped here as well as in the log: `swarm join` prints the errors of an unverified server.
+  error.message = model::printable(from.sentence().substr(0, kSentenceBytesMax));
   for (uint8_t k = 0; k <= static_cast<uint8_t>(ErrorKind::plugin_lost); ++k) {
     const ErrorKind kind = static_cast<ErrorKind>(k);
     if (info(kind).name == from.kind()) error.kind = kind;

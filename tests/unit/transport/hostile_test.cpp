@@ -183,3 +183,12 @@ TEST_CASE("something that accepts and then says nothing is given up in time") {
   REQUIRE_FALSE(client);
   CHECK(client.error().message.find("no answer in time") != std::string::npos);
 }
+
+TEST_CASE("a peer's Goodbye can't forge a log line") {
+  Fixture f;
+  rpc::Frame frame;
+  frame.mutable_goodbye()->mutable_failure()->set_sentence("bye\n[raft] forged\x1b[2J");
+  f.send(frame_bytes(frame));
+  f.world.until([&] { return f.world.was_logged("bye"); });
+  CHECK(f.world.was_logged(R"(bye\n[raft] forged\x1b[2J)"));
+}
