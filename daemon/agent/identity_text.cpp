@@ -65,7 +65,7 @@ model::WallTime parse_time_text(std::string_view text) {
   if (!y || !mo || !d || !h || !mi || !s) return {};
   const year_month_day date{year(*y), month(static_cast<unsigned>(*mo)),
                             day(static_cast<unsigned>(*d))};
-  if (!date.ok() || *y < 1970) return {};
+  if (!date.ok() || *y < 1970 || *y > 2261) return {};  // WallTime ends in 2262
   int64_t ns = 0;
   size_t at = 19;
   if (at < text.size() && text[at] == '.') {

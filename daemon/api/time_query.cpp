@@ -5,6 +5,7 @@
 #include <charconv>
 #include <optional>
 
+#include "core/model/duration.hpp"
 #include "daemon/api/docker_json/time_text.hpp"
 
 namespace skep::api {
@@ -30,39 +31,14 @@ std::optional<int64_t> parse_seconds(std::string_view text) {
   return seconds * kSecond + fraction;
 }
 
-// "1h30m", "10s": whole numbers with a unit each.
-std::optional<int64_t> parse_duration(std::string_view text) {
-  int64_t total = 0;
-  while (!text.empty()) {
-    int64_t number = 0;
-    const auto [at, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    constexpr int64_t kNumberMax = 1'000'000;  // a century of hours
-    if (error != std::errc() || number < 0 || number > kNumberMax) return std::nullopt;
-    text.remove_prefix(static_cast<size_t>(at - text.data()));
-    if (text.starts_with('h')) {
-      total += number * 3600 * kSecond;
-    } else if (text.starts_with("ms")) {
-      total += number * (kSecond / 1000);
-      text.remove_prefix(1);
-    } else if (text.starts_with('m')) {
-      total += number * 60 * kSecond;
-    } else if (text.starts_with('s')) {
-      total += number * kSecond;
-    } else {
-      return std::nullopt;
-    }
-    text.remove_prefix(1);
-  }
-  return total;
-}
-
 }  // namespace
 
 std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now) {
   if (text.empty()) return std::nullopt;
   if (const auto seconds = parse_seconds(text)) return model::WallTime{*seconds};
   if (const auto time = docker_json::parse_time(text)) return *time;
-  if (const auto before = parse_duration(text)) return model::WallTime{now.unix_ns - *before};
+  const Result<model::Nanoseconds> before = model::parse_duration(text);
+  if (before && before->count() >= 0) return now + -*before;
   return std::nullopt;
 }
 

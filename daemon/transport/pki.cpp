@@ -199,7 +199,9 @@ Status set_validity(X509* certificate, model::WallTime from, model::WallTime unt
 Result<model::WallTime> time_of(const ASN1_TIME* time) {
   std::tm utc{};
   if (ASN1_TIME_to_tm(time, &utc) != 1) return openssl_error("read a certificate's life");
-  return model::WallTime{static_cast<int64_t>(timegm(&utc)) * 1'000'000'000};
+  // WallTime ends in 2262, but a certificate that never expires says 9999 (RFC 5280, 4.1.2.5).
+  constexpr int64_t kSecondsMax = 9'000'000'000;
+  return model::WallTime{std::clamp<int64_t>(timegm(&utc), 0, kSecondsMax) * 1'000'000'000};
 }
 
 Result<identity::CertificateLife> life_of(X509* certificate) {
@@ -393,8 +395,8 @@ Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view
   const model::Nanoseconds lifetime =
       std::max<model::Nanoseconds>(order.lifetime, kNodeCertificateLifetimeMin);
   SKEP_TRY(set_serial(certificate.get()));
-  SKEP_TRY(
-      set_validity(certificate.get(), now + (-kBackdate), std::min(now + lifetime, root_expiry)));
+  SKEP_TRY(set_validity(certificate.get(), now + (-kBackdate),
+                        now + std::min(lifetime, root_expiry - now)));
   if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer.get())) != 1 ||
       X509_set_pubkey(certificate.get(), X509_REQ_get0_pubkey(request.get())) != 1) {
     return openssl_error("fill a node certificate");

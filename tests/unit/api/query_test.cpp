@@ -94,6 +94,7 @@ TEST_CASE("times are whole or broken seconds, also before 1970, dates, and durat
   CHECK(at("1970-01-01T00:00:03Z") == 3'000'000'000);
   CHECK(at("1m") == 40'000'000'000);
   CHECK_FALSE(time_query(with("since", "soon"), "since", now));
+  CHECK_FALSE(time_query(with("since", "1000000h1000000h1000000h"), "since", now));
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki.hpp"
 
+#include <openssl/pem.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -251,4 +252,31 @@ TEST_CASE("a given root is refused with what is wrong with it") {
         "SigningCACert: the certificate is not one of an authority");
   CHECK(why(check_given_root(two.crossed, two.b.root.key_pem, wall_now())) ==
         "SigningCACert: its path length is 0, so it could never vouch for its successor");
+}
+
+// Regression: both times overflowed, and the certificate had expired when it was issued.
+TEST_CASE("a certificate is valid even if its lifetime or its root lasts for centuries") {
+  World world;
+  CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
+  SECTION("lifetime") {
+    order.lifetime = std::chrono::years(280);
+  }
+  SECTION("root") {
+    BIO* pem = BIO_new(BIO_s_mem());
+    BIO_puts(pem, (world.root.certificate_pem + world.root.key_pem).c_str());
+    X509* root = PEM_read_bio_X509(pem, nullptr, nullptr, nullptr);
+    EVP_PKEY* key = PEM_read_bio_PrivateKey(pem, nullptr, nullptr, nullptr);
+    CHECK(ASN1_TIME_set_string(X509_getm_notAfter(root), "99991231235959Z") == 1);
+    CHECK(X509_sign(root, key, EVP_sha256()) > 0);
+    PEM_write_bio_X509(pem, root);
+    std::string& text = world.root.certificate_pem;
+    text.resize(BIO_ctrl_pending(pem));
+    BIO_read(pem, text.data(), static_cast<int>(text.size()));
+    EVP_PKEY_free(key);
+    X509_free(root);
+    BIO_free(pem);
+  }
+  const Result<NodeCredentials> made = make_credentials(world.root, order, wall_now());
+  REQUIRE(made);
+  CHECK(made->identity.expires_at > wall_now() + std::chrono::days(89));
 }
