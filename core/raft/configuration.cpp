@@ -111,12 +111,13 @@ Incarnation Configuration::disk_of(RaftId id) const {
 }
 
 Status check(const Configuration& configuration) {
+  // All lists together: each member may get a disk, and the list of disks has the same limit.
+  if (const size_t count = configuration.members().size(); count > kMembersMax) {
+    return fail(ErrorKind::invalid,
+                "raft configuration: " + std::to_string(count) + " members are too many");
+  }
   for (const auto* half :
        {&configuration.voters, &configuration.learners, &configuration.outgoing}) {
-    if (half->size() > kMembersMax) {
-      return fail(ErrorKind::invalid,
-                  "raft configuration: " + std::to_string(half->size()) + " members are too many");
-    }
     if (!in_rising_order(*half)) {
       return fail(ErrorKind::invalid, "raft configuration: members are not in rising order");
     }

@@ -20,6 +20,10 @@ std::string member(RaftId id) {
   return "raft member " + std::to_string(id.value);
 }
 
+bool only_leaders_send(const MessageBody& body) {
+  return std::holds_alternative<AppendRequest>(body) || std::holds_alternative<SnapshotChunk>(body);
+}
+
 }  // namespace
 
 Result<Raft> Raft::start(Options options, Restored restored, Tick now) {
@@ -184,6 +188,7 @@ Status Raft::admit(const Message& message) {
     return fail(ErrorKind::denied, "meant for " + member(message.to));
   }
   SKEP_TRY(check_shape(message));
+  SKEP_TRY(check_leader_claim(message));
   // Of a voter the log knows it, also of one that is on its way out. Of whoever is none yet it is
   // kept in mind, so that the log can be told when it becomes one, and so that a learner does not
   // change its disk in between.
@@ -207,11 +212,18 @@ Status Raft::admit(const Message& message) {
   return {};
 }
 
+// A term has one leader. hear_leader() relies on this check.
+Status Raft::check_leader_claim(const Message& message) const {
+  if (!only_leaders_send(message.body) || message.term != hard_state_.term) return {};
+  if (!leader() || leader() == message.from) return {};
+  return fail(ErrorKind::denied, "it claims to lead term " + std::to_string(message.term.value) +
+                                     ", which " + member(leader()) + " leads");
+}
+
 // Brings the terms in line. False: nothing more is to be done with the message.
 bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   const VoteRequest* vote = std::get_if<VoteRequest>(&message.body);
-  const AppendRequest* append = std::get_if<AppendRequest>(&message.body);
-  const bool from_leader = append != nullptr || std::holds_alternative<SnapshotChunk>(message.body);
+  const bool from_leader = only_leaders_send(message.body);
   if (message.term < hard_state_.term) {
     // A leader or candidate that is behind learns of the term, else it could stay cut off for ever:
     // its messages would count for nothing here, and ours are none it has to heed. The answer names

@@ -10,8 +10,8 @@
 //     covers what this disk has not got.
 //   - A term begins with a no-op, and only an entry of the own term commits by being counted.
 //   - Configuration takes effect on append (docs/decisions/0007).
-//   - Nothing a peer sends ends the process: it is refused with a sentence. What can only be wrong
-//     if the protocol itself is broken, such as two leaders in one term, does end it.
+//   - Nothing a peer sends ends the process: it is refused with a sentence. That includes a second
+//     leader in one term, which only a faulty or hostile peer can claim to be.
 //   - A persist that failed is final: the node gives up its role, says why, and acknowledges
 //     nothing any more. The process has to be started again and read its disk.
 //
@@ -108,6 +108,7 @@ class Raft {
   void on(const ChunkStored& chunk, Tick now, Output& out);
   void on(Message message, Tick now, Output& out);
   Status admit(const Message& message);
+  Status check_leader_claim(const Message& message) const;
   bool settle_term(const Message& message, Tick now, Output& out);
   void become_follower(Term term, RaftId leader, const std::string& reason, Tick now, Output& out);
   void hear_leader(RaftId leader, Tick now, Output& out);

@@ -65,11 +65,13 @@ void Raft::receive(const Sender& from, SnapshotReply& reply, Tick now, Output& o
     if (current) member.probe_from_match();
     return acknowledged(member, reply.index);
   }
-  if (!current) return;
+  // A reply that arrives while a chunk is being read is late or forged. Acting on it would let a
+  // peer queue any number of disk reads.
+  if (!current || member.transfer().reading) return;
   if (reply.rejected) {
     member.begin_snapshot(log_.snapshot());
     member.transfer().retry_at = {now.value + kHeartbeatTicks};
-  } else if (!member.transfer().reading) {
+  } else {
     member.transfer().offset = reply.received;
     member.transfer().retry_at = now;
   }

@@ -57,16 +57,6 @@ TEST_CASE("votes whose replies are lost are asked for again in the same term (tr
   CHECK(group.raft(1).term() == Term{1});
 }
 
-// Guard: hear_leader's assertion that a follower hears one leader in a term.
-TEST_CASE("two leaders in one term end the process that sees them (trap 11)") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
-  AppendRequest request;
-  request.round = 1;
-  CHECK(asserts([&] { group.step(2, message(3, 2, 1, request)); }));
-  CHECK(asserts([&] { group.step(1, message(3, 1, 1, request)); }));
-}
-
 // Guard: leader_is_alive in settle_term.
 TEST_CASE("one that comes back from behind a cut deposes nobody (trap 13)") {
   Group group(voters({1, 2, 3}), 3);

@@ -2,14 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/raft/group.hpp"
 
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <catch2/catch.hpp>
-#include <csignal>
-#include <cstdio>
-#include <cstdlib>
 
 namespace skep::raft {
 namespace {
@@ -31,22 +25,6 @@ Message message(uint64_t from, uint64_t to, uint64_t term, MessageBody body) {
 
 Entry entry(uint64_t term, uint64_t index, std::string bytes, EntryKind kind) {
   return {{term}, {index}, kind, std::make_shared<const std::string>(std::move(bytes))};
-}
-
-bool asserts(const std::function<void()>& action) {
-  std::fflush(nullptr);
-  const pid_t child = fork();
-  REQUIRE(child >= 0);
-  if (child == 0) {
-    // The test program's own handlers would report the signal as a failure of the test.
-    std::signal(SIGABRT, SIG_DFL);
-    std::fclose(stderr);
-    action();
-    std::_Exit(0);
-  }
-  int status = 0;
-  REQUIRE(waitpid(child, &status, 0) == child);
-  return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
 }
 
 Configuration voters(std::vector<uint64_t> ids) {

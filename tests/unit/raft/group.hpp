@@ -116,9 +116,6 @@ Message message(uint64_t from, uint64_t to, uint64_t term, MessageBody body);
 Entry entry(uint64_t term, uint64_t index, std::string bytes = "x",
             EntryKind kind = EntryKind::normal);
 
-// True if it ends its process by an assertion.
-bool asserts(const std::function<void()>& action);
-
 // Filters.
 Group::Filter cut_off(uint64_t id);             // nothing from or to it
 Group::Filter between(uint64_t a, uint64_t b);  // in either direction
