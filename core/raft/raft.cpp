@@ -96,6 +96,11 @@ RaftId Raft::leader() const {
   return follower == nullptr ? RaftId{} : follower->leader;
 }
 
+bool Raft::knows(RaftId id) const {
+  if (const Leader* leading = std::get_if<Leader>(&role_)) return leading->others.contains(id);
+  return (id && id == leader()) || configuration().contains(id) || log_.is_voter_since(commit_, id);
+}
+
 bool Raft::transferring() const {
   const Leader* leader = std::get_if<Leader>(&role_);
   return leader != nullptr && leader->handover.has_value();

@@ -63,6 +63,9 @@ class Raft {
   bool transferring() const;
   // Of all members, this one included, in the order of their ids. Empty unless leading.
   std::vector<MemberProgress> progress(Tick now) const;
+  // True for the current leader, a member of the configuration, and a member whose removal is still
+  // in progress.
+  bool knows(RaftId id) const;
   RaftId self() const { return options_.self; }
   Term term() const { return hard_state_.term; }
   Index commit() const { return commit_; }

@@ -42,6 +42,9 @@ constexpr milliseconds kPauseMin{50};
 constexpr milliseconds kPauseMax{500};
 // The leader sends a heartbeat each 100 ms; an answer this old is none.
 constexpr milliseconds kReachableFor{2'000};
+// Limits on addresses learnt from messages, whose senders choose both the id and the address.
+constexpr size_t kLearntMax = 64;
+constexpr size_t kLearntAddressBytesMax = 512;
 
 }  // namespace
 
@@ -308,7 +311,13 @@ void Peers::set_places(std::map<raft::RaftId, PeerPlace> places) {
 
 void Peers::learn(raft::RaftId member, const std::string& address) {
   if (const auto link = links_.find(member); link != links_.end()) link->second->messages->hurry();
-  if (places_.contains(member) || address.empty()) return;
+  if (places_.contains(member) || address.empty() || address.size() > kLearntAddressBytesMax)
+    return;
+  if (learnt_.size() >= kLearntMax && !learnt_.contains(member)) {
+    // A real member's address is learnt again from its next message.
+    links_.erase(learnt_.begin()->first);
+    learnt_.erase(learnt_.begin());
+  }
   std::string& known = learnt_[member];
   if (known == address) return;
   known = address;

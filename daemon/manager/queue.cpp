@@ -13,6 +13,7 @@
 #include "core/store/transaction_codec.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/manager/raft_senders.hpp"
 
 namespace skep::manager {
 namespace {
@@ -80,6 +81,7 @@ RaftMember::Events Queue::member_events() {
   events.send = [this](const raft::Message& message) {
     if (events_.send) events_.send(message);
   };
+  events.check_sender = [this](raft::RaftId id) { return check_raft_sender(id, raft(), store_); };
   events.settled = [this] {
     note_broken();
     maybe_lead();

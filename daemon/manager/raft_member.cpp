@@ -54,7 +54,8 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
                  }),
       tick_timer_(loop),
       silence_timer_(loop),
-      told_(raft_.snapshot_index()) {}
+      told_(raft_.snapshot_index()),
+      refusal_log_([](std::string_view line) { base::log_warning("raft", line); }) {}
 
 RaftMember::~RaftMember() {
   stop();
@@ -79,6 +80,9 @@ void RaftMember::propose(raft::ProposalId id, std::string bytes) {
 }
 
 void RaftMember::receive(raft::Message message) {
+  if (const Status known = events_.check_sender(message.from); !known) {
+    return log_refusal({message.from, known.error()});
+  }
   step(std::move(message));
 }
 
@@ -212,10 +216,7 @@ void RaftMember::carry_out(raft::Output output) {
     }
   }
   tell_reads();
-  for (const raft::RefusedMessage& refused : output.refused) {
-    base::log_warning("raft", "a message of member " + std::to_string(refused.from.value) +
-                                  " is refused: " + refused.why.message);
-  }
+  for (const raft::RefusedMessage& refused : output.refused) log_refusal(refused);
   if (output.compact_through) {
     persister_.compact(*output.compact_through, [](Status status) {
       if (!status) base::log_warning("manager", "compacting the log: " + status.error().message);
@@ -237,6 +238,11 @@ void RaftMember::log_role(const raft::RoleChange& change) {
   }
   base::log_info("raft", "term " + std::to_string(change.term.value) + ": this manager " + what +
                              ": " + change.reason);
+}
+
+void RaftMember::log_refusal(const raft::RefusedMessage& refused) {
+  refusal_log_.write("a message of member " + std::to_string(refused.from.value) +
+                     " is refused: " + refused.why.message);
 }
 
 void RaftMember::persist(raft::Persist persist) {

@@ -24,6 +24,7 @@
 #include "core/raft/raft.hpp"
 #include "daemon/storage/log_store.hpp"
 #include "daemon/storage/persister.hpp"
+#include "daemon/transport/limited_log.hpp"
 
 namespace skep::manager {
 
@@ -46,6 +47,8 @@ class RaftMember {
     std::function<void(const raft::RoleChange&)> role;
     // A message for another member, on its way or lost: raft sends again what matters.
     std::function<void(const raft::Message&)> send;
+    // Called for each incoming message. On an error the message is logged and dropped.
+    std::function<Status(raft::RaftId)> check_sender;
     // A step is over and all of the above was told.
     std::function<void()> settled;
   };
@@ -113,6 +116,7 @@ class RaftMember {
   void step(raft::Input input);
   void carry_out(raft::Output output);
   void log_role(const raft::RoleChange& change);
+  void log_refusal(const raft::RefusedMessage& refused);
   void persist(raft::Persist persist);
   void expect_disk();
   void heard_disk();
@@ -150,6 +154,7 @@ class RaftMember {
   bool unreadable_ = false;  // the entry after told_ can't be applied
   std::optional<Error> read_only_;
   std::optional<raft::RoleChange> logged_role_;
+  transport::LimitedLog refusal_log_;
   // Of snapshots that came in. Last: it is joined before the rest goes.
   asio::thread_pool reader_{1};
 };

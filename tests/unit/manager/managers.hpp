@@ -36,7 +36,7 @@ class Managers {
     const Status founded = submit(1, [&](store::Draft& draft) {
       model::Cluster cluster;
       cluster.id = model::ClusterId{{1, 1}};
-      cluster.last_raft_id = count;
+      cluster.last_raft_id = 1;
       cluster.spec.snapshot_interval = snapshot_interval;
       cluster.spec.log_entries_for_slow_followers = 0;
       model::Node first;
@@ -101,6 +101,9 @@ class Managers {
       node.role = model::NodeRole::manager;
       node.spec.role = wanted;
       node.manager = model::ManagerStatus{number, "somewhere", model::Reachability::unknown};
+      model::Cluster cluster = *draft.cluster();
+      cluster.last_raft_id = std::max(cluster.last_raft_id, number);
+      draft.put(std::move(cluster));
       draft.put(std::move(node));
       return Status{};
     }));

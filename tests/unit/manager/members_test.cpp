@@ -215,3 +215,52 @@ TEST_CASE("who is elected while it reads a snapshot does not lead before it has 
   managers.run_until([&] { return second.leading(); });
   CHECK(second.store().node(Managers::node_id(2)) != nullptr);
 }
+
+// Guard: check_raft_sender.
+TEST_CASE("raft messages from a demoted manager or an unknown id are refused") {
+  Managers managers(3);
+  take_in(managers, 2);
+  take_in(managers, 3);
+  REQUIRE(want(managers, 3, NodeRole::worker));
+  const auto accepts = [&](uint64_t to, uint64_t from) {
+    RaftMember& member = managers.queue(to).member();
+    const raft::Term forged{member.raft().term().value + 100};
+    member.receive({member.identity().cluster,
+                    member.identity().generation,
+                    {100 + from},
+                    {from},
+                    {to},
+                    forged,
+                    raft::AppendRequest{{}, {}, {}, {}, 1}});
+    return member.raft().term() == forged;
+  };
+  const raft::Raft& follower = managers.queue(2).member().raft();
+  managers.run_until([&] {
+    const store::Row<model::Node> row = managers.queue(2).store().node(Managers::node_id(3));
+    return row && !row->manager && follower.leader() && managers.queue(1).member().raft().leader();
+  });
+  CHECK_FALSE(accepts(1, 9));
+  CHECK_FALSE(accepts(2, 9));
+  CHECK_FALSE(accepts(2, 3));
+  managers.silent.insert(2);
+  managers.run_until([&] { return !follower.leader(); });
+  CHECK_FALSE(accepts(2, 3));
+}
+
+TEST_CASE("a lagging manager follows a leader that joined while it was away") {
+  Managers managers(4);
+  take_in(managers, 2);
+  take_in(managers, 3);
+  managers.silent.insert(3);
+  take_in(managers, 4);
+  managers.run_until([&] {
+    for (const uint64_t number : {1u, 2u}) {
+      RaftMember& member = managers.queue(number).member();
+      if (!member.raft().transferring()) member.transfer({4});
+    }
+    return managers.queue(4).leading();
+  });
+  REQUIRE_FALSE(managers.configuration(3).contains({4}));
+  managers.silent.clear();
+  managers.run_until([&] { return managers.configuration(3).is_voter({4}); });
+}

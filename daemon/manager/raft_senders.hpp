@@ -1,0 +1,19 @@
+// Decides whose raft messages a manager accepts. A manager's certificate is not enough, because it
+// stays valid after a demotion.
+//
+// The sender must be in the raft configuration or in the node rows. There is one exception: a new
+// or lagging manager may not have heard of the current leader, and can learn of it only from that
+// leader's messages. So a manager that has no leader also accepts raft ids above the last one it
+// knows to be assigned. Ids are never reused, so a lower unknown id is that of a removed member.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/raft/raft.hpp"
+#include "core/store/store.hpp"
+
+namespace skep::manager {
+
+// Errors: denied.
+Status check_raft_sender(raft::RaftId sender, const raft::Raft& raft, const store::Store& store);
+
+}  // namespace skep::manager
