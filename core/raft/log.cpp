@@ -156,7 +156,11 @@ Index Log::compact(Index index, uint64_t keep) {
   SKEP_ASSERT(term.has_value(), "the entry at the snapshot's end is in memory");
   snapshot_ = {index, *term, configurations_.at(index)};
   configurations_.rebase(index);
-  const Index base{index.value > keep ? index.value - keep : 0};
+  Index base = index;
+  for (size_t bytes = 0; base > base_ && index.value - base.value < keep; base = base.previous()) {
+    bytes += at(base).bytes->size();
+    if (bytes > kKeptBytesMax) break;
+  }
   while (base_ < base) {
     entries_.pop_front();
     base_ = base_.next();

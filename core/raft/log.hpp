@@ -21,6 +21,9 @@
 
 namespace skep::raft {
 
+// Limits the entries kept behind a snapshot for slow followers, whatever their number.
+inline constexpr size_t kKeptBytesMax = 16 << 20;
+
 class Log {
  public:
   // Refuses (ErrorKind::internal) entries that leave a gap, are out of order or don't reach the
@@ -79,8 +82,9 @@ class Log {
   // an installation the log is empty and begins at its snapshot.
   bool complete_batch(Epoch epoch);
 
-  // A snapshot through `index` is durable; forgets entries up to index - keep. Returns the new
-  // base. Requires: snapshot_index() <= index <= durable().
+  // A snapshot through `index` is durable; forgets entries up to index - keep. Keeps fewer if they
+  // exceed kKeptBytesMax. Returns the new base.
+  // Requires: snapshot_index() <= index <= durable().
   Index compact(Index index, uint64_t keep);
 
  private:

@@ -322,6 +322,7 @@ Status Queue::apply(const raft::Committed& committed) {
     last_time_ = transaction.time;
     last_mono_ = base::mono_now();
   }
+  bytes_since_snapshot_ += committed.entry.bytes->size();
   events_.applied(store_.apply(committed.entry.index.value, transaction));
   if (own && in_flight_->proposals.empty()) {
     const InFlight finished = std::move(*in_flight_);
@@ -339,6 +340,7 @@ Result<std::function<void()>> Queue::load(raft::Index at, const std::string& sta
   fresh->load(at.value, std::move(rows));
   return [this, fresh] {
     std::swap(store_, *fresh);
+    bytes_since_snapshot_ = 0;
     if (events_.reloaded) events_.reloaded();
   };
 }
@@ -374,20 +376,23 @@ void Queue::maybe_lead() {
 
 void Queue::maybe_snapshot() {
   const store::Row<model::Cluster> cluster = store_.cluster();
-  if (!cluster || stopped_ || member_->saving_snapshot()) return;
+  if (!cluster || stopped_ || member_->saving_snapshot() || member_->loading_snapshot()) return;
   const uint64_t applied = store_.applied_index();
   const uint64_t since_last = applied - std::min(applied, raft().snapshot_index().value);
-  const uint64_t interval = cluster->spec.snapshot_interval;
+  const uint64_t intervals =
+      std::max(since_last / std::max<uint64_t>(cluster->spec.snapshot_interval, 1),
+               bytes_since_snapshot_ / kSnapshotIntervalBytes);
   const bool due = snapshot_due_ && applied >= snapshot_due_->value && since_last > 0;
-  if (!due && since_last < interval) return;
+  if (!due && intervals == 0) return;
   // A slow follower would be sent one snapshot after the other and never have a whole one; a log
   // that grows without end is worse.
-  if (since_last < kHeldBackIntervals * interval && member_->sending_snapshot()) return;
+  if (intervals < kHeldBackIntervals && member_->sending_snapshot()) return;
   // A copy of the state costs a moment; the encoding is the disk thread's.
   const auto state = std::make_shared<const store::State>(store_.dump());
   member_->take_snapshot({applied}, due ? 0 : cluster->spec.log_entries_for_slow_followers,
                          [state](const auto& sink) { return store::encode(*state, sink); });
-  if (due && member_->saving_snapshot()) snapshot_due_.reset();
+  bytes_since_snapshot_ = 0;
+  if (due) snapshot_due_.reset();
 }
 
 void Queue::snapshot_soon() {

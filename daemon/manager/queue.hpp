@@ -46,6 +46,10 @@ namespace asio = boost::asio;
 // Waiting callers beyond this are refused: something downstream does not move.
 inline constexpr size_t kWaitingMax = 10'000;
 
+// The log is held in memory, so a snapshot is taken after this many bytes of entries, even if the
+// cluster's snapshot interval (a number of entries) has not been reached.
+inline constexpr uint64_t kSnapshotIntervalBytes = 64 << 20;
+
 class Queue {
  public:
   // Checks and changes the draft, or returns an error and leaves it as it was. May be called again
@@ -159,6 +163,7 @@ class Queue {
   std::chrono::nanoseconds last_mono_{};                  // when that was
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
   std::optional<raft::Index> snapshot_due_;               // covers this, and keeps no entries
+  uint64_t bytes_since_snapshot_ = 0;                     // of applied entries
   bool pump_scheduled_ = false;
   bool planner_due_ = false;
   bool held_back_ = false;  // the pump waits for the end of a hand-over

@@ -153,6 +153,29 @@ TEST_CASE("what is asked while the lead is handed over waits, and costs nothing 
   CHECK(**answer);
 }
 
+// Guards: kSnapshotIntervalBytes in maybe_snapshot, kKeptBytesMax in Log::compact.
+TEST_CASE("a few large entries cause a snapshot, and most of them leave memory") {
+  constexpr size_t kEntryBytes = 512 << 10;
+  constexpr size_t kEntries = kSnapshotIntervalBytes / kEntryBytes;
+  Managers managers(1);
+  for (size_t i = 0; i < kEntries + 10; ++i) {
+    REQUIRE(managers.submit(1, [&](store::Draft& draft) {
+      model::Cluster cluster = *draft.cluster();
+      cluster.spec.log_entries_for_slow_followers = 500;
+      cluster.spec.labels["large"] = std::string(kEntryBytes, 'x') + std::to_string(i);
+      draft.put(std::move(cluster));
+      return Status{};
+    }));
+  }
+  const raft::Log& log = managers.queue(1).member().raft().log();
+  managers.run_until([&] { return log.snapshot_index().value != 0; });
+  const uint64_t snapshot = log.snapshot_index().value;
+  CHECK(log.reaches_back_to({snapshot - 10}));
+  CHECK_FALSE(log.reaches_back_to({snapshot - raft::kKeptBytesMax / kEntryBytes}));
+  const std::lock_guard lock(managers.disk(1).mutex);
+  CHECK(managers.disk(1).snapshots == 1);
+}
+
 // Guard: sending_snapshot in maybe_snapshot; for the last part its bound.
 TEST_CASE("no new snapshot is made while a follower is being sent the last one, up to a bound") {
   Managers managers(3, 20);
