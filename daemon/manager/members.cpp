@@ -39,8 +39,12 @@ void insert(std::vector<RaftId>& to, RaftId id) {
 
 class Members::Loop : public std::enable_shared_from_this<Loop> {
  public:
-  Loop(asio::io_context& loop, Queue& queue, Reach reach)
-      : loop_(loop), queue_(queue), reach_(std::move(reach)), wake_(loop.get_executor()) {}
+  Loop(asio::io_context& loop, Queue& queue, Reach reach, std::chrono::milliseconds joiner_wait)
+      : loop_(loop),
+        queue_(queue),
+        reach_(std::move(reach)),
+        joiner_wait_(joiner_wait),
+        wake_(loop.get_executor()) {}
 
   void start() {
     asio::co_spawn(
@@ -58,6 +62,8 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
   asio::awaitable<bool> step();
   asio::awaitable<bool> take_out(const model::Node& node, RaftId member);
   asio::awaitable<bool> take_in(const model::Node& node, RaftId member);
+  asio::awaitable<bool> promote_learners();
+  bool ready_to_vote(RaftId member) const;
   asio::awaitable<bool> change(raft::Configuration wanted, std::string what);
   asio::awaitable<bool> submit(Queue::Request request, std::string what);
   asio::awaitable<bool> note_reachability();
@@ -68,6 +74,8 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
   asio::io_context& loop_;
   Queue& queue_;  // valid until stop()
   Reach reach_;   // as above
+  std::chrono::milliseconds joiner_wait_;
+  std::optional<std::chrono::nanoseconds> ready_since_;  // of learners that wait for others
   async::Signal wake_;
   std::map<RaftId, std::chrono::nanoseconds> since_;  // those that are being taken in
   std::chrono::nanoseconds handed_over_{};            // for want of room on the disk
@@ -78,11 +86,15 @@ asio::awaitable<void> Members::Loop::run() {
   while (!stopped_) {
     if (!queue_.leading()) {
       since_.clear();
+      ready_since_.reset();
       co_await wake_.changed_within(std::chrono::hours(1));
       continue;
     }
     const bool did_something = co_await step();
-    if (!did_something && !stopped_) co_await wake_.changed_within(kLookPeriod);
+    if (did_something || stopped_) continue;
+    // No event reports that a learner has caught up.
+    const bool has_learners = !queue_.member().raft().configuration().learners.empty();
+    co_await wake_.changed_within(has_learners ? kTick : kLookPeriod);
   }
 }
 
@@ -118,6 +130,8 @@ asio::awaitable<bool> Members::Loop::step() {
                                                             : co_await take_out(*node, member);
     if (acted || stopped_ || !queue_.leading()) co_return acted;
   }
+  const bool promoted = co_await promote_learners();
+  if (promoted || stopped_ || !queue_.leading()) co_return promoted;
   co_return co_await note_reachability();
 }
 
@@ -157,6 +171,7 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
     since_.erase(member);
     co_return false;
   }
+  if (ready_to_vote(member)) co_return false;
   const std::string name = "node " + node.id.str();
   const auto [began, first] = since_.emplace(member, base::mono_now());
   if (base::mono_now() - began->second > kJoinLimit) {
@@ -181,19 +196,47 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
     reach_.probe(member);
     co_return false;
   }
-  if (!wanted.is_learner(member)) {
-    insert(wanted.learners, member);
-    co_return co_await change(std::move(wanted), name + " is taken in as a learner");
+  if (wanted.is_learner(member)) co_return false;
+  insert(wanted.learners, member);
+  co_return co_await change(std::move(wanted), name + " is taken in as a learner");
+}
+
+bool Members::Loop::ready_to_vote(RaftId member) const {
+  const raft::Raft& raft = queue_.member().raft();
+  if (!raft.configuration().is_learner(member) || !answers(member)) return false;
+  return std::ranges::any_of(queue_.member().progress(), [&](const raft::MemberProgress& one) {
+    return one.id == member && one.active && one.match &&
+           one.match.value + raft::kCaughtUpEntries >= raft.last_index().value;
+  });
+}
+
+asio::awaitable<bool> Members::Loop::promote_learners() {
+  raft::Configuration wanted = queue_.member().raft().configuration();
+  if (wanted.learners.empty() || wanted.is_joint()) {
+    ready_since_.reset();
+    co_return false;
   }
-  for (const raft::MemberProgress& progress : queue_.member().progress()) {
-    if (progress.id != member) continue;
-    const uint64_t last = queue_.member().raft().last_index().value;
-    if (!progress.active || !progress.match) co_return false;
-    if (progress.match.value + raft::kCaughtUpEntries < last) co_return false;
-  }
-  drop(wanted.learners, member);
-  insert(wanted.voters, member);
-  co_return co_await change(std::move(wanted), name + " has caught up and votes");
+  std::string names;
+  bool others_joining = false;
+  queue_.store().each_node([&](const store::Row<model::Node>& node) {
+    // A node that was just promoted has no raft id yet.
+    const RaftId member{node->manager ? node->manager->raft_id : 0};
+    if (node->spec.role != NodeRole::manager || wanted.is_voter(member)) return;
+    if (ready_to_vote(member)) {
+      drop(wanted.learners, member);
+      insert(wanted.voters, member);
+      names += (names.empty() ? "node " : ", node ") + node->id.str();
+    } else if (node->status.state != model::NodeState::down) {
+      others_joining = true;
+    }
+  });
+  if (names.empty()) co_return false;
+  if (!ready_since_) ready_since_ = base::mono_now();
+  const bool even = wanted.voters.size() % 2 == 0;
+  if (even && others_joining && base::mono_now() - *ready_since_ < joiner_wait_) co_return false;
+  const bool changed = co_await change(std::move(wanted), names + " caught up and can vote");
+  if (changed) ready_since_.reset();
+  co_return changed;
 }
 
 asio::awaitable<bool> Members::Loop::change(raft::Configuration wanted, std::string what) {
@@ -242,8 +285,9 @@ asio::awaitable<bool> Members::Loop::note_reachability() {
   co_return co_await submit(std::move(note), "noting which managers answer");
 }
 
-Members::Members(asio::io_context& loop, Queue& queue, Reach reach)
-    : loop_(std::make_shared<Loop>(loop, queue, std::move(reach))) {
+Members::Members(asio::io_context& loop, Queue& queue, Reach reach,
+                 std::chrono::milliseconds joiner_wait)
+    : loop_(std::make_shared<Loop>(loop, queue, std::move(reach), joiner_wait)) {
   loop_->start();
 }
 

@@ -8,10 +8,15 @@
 // next one takes it out. Rows follow: who is of the group no more is a worker, and who answers is
 // noted.
 //
+// Learners that have caught up become voters in one change. If that would make the number of voters
+// even while another node is still joining, they wait for it for a limited time: an even number
+// raises the quorum without tolerating more failures. One manager thus becomes three, never two.
+//
 // On the daemon's loop; does nothing on a manager that does not lead.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <memory>
 
@@ -26,10 +31,15 @@ struct Reach {
   std::function<void(raft::RaftId)> probe;
 };
 
+// How long learners wait for other joining nodes. In a large cluster a promoted node may take ten
+// seconds to ask for its new certificate.
+inline constexpr std::chrono::seconds kJoinerWait{12};
+
 class Members {
  public:
   // What `reach` captures is valid until stop().
-  Members(asio::io_context& loop, Queue& queue, Reach reach);
+  Members(asio::io_context& loop, Queue& queue, Reach reach,
+          std::chrono::milliseconds joiner_wait = kJoinerWait);
   ~Members();
   Members(const Members&) = delete;
   Members& operator=(const Members&) = delete;

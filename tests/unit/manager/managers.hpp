@@ -23,7 +23,9 @@ namespace skep::manager {
 
 class Managers {
  public:
-  explicit Managers(uint64_t count, uint64_t snapshot_interval = 10'000) {
+  explicit Managers(uint64_t count, uint64_t snapshot_interval = 10'000,
+                    std::chrono::milliseconds joiner_wait = kJoinerWait)
+      : joiner_wait_(joiner_wait) {
     for (uint64_t number = 1; number <= count; ++number) {
       Disk& disk = managers_[number].disk;
       disk.content.identity = {model::ClusterId{{1, 1}}, node_id(number), raft::RaftId{number},
@@ -153,7 +155,7 @@ class Managers {
     one.queue->start();
     Reach reach{[this](raft::RaftId member) { return answering.contains(member.value); },
                 [this](raft::RaftId member) { probed.insert(member.value); }};
-    one.members = std::make_unique<Members>(loop, *one.queue, std::move(reach));
+    one.members = std::make_unique<Members>(loop, *one.queue, std::move(reach), joiner_wait_);
   }
   static void stop(One& one) {
     if (one.members) one.members->stop();
@@ -171,6 +173,7 @@ class Managers {
     });
   }
 
+  std::chrono::milliseconds joiner_wait_;
   std::map<uint64_t, One> managers_;
 };
 

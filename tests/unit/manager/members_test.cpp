@@ -31,6 +31,18 @@ void take_in(Managers& managers, uint64_t number) {
   managers.run_until([&] { return !managers.configuration(1).is_joint(); });
 }
 
+// Adds a node as `node promote` leaves it: it has no raft id yet.
+void put_promoted(Managers& managers, uint64_t number, model::NodeState state) {
+  REQUIRE(managers.submit(1, [=](store::Draft& draft) {
+    model::Node node;
+    node.id = Managers::node_id(number);
+    node.spec.role = NodeRole::manager;
+    node.status.state = state;
+    draft.put(std::move(node));
+    return Status{};
+  }));
+}
+
 }  // namespace
 
 // Guard: the question whether it answers in take_in.
@@ -286,4 +298,36 @@ TEST_CASE("a lagging manager follows a leader that joined while it was away") {
   REQUIRE_FALSE(managers.configuration(3).contains({4}));
   managers.silent.clear();
   managers.run_until([&] { return managers.configuration(3).is_voter({4}); });
+}
+
+// Guard: the wait in promote_learners.
+TEST_CASE("nodes promoted together become voters together, and are reachable only then") {
+  Managers managers(3, 10'000, std::chrono::hours(1));
+  const auto reachable = [&](uint64_t number) {
+    return managers.node(number)->manager->reachability == model::Reachability::reachable;
+  };
+  put_promoted(managers, 3, model::NodeState::ready);
+  managers.put_manager(2);
+  managers.run_until([&] { return managers.configuration(2).contains({2}); });
+  CHECK_FALSE(managers.reaches([&] { return managers.configuration(1).is_voter({2}); }, kAWhile));
+  CHECK_FALSE(reachable(2));
+  managers.put_manager(3);
+  managers.run_until([&] { return reachable(2) || reachable(3); });
+  REQUIRE(managers.configuration(1).voters.size() == 3);
+  managers.silent.insert(1);
+  managers.run_until([&] { return managers.queue(2).leading() || managers.queue(3).leading(); });
+}
+
+TEST_CASE("a learner doesn't wait for a node that is down, or if it makes the voter count odd") {
+  Managers managers(3, 10'000, std::chrono::hours(1));
+  put_promoted(managers, 4, model::NodeState::down);
+  take_in(managers, 2);
+  put_promoted(managers, 5, model::NodeState::ready);
+  take_in(managers, 3);
+}
+
+TEST_CASE("a learner waits only a limited time for a node that never joins") {
+  Managers managers(2, 10'000, std::chrono::milliseconds(100));
+  put_promoted(managers, 3, model::NodeState::ready);
+  take_in(managers, 2);
 }
