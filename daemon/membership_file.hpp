@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/session.hpp"
+#include "daemon/agent/session/session.hpp"
 
 namespace skep {
 

@@ -32,7 +32,7 @@
 #include <vector>
 
 #include "daemon/agent/agent.hpp"
-#include "daemon/agent/session.hpp"
+#include "daemon/agent/session/session.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"

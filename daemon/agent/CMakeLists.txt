@@ -6,11 +6,11 @@ find_package(SQLite3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp container_files.cpp container_request.cpp container_table.cpp
-    exec_streams.cpp identity_text.cpp image_name.cpp
-    log_reader.cpp node_containers.cpp node_description.cpp node_execs.cpp
-    node_images.cpp node_volumes.cpp node_volumes_restore.cpp path_looks.cpp
-    task_controller.cpp
+  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp task_controller.cpp
+    containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
+    containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
+    images/image_name.cpp images/node_images.cpp
+    volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_looks.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
@@ -22,4 +22,4 @@ skep_library(skep_agent
 set_source_files_properties(node_description.cpp PROPERTIES
   COMPILE_DEFINITIONS SKEP_VERSION="${PROJECT_VERSION}")
 
-include(${CMAKE_CURRENT_SOURCE_DIR}/session.cmake OPTIONAL)
+include(${CMAKE_CURRENT_SOURCE_DIR}/session/session.cmake OPTIONAL)

@@ -26,10 +26,10 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
-#include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/options.hpp"
+#include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 #include "daemon/netcheck/report.hpp"
 

@@ -12,10 +12,10 @@
 #include <variant>
 
 #include "core/model/validate.hpp"
-#include "daemon/agent/container_files.hpp"
-#include "daemon/agent/container_request.hpp"
+#include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/image_name.hpp"
+#include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
 

@@ -14,8 +14,8 @@
 #include <memory>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/containers.hpp"
-#include "daemon/agent/volumes.hpp"
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 

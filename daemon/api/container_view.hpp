@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 
 namespace skep::api {
 

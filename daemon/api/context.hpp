@@ -10,8 +10,8 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/agent/containers.hpp"
-#include "daemon/agent/volumes.hpp"
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/event_log.hpp"
 #include "daemon/api/http.hpp"
 #include "daemon/api/options.hpp"

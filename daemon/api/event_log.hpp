@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "core/model/objects.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::api {

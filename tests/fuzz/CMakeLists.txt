@@ -22,7 +22,7 @@ endfunction()
 # The node protocol.
 skep_fuzzer(frame frame_fuzz.cpp
   FILES core/raft/codec/message_codec.cpp daemon/transport/frame_reader.cpp
-    daemon/transport/address.cpp daemon/transport/topic_pages.cpp daemon/agent/assignment_state.cpp
+    daemon/transport/address.cpp daemon/transport/topic_pages.cpp daemon/agent/session/assignment_state.cpp
   LINK skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
 # What is read of a plugin's file before anything of it runs.
 skep_fuzzer(note note_fuzz.cpp

@@ -11,7 +11,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/raft/codec/message_codec.hpp"
-#include "daemon/agent/assignment_state.hpp"
+#include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/node_rpc.pb.h"

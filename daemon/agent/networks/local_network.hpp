@@ -19,7 +19,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/network_driver.hpp"

@@ -11,7 +11,7 @@
 #include <fstream>
 #include <vector>
 
-#include "daemon/agent/log_reader.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {

@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/container_files.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 #include "tests/unit/agent/fake_data_plane.hpp"
 
 namespace skep::agent::test {

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/path_looks.hpp"
+#include "daemon/agent/volumes/path_looks.hpp"
 #include "tests/unit/agent/silent_folder.hpp"
 
 namespace skep::agent::test {

@@ -2,10 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "daemon/agent/container_files.hpp"
-#include "daemon/agent/container_request.hpp"
+#include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/image_name.hpp"
+#include "daemon/agent/images/image_name.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {

@@ -6,7 +6,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/store/store.hpp"
-#include "daemon/agent/assignment_state.hpp"
+#include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 

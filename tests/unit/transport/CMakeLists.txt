@@ -1,6 +1,6 @@
 # Certificates, frames, and real TLS on loopback.
 if(NOT TARGET skep_session)
-  include(${CMAKE_SOURCE_DIR}/daemon/agent/session.cmake)
+  include(${CMAKE_SOURCE_DIR}/daemon/agent/session/session.cmake)
 endif()
 add_executable(test_transport pki_test.cpp frame_test.cpp rpc_test.cpp hostile_test.cpp
   join_test.cpp renewal_test.cpp rotation_test.cpp session_test.cpp assignment_test.cpp

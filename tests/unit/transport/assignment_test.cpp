@@ -4,8 +4,8 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "daemon/agent/assignment_state.hpp"
-#include "daemon/agent/status_queue.hpp"
+#include "daemon/agent/session/assignment_state.hpp"
+#include "daemon/agent/session/status_queue.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 using namespace skep;

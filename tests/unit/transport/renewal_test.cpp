@@ -9,7 +9,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "daemon/agent/session.hpp"
+#include "daemon/agent/session/session.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "tests/unit/transport/world.hpp"
 

@@ -1,7 +1,7 @@
 // The session against a manager played by the test: it comes back after a restart and asks for
 // everything, notices gaps, loses no report, and says when it is refused.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/session.hpp"
+#include "daemon/agent/session/session.hpp"
 
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>

@@ -1,7 +1,7 @@
 // Making, removing, publishing: one volume at a time, under its lock. Restoring is in a file of its
 // own.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/node_volumes.hpp"
+#include "daemon/agent/volumes/node_volumes.hpp"
 
 #include <spdlog/spdlog.h>
 

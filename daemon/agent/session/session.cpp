@@ -4,7 +4,7 @@
 // link know only their link: whichever finds that something is wrong closes it with the reason,
 // the others then fail too and end, and `run` goes on to the next manager.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/session.hpp"
+#include "daemon/agent/session/session.hpp"
 
 #include <algorithm>
 #include <boost/asio/co_spawn.hpp>
@@ -17,8 +17,8 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "daemon/agent/assignment_state.hpp"
-#include "daemon/agent/status_queue.hpp"
+#include "daemon/agent/session/assignment_state.hpp"
+#include "daemon/agent/session/status_queue.hpp"
 #include "daemon/transport/join.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"

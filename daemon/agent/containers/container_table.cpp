@@ -1,6 +1,6 @@
 // A map by id; lookups by name are scans, because a node has hundreds of containers, not millions.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/container_table.hpp"
+#include "daemon/agent/containers/container_table.hpp"
 
 #include <algorithm>
 #include <utility>

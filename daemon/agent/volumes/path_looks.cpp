@@ -1,6 +1,6 @@
 // clone3, a descriptor of the process, and its exit code, which is the errno of statx(2).
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/path_looks.hpp"
+#include "daemon/agent/volumes/path_looks.hpp"
 
 #include <fcntl.h>
 #include <linux/sched.h>

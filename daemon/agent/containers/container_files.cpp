@@ -1,6 +1,6 @@
 // Plain text, written with one write each.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/container_files.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 
 #include <algorithm>
 #include <filesystem>

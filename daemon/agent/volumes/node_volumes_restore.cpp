@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
-#include "daemon/agent/node_volumes.hpp"
 #include "daemon/agent/task_controller.hpp"
+#include "daemon/agent/volumes/node_volumes.hpp"
 
 namespace skep::agent {
 

@@ -21,7 +21,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 

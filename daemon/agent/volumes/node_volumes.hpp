@@ -30,9 +30,9 @@
 #include <vector>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/container_table.hpp"
+#include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/options.hpp"
-#include "daemon/agent/volumes.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/name_locks.hpp"

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {

@@ -1,11 +1,11 @@
 // Containers: looks, actions, waits, logs. Execs and images are in files of their own.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/node_containers.hpp"
+#include "daemon/agent/containers/node_containers.hpp"
 
 #include <utility>
 
-#include "daemon/agent/container_request.hpp"
-#include "daemon/agent/log_reader.hpp"
+#include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
 
 namespace skep::agent {
 

@@ -27,7 +27,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 
 namespace skep::agent {
 

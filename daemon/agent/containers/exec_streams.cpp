@@ -1,6 +1,6 @@
 // FIFOs and readiness.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/exec_streams.hpp"
+#include "daemon/agent/containers/exec_streams.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -18,7 +18,7 @@
 #include <system_error>
 #include <utility>
 
-#include "daemon/agent/container_files.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 
 namespace skep::agent {
 

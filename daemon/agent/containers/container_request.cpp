@@ -1,6 +1,6 @@
 // Field by field.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/container_request.hpp"
+#include "daemon/agent/containers/container_request.hpp"
 
 #include <openssl/evp.h>
 
@@ -12,9 +12,9 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/size.hpp"
-#include "daemon/agent/container_files.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/image_name.hpp"
+#include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
 namespace {

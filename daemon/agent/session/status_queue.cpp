@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Two maps by task: what waits, and what is out; a task can be in both.
-#include "daemon/agent/status_queue.hpp"
+#include "daemon/agent/session/status_queue.hpp"
 
 namespace skep::agent {
 

@@ -11,8 +11,8 @@
 #include <system_error>
 #include <utility>
 
+#include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/node_containers.hpp"
 
 namespace skep::agent {
 namespace {

@@ -1,6 +1,6 @@
 // Files by inode, chunks, and one inotify watch on the folder.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/log_reader.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
 
 #include <fcntl.h>
 #include <sys/inotify.h>

@@ -1,7 +1,7 @@
 // Tasks are changed in a copy that is swapped in at the end: a node has tens of them. Endpoints are
 // many more, and pass through as differences.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/assignment_state.hpp"
+#include "daemon/agent/session/assignment_state.hpp"
 
 #include <set>
 

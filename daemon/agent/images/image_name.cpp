@@ -3,7 +3,7 @@
 // reference = [domain "/"] path [":" tag] ["@" algorithm ":" hex]. Path components are lower-case
 // letters and digits, separated by one "." or "_", two "__" or any number of "-".
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/image_name.hpp"
+#include "daemon/agent/images/image_name.hpp"
 
 #include <algorithm>
 #include <optional>

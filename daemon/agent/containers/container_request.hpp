@@ -11,7 +11,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/containers.hpp"
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 

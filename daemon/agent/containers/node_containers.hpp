@@ -9,9 +9,9 @@
 #include <deque>
 #include <map>
 
-#include "daemon/agent/container_table.hpp"
-#include "daemon/agent/containers.hpp"
-#include "daemon/agent/exec_streams.hpp"
+#include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/containers/exec_streams.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/coroutine_group.hpp"

@@ -2,9 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <utility>
 
+#include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/image_name.hpp"
-#include "daemon/agent/node_containers.hpp"
+#include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
 namespace {
