@@ -60,9 +60,8 @@ class Node final : public manager::Control {
   asio::awaitable<void> stop();
 
   // Requires: start() succeeded.
-  agent::Containers& containers() { return agent_->containers(); }
+  agent::NodeResources resources() { return agent_->resources(); }
   drivers::DriverSet& driver_set() { return *drivers_; }
-  agent::Volumes& volumes() { return agent_->volumes(); }
   const std::string& hostname() const { return hostname_; }
 
   manager::Membership membership() const override;

@@ -6,7 +6,7 @@ find_package(SQLite3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp task_controller.cpp
+  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp task_controller.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     images/image_name.cpp images/node_images.cpp

@@ -18,6 +18,7 @@
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_description.hpp"
@@ -61,7 +62,8 @@ class Agent::Core {
         options_(std::move(options)),
         report_(std::move(report)),
         paths_(loop),
-        table_(loop, options_.clock),
+        events_(options_.clock),
+        table_(loop, events_),
         runtime_back_(loop),
         tasks_changed_(loop),
         swept_(loop),
@@ -81,7 +83,7 @@ class Agent::Core {
   asio::awaitable<void> stop();
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
-  Containers& containers() { return *containers_; }
+  NodeResources resources() { return {*containers_, *images_, *volumes_, *networks_, events_}; }
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
   NetworkAudit& audit() { return *audit_; }
@@ -114,6 +116,7 @@ class Agent::Core {
   std::unique_ptr<AgentDb> db_;
   async::BlockingWork disk_;
   PathLooks paths_;
+  NodeEvents events_;
   ContainerTable table_;
   async::Signal runtime_back_;
   async::Signal tasks_changed_;
@@ -123,6 +126,7 @@ class Agent::Core {
   std::unique_ptr<NodeVolumes> volumes_;
   std::optional<TaskSurroundings> around_;
   std::unique_ptr<NodeContainers> containers_;
+  std::optional<NodeImages> images_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // listed anew while being removed
   std::set<model::TaskId> leaving_;
@@ -150,14 +154,15 @@ asio::awaitable<Status> Agent::Core::start() {
   networks_.emplace(loop_, options_, *db_, network_drivers_, group_);
   audit_.emplace(loop_, options_, *networks_);
   volumes_ =
-      std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, table_, options_, group_);
+      std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
   around_.emplace(TaskSurroundings{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
-                                   *db_, table_, group_, runtime_back_,
+                                   *db_, table_, events_, group_, runtime_back_,
                                    [this] { return runtime_news_.trouble; },
                                    [this](TaskReport report) { collect(report); }});
-  containers_ = std::make_unique<NodeContainers>(loop_, runtime_, *networks_, table_, options_,
-                                                 runtime_news_, group_);
+  containers_ =
+      std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_news_, group_);
+  images_.emplace(runtime_, events_, group_);
   containers_->release_old_execs();
   unsure_ = tasks.empty();
   VolumeHolders holders = holders_of(tasks);
@@ -381,7 +386,7 @@ asio::awaitable<void> Agent::Core::follow_health() {
 asio::awaitable<void> Agent::Core::sweep_forever() {
   while (true) {
     co_await sweep();
-    co_await containers_->count_images();
+    co_await images_->recount();
     co_await settle_database();
     // Also when the runtime is back: what it could not list before is looked at then.
     co_await runtime_back_.changed_within(options_.sweep_period);
@@ -501,16 +506,12 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   return node;
 }
 
-Containers& Agent::containers() {
-  return core_->containers();
+NodeResources Agent::resources() {
+  return core_->resources();
 }
 
 void Agent::add_volume_driver(NamedVolumeDriver driver) {
   core_->volumes().add_driver(std::move(driver));
-}
-
-Volumes& Agent::volumes() {
-  return core_->volumes();
 }
 
 }  // namespace skep::agent

@@ -26,8 +26,8 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
+#include "daemon/agent/node_resources.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -78,8 +78,7 @@ class Agent {
   model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const;
 
   // Valid from start() on, while the agent lives.
-  Containers& containers();
-  Volumes& volumes();
+  NodeResources resources();
   // Takes a driver that appeared after start(). It must outlive the agent.
   void add_volume_driver(NamedVolumeDriver driver);
 

@@ -16,6 +16,7 @@
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
+#include "daemon/agent/temporary_errors.hpp"
 
 namespace skep::agent {
 
@@ -45,12 +46,6 @@ Error unwanted_error() {
 }
 
 }  // namespace
-
-bool is_temporary(ErrorKind kind) {
-  return kind == ErrorKind::unavailable || kind == ErrorKind::busy || kind == ErrorKind::deadline ||
-         kind == ErrorKind::plugin_lost || kind == ErrorKind::unknown_outcome ||
-         kind == ErrorKind::cancelled;
-}
 
 TaskController::TaskController(TaskSurroundings& surroundings, StoredTask stored, bool adopted)
     : around_(surroundings),
@@ -295,7 +290,7 @@ asio::awaitable<Status> TaskController::pull() {
     event.action = "pull";
     event.id = familiar_image_name(spec->container.image);
     event.attributes["name"] = event.id;
-    around_.table.publish(std::move(event));
+    around_.events.publish(std::move(event));
     co_return Status();
   }
   if (pulled.error().kind == ErrorKind::not_found) {

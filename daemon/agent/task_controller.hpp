@@ -55,6 +55,7 @@ struct TaskSurroundings {
   PathLooks& paths;
   AgentDb& db;
   ContainerTable& table;
+  NodeEvents& events;
   async::CoroutineGroup& background;
   async::Signal& runtime_back;                   // notified when the runtime is well again
   std::function<std::string()> runtime_trouble;  // "" when it is well
@@ -153,8 +154,5 @@ class TaskController {
   async::Signal changed_;  // wanted state, exit, or the end of what runs in the background
   async::Signal removed_;  // the container is gone: background work need not wait any longer
 };
-
-// Whether trying again later may help.
-bool is_temporary(ErrorKind kind);
 
 }  // namespace skep::agent

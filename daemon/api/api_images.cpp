@@ -58,7 +58,7 @@ asio::awaitable<Result<std::optional<model::WallTime>>> made_at(Context& context
                                                                 std::string_view filter) {
   std::optional<model::WallTime> time;
   for (const std::string& reference : filters.values(filter)) {
-    SKEP_CO_TRY_ASSIGN(const agent::Image image, co_await context.containers.image(reference));
+    SKEP_CO_TRY_ASSIGN(const agent::Image image, co_await context.images.find(reference));
     time = image.created_at;
   }
   co_return time;
@@ -73,7 +73,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> since,
                      co_await made_at(context, filters, "since"));
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
-  SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> images, co_await context.containers.images());
+  SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> images, co_await context.images.list());
   Json json = Json::array();
   for (const agent::Image& image : images) {
     const Json labels = labels_of(image);
@@ -100,7 +100,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
 asio::awaitable<Result<Response>> inspect_image(Context& context, const Request& request,
                                                 Exchange&) {
   SKEP_CO_TRY_ASSIGN(const agent::Image image,
-                     co_await context.containers.image(request.parameter("name")));
+                     co_await context.images.find(request.parameter("name")));
   Json config = Json::parse(image.config_json, nullptr, false);
   if (!config.is_object()) config = Json::object();
   Json json = {{"Id", image.id},
@@ -173,9 +173,9 @@ asio::awaitable<Result<Response>> create_image(Context& context, const Request& 
 
 asio::awaitable<Result<Response>> remove_image(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const agent::ImageRemoval removal,
-                     co_await context.containers.remove_image(request.parameter("name"),
-                                                              request.query_flag("force")));
+  SKEP_CO_TRY_ASSIGN(
+      const agent::ImageRemoval removal,
+      co_await context.images.remove(request.parameter("name"), request.query_flag("force")));
   Json json = Json::array();
   for (const std::string& tag : removal.untagged) json.push_back(Json{{"Untagged", tag}});
   for (const std::string& id : removal.deleted) json.push_back(Json{{"Deleted", id}});

@@ -20,7 +20,7 @@ namespace {
 
 using docker_json::NetworkView;
 
-NetworkView network_view(const agent::Containers::LocalNetwork& network) {
+NetworkView network_view(const agent::Networks::Local& network) {
   NetworkView view;
   view.id = network.id;
   view.name = network.name;
@@ -34,14 +34,15 @@ NetworkView network_view(const agent::Containers::LocalNetwork& network) {
 
 std::vector<NetworkView> all_networks(const Context& context) {
   std::vector<NetworkView> views;
-  for (const auto& network : context.containers.networks()) views.push_back(network_view(network));
+  for (const auto& network : context.networks.local_networks())
+    views.push_back(network_view(network));
   const auto add = [&](const model::Network& network) {
     views.push_back(docker_json::cluster_network_view(network));
   };
   if (const Result<const store::View*> store = need_store(context)) {
     (*store)->each_network([&](const store::Row<model::Network>& network) { add(*network); });
   } else {
-    std::ranges::for_each(context.containers.cluster_networks(), add);
+    std::ranges::for_each(context.networks.cluster_networks(), add);
   }
   for (const auto& container : context.containers.list()) {
     for (const agent::ContainerNetwork& end : container->networks) {

@@ -62,12 +62,13 @@ Status grant(const std::string& path, const std::string& group) {
 }  // namespace
 
 struct ApiServer::Impl {
-  Impl(asio::io_context& io, manager::Control& control, agent::Containers& containers,
-       agent::Volumes& volumes, drivers::DriverSet& drivers, Options given)
+  Impl(asio::io_context& io, manager::Control& control, agent::NodeResources node,
+       drivers::DriverSet& drivers, Options given)
       : loop(io),
         options(std::move(given)),
-        events(io, control, containers, options.now),
-        context{io, control, containers, volumes, drivers, events, options},
+        events(io, control, node.events, options.now),
+        context{io,      control, node.containers, node.images, node.volumes, node.networks,
+                drivers, events,  options},
         acceptor(io) {}
 
   asio::awaitable<void> accept();
@@ -112,11 +113,9 @@ asio::awaitable<void> ApiServer::Impl::serve(Protocol::socket socket) {
   connections.erase(connection.get());
 }
 
-ApiServer::ApiServer(asio::io_context& loop, manager::Control& control,
-                     agent::Containers& containers, agent::Volumes& volumes,
+ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::NodeResources node,
                      drivers::DriverSet& drivers, Options options)
-    : impl_(std::make_unique<Impl>(loop, control, containers, volumes, drivers,
-                                   std::move(options))) {}
+    : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {}
 
 ApiServer::~ApiServer() = default;
 

@@ -14,8 +14,7 @@
 #include <memory>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/containers/containers.hpp"
-#include "daemon/agent/volumes/volumes.hpp"
+#include "daemon/agent/node_resources.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 
@@ -29,8 +28,8 @@ namespace asio = boost::asio;
 
 class ApiServer {
  public:
-  ApiServer(asio::io_context& loop, manager::Control& control, agent::Containers& containers,
-            agent::Volumes& volumes, drivers::DriverSet& drivers, Options options);
+  ApiServer(asio::io_context& loop, manager::Control& control, agent::NodeResources node,
+            drivers::DriverSet& drivers, Options options);
   ~ApiServer();
   ApiServer(const ApiServer&) = delete;
   ApiServer& operator=(const ApiServer&) = delete;

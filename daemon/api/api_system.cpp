@@ -131,7 +131,7 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   const manager::Membership membership = context.control.membership();
   Json json = {{"ID", membership.node ? membership.node.str() : ""}};
   add_container_counts(context, json);
-  json["Images"] = context.containers.image_count();
+  json["Images"] = context.images.count();
   json["Driver"] = "containerd";
   json["DriverStatus"] =
       Json::array({Json::array({"runtime", context.containers.runtime_version()})});
@@ -139,7 +139,7 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
                          {"Network", Json::array({"bridge"})},
                          {"Authorization", nullptr},
                          {"Log", Json::array({"json-file"})}};
-  if (context.containers.supports_overlays()) json["Plugins"]["Network"].push_back("overlay");
+  if (context.networks.supports_overlays()) json["Plugins"]["Network"].push_back("overlay");
   add_host(context, host, json);
   json["LoggingDriver"] = "json-file";
   json["Debug"] = false;

@@ -10,8 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/agent/containers/containers.hpp"
-#include "daemon/agent/volumes/volumes.hpp"
+#include "daemon/agent/node_resources.hpp"
 #include "daemon/api/event_log.hpp"
 #include "daemon/api/http.hpp"
 #include "daemon/api/options.hpp"
@@ -27,7 +26,9 @@ struct Context {
   asio::io_context& loop;
   manager::Control& control;
   agent::Containers& containers;
+  agent::Images& images;
   agent::Volumes& volumes;
+  agent::Networks& networks;
   drivers::DriverSet& drivers;
   EventLog& events;
   const Options& options;

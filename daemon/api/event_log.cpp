@@ -42,9 +42,9 @@ std::string_view action_name(manager::Control::ClusterEvent::Action action) {
 
 }  // namespace
 
-EventLog::EventLog(asio::io_context& loop, manager::Control& control, agent::Containers& containers,
-                   std::function<model::WallTime()> now)
-    : loop_(loop), control_(control), containers_(containers), now_(std::move(now)) {
+EventLog::EventLog(asio::io_context& loop, manager::Control& control,
+                   agent::NodeEvents& node_events, std::function<model::WallTime()> now)
+    : loop_(loop), control_(control), node_events_(node_events), now_(std::move(now)) {
   control_subscription_ = control_.subscribe([this](const manager::Control::ClusterEvent& change) {
     const std::optional<std::string_view> type = type_name(change.kind);
     if (!type) return;
@@ -57,14 +57,14 @@ EventLog::EventLog(asio::io_context& loop, manager::Control& control, agent::Con
     event.attributes["name"] = change.name;
     add(std::move(event));
   });
-  containers_subscription_ = containers_.subscribe([this](const agent::NodeEvent& event) {
+  node_subscription_ = node_events_.subscribe([this](const agent::NodeEvent& event) {
     add(Event{event.type, event.action, event.id, event.attributes, "local", event.time});
   });
 }
 
 EventLog::~EventLog() {
   control_.unsubscribe(control_subscription_);
-  containers_.unsubscribe(containers_subscription_);
+  node_events_.unsubscribe(node_subscription_);
 }
 
 void EventLog::add(Event event) {

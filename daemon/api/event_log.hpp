@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "core/model/objects.hpp"
-#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/node_events.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::api {
@@ -36,7 +36,7 @@ struct Event {
 class EventLog {
  public:
   // Subscribes to both; they must outlive the log.
-  EventLog(asio::io_context& loop, manager::Control& control, agent::Containers& containers,
+  EventLog(asio::io_context& loop, manager::Control& control, agent::NodeEvents& node_events,
            std::function<model::WallTime()> now);
   ~EventLog();
   EventLog(const EventLog&) = delete;
@@ -76,10 +76,10 @@ class EventLog {
 
   asio::io_context& loop_;
   manager::Control& control_;
-  agent::Containers& containers_;
+  agent::NodeEvents& node_events_;
   std::function<model::WallTime()> now_;
   uint64_t control_subscription_ = 0;
-  uint64_t containers_subscription_ = 0;
+  uint64_t node_subscription_ = 0;
   std::deque<std::shared_ptr<const Event>> kept_;
   std::vector<Reader*> readers_;
 };

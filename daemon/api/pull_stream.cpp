@@ -76,9 +76,9 @@ asio::awaitable<void> PullStream::pull() {
     waiting_[progress.layer] = progress;
     wake_.cancel();
   };
-  const Result<agent::Image> before = co_await context_.containers.image(reference_);
+  const Result<agent::Image> before = co_await context_.images.find(reference_);
   if (before) known_id_ = before->id;
-  outcome_ = co_await context_.containers.pull(reference_, auth_, note);
+  outcome_ = co_await context_.images.pull(reference_, auth_, note);
   wake_.cancel();
 }
 

@@ -7,9 +7,8 @@
 
 namespace skep::agent {
 
-ContainerTable::ContainerTable(boost::asio::any_io_executor loop,
-                               std::function<model::WallTime()> clock)
-    : loop_(std::move(loop)), clock_(std::move(clock)) {}
+ContainerTable::ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events)
+    : loop_(std::move(loop)), events_(events) {}
 
 std::vector<std::shared_ptr<const Container>> ContainerTable::list() const {
   std::vector<std::shared_ptr<const Container>> all;
@@ -72,28 +71,6 @@ boost::asio::awaitable<void> ContainerTable::changed(std::string id) {
   co_await changed->changed();
 }
 
-uint64_t ContainerTable::subscribe(std::function<void(const NodeEvent&)> sink) {
-  sinks_.emplace(next_sink_, std::move(sink));
-  return next_sink_++;
-}
-
-void ContainerTable::unsubscribe(uint64_t subscription) {
-  sinks_.erase(subscription);
-}
-
-void ContainerTable::publish(NodeEvent event) {
-  if (!event.time) event.time = clock_();
-  // By number and by copy: a sink may unsubscribe itself or others.
-  std::vector<uint64_t> numbers;
-  for (const auto& [number, sink] : sinks_) numbers.push_back(number);
-  for (const uint64_t number : numbers) {
-    const auto at = sinks_.find(number);
-    if (at == sinks_.end()) continue;
-    const std::function<void(const NodeEvent&)> sink = at->second;
-    sink(event);
-  }
-}
-
 void ContainerTable::publish(const Container& container, std::string action, model::Labels more) {
   NodeEvent event;
   event.type = "container";
@@ -103,7 +80,7 @@ void ContainerTable::publish(const Container& container, std::string action, mod
   event.attributes["name"] = container.name;
   event.attributes["image"] = container.image;
   for (auto& [key, value] : more) event.attributes[key] = value;
-  publish(std::move(event));
+  events_.publish(std::move(event));
 }
 
 }  // namespace skep::agent

@@ -1,9 +1,8 @@
-// All containers of this node, in memory, and the news about them.
+// All containers of this node, in memory.
 //
-// Rows are immutable and shared by pointer: a reader keeps what it saw. Who changes a row does it
-// through change(), which wakes whoever waits for that container. News (NodeEvent) are given out at
-// once, in order, on the loop; a subscriber must not block and may unsubscribe while it is called.
-// The table decides nothing and calls no driver.
+// Rows are immutable and shared by pointer, so a reader keeps the version that it saw. change()
+// replaces a row and wakes the coroutines that wait for that container. The table makes no
+// decisions and calls no driver.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,13 +17,14 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/node_events.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 
 class ContainerTable {
  public:
-  ContainerTable(boost::asio::any_io_executor loop, std::function<model::WallTime()> clock);
+  ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events);
 
   std::vector<std::shared_ptr<const Container>> list() const;  // by name
   // By full id, then name, then unique id prefix. Errors: not_found "No such container: X";
@@ -39,9 +39,6 @@ class ContainerTable {
   // Returns after the next change or the erasure of this row; at once when there is none.
   boost::asio::awaitable<void> changed(std::string id);
 
-  uint64_t subscribe(std::function<void(const NodeEvent&)> sink);
-  void unsubscribe(uint64_t subscription);
-  void publish(NodeEvent event);
   // News of a container, with its name, image and labels; `more` is added to the attributes.
   void publish(const Container& container, std::string action, model::Labels more);
 
@@ -52,10 +49,8 @@ class ContainerTable {
   };
 
   boost::asio::any_io_executor loop_;
-  std::function<model::WallTime()> clock_;
+  NodeEvents& events_;
   std::map<std::string, Row> rows_;
-  std::map<uint64_t, std::function<void(const NodeEvent&)>> sinks_;
-  uint64_t next_sink_ = 1;
 };
 
 }  // namespace skep::agent

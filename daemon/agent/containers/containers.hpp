@@ -1,4 +1,4 @@
-// The containers and images of this node, as the Engine API needs them.
+// The containers of this node, as the Engine API needs them.
 //
 // Lists and lookups answer from a table in memory that follows the runtime's events, so `docker ps`
 // never waits for a driver. Actions go to the runtime driver. All on the daemon's loop.
@@ -129,46 +129,6 @@ class ExecStreams {
   virtual asio::awaitable<void> close_input() = 0;
 };
 
-struct Image {
-  std::string id;                    // sha256:...
-  std::vector<std::string> tags;     // short form, "httpd:2.4.34"
-  std::vector<std::string> digests;  // "httpd@sha256:..."
-  model::WallTime created_at;
-  int64_t size = 0;
-  std::string architecture;
-  std::string os;
-  std::string config_json;  // OCI image config's "config" object, as JSON text
-  std::vector<std::string> layers;
-};
-
-struct PullProgress {
-  std::string layer;
-  std::string status;
-  uint64_t current = 0;
-  uint64_t total = 0;
-};
-
-struct RegistryAuth {
-  std::string username;
-  std::string password;
-  std::string server_address;
-  std::string identity_token;
-};
-
-struct ImageRemoval {
-  std::vector<std::string> untagged;
-  std::vector<std::string> deleted;
-};
-
-struct NodeEvent {
-  std::string type;    // "container", "image", "volume"
-  std::string action;  // "create", "start", "die", "stop", "kill", "destroy", "exec_start: CMD",
-                       // "pull", ...
-  std::string id;
-  model::Labels attributes;  // name, image, exitCode, labels
-  model::WallTime time;
-};
-
 // not_running: at once when it does not run now, also when it never did.
 enum class WaitCondition : uint8_t { not_running, next_exit, removed };
 
@@ -201,38 +161,9 @@ class Containers {
   virtual asio::awaitable<Status> exec_resize(std::string exec_id, uint16_t rows,
                                               uint16_t columns) = 0;
 
-  virtual asio::awaitable<Result<std::vector<Image>>> images() = 0;
-  // How many there were when they were last counted: at the start, after every change made through
-  // this node, and now and then. From memory.
-  virtual size_t image_count() const = 0;
-  // By short or full reference, id or unique id prefix.
-  virtual asio::awaitable<Result<Image>> image(std::string reference) = 0;
-  virtual asio::awaitable<Result<Image>> pull(
-      std::string reference, std::optional<RegistryAuth> auth,
-      std::function<void(const PullProgress&)> progress) = 0;
-  virtual asio::awaitable<Result<ImageRemoval>> remove_image(std::string reference, bool force) = 0;
-
-  // The node-local networks ("bridge") with who is on them.
-  struct LocalNetwork {
-    std::string id;  // 64 hex
-    std::string name;
-    std::string driver;
-    std::string subnet;
-    std::string gateway;
-    model::WallTime created_at;
-  };
-  virtual std::vector<LocalNetwork> networks() const = 0;
-  // The cluster's networks, as this node last heard of them; none outside of a cluster.
-  virtual std::vector<model::Network> cluster_networks() const = 0;
-  // Whether this node has the drivers that overlay networks need.
-  virtual bool supports_overlays() const = 0;
-
   // What the runtime says of itself: "" when it is well.
   virtual std::string runtime_trouble() const = 0;
   virtual std::string runtime_version() const = 0;  // "containerd 1.6.20"
-
-  virtual uint64_t subscribe(std::function<void(const NodeEvent&)> sink) = 0;
-  virtual void unsubscribe(uint64_t subscription) = 0;
 };
 
 }  // namespace skep::agent

@@ -1,4 +1,4 @@
-// Containers: looks, actions, waits, logs. Execs and images are in files of their own.
+// Lookups, actions, waits and logs. Execs are in node_execs.cpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/node_containers.hpp"
 
@@ -10,24 +10,14 @@
 namespace skep::agent {
 
 NodeContainers::NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-                               TaskNetworks& networks, ContainerTable& table,
-                               const AgentOptions& options, const RuntimeNews& news,
-                               async::CoroutineGroup& background)
+                               ContainerTable& table, const AgentOptions& options,
+                               const RuntimeNews& news, async::CoroutineGroup& background)
     : loop_(std::move(loop)),
       runtime_(runtime),
-      networks_(networks),
       table_(table),
       options_(options),
       news_(news),
-      background_(background) {
-  image_news_ = table_.subscribe([this](const NodeEvent& event) {
-    if (event.type == "image") background_.start(count_images());
-  });
-}
-
-NodeContainers::~NodeContainers() {
-  table_.unsubscribe(image_news_);
-}
+      background_(background) {}
 
 std::vector<std::shared_ptr<const Container>> NodeContainers::list() const {
   return table_.list();
@@ -129,22 +119,6 @@ asio::awaitable<Status> NodeContainers::logs(
   };
   source.change = [this, full] { return table_.changed(full); };
   co_return co_await read_log(loop_, std::move(source), query, std::move(sink));
-}
-
-std::vector<Containers::LocalNetwork> NodeContainers::networks() const {
-  std::vector<LocalNetwork> all;
-  if (std::optional<LocalNetwork> bridge = networks_.bridge().description()) {
-    all.push_back(std::move(*bridge));
-  }
-  return all;
-}
-
-uint64_t NodeContainers::subscribe(std::function<void(const NodeEvent&)> sink) {
-  return table_.subscribe(std::move(sink));
-}
-
-void NodeContainers::unsubscribe(uint64_t subscription) {
-  table_.unsubscribe(subscription);
 }
 
 }  // namespace skep::agent

@@ -1,8 +1,9 @@
 // Images of the node: names in both spellings, everything else is the runtime's.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/images/node_images.hpp"
+
 #include <utility>
 
-#include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
 
@@ -33,39 +34,51 @@ tl::unexpected<Error> no_such_image(const std::string& reference) {
 
 }  // namespace
 
-void NodeContainers::publish_image(std::string_view action, const std::string& name) {
+NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
+                       async::CoroutineGroup& background)
+    : runtime_(runtime), events_(events) {
+  subscription_ = events_.subscribe([this, &background](const NodeEvent& event) {
+    if (event.type == "image") background.start(recount());
+  });
+}
+
+NodeImages::~NodeImages() {
+  events_.unsubscribe(subscription_);
+}
+
+void NodeImages::publish(std::string_view action, const std::string& name) {
   NodeEvent event;
   event.type = "image";
   event.action = action;
   event.id = name;
   event.attributes["name"] = name;
-  table_.publish(std::move(event));
+  events_.publish(std::move(event));
 }
 
-asio::awaitable<Result<std::vector<Image>>> NodeContainers::images() {
+asio::awaitable<Result<std::vector<Image>>> NodeImages::list() {
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ImageInfo> all, co_await runtime_.image_list());
   std::vector<Image> images;
   images.reserve(all.size());
   for (drivers::ImageInfo& info : all) images.push_back(shown(std::move(info)));
-  image_count_ = images.size();
+  count_ = images.size();
   co_return images;
 }
 
-asio::awaitable<void> NodeContainers::count_images() {
+asio::awaitable<void> NodeImages::recount() {
   count_again_ = true;
   if (counting_) co_return;  // whoever counts will do it once more
   counting_ = true;
   while (std::exchange(count_again_, false)) {
-    const Result<std::vector<Image>> all = co_await images();
+    const Result<std::vector<Image>> all = co_await list();
     if (!all) break;
   }
   counting_ = false;
 }
 
-asio::awaitable<Result<Image>> NodeContainers::by_id(std::string reference) {
+asio::awaitable<Result<Image>> NodeImages::by_id(std::string reference) {
   std::string_view digits = reference;
   if (digits.starts_with(kIdAlgorithm)) digits.remove_prefix(kIdAlgorithm.size());
-  SKEP_CO_TRY_ASSIGN(const std::vector<Image> all, co_await images());
+  SKEP_CO_TRY_ASSIGN(const std::vector<Image> all, co_await list());
   const Image* match = nullptr;
   for (const Image& image : all) {
     std::string_view id = image.id;
@@ -80,7 +93,7 @@ asio::awaitable<Result<Image>> NodeContainers::by_id(std::string reference) {
   co_return *match;
 }
 
-asio::awaitable<Result<Image>> NodeContainers::image(std::string reference) {
+asio::awaitable<Result<Image>> NodeImages::find(std::string reference) {
   const Result<std::string> full = normalize_image_name(reference);
   const bool may_be_id = looks_like_image_id(reference);
   if (!full && !may_be_id) co_return fail(full.error());
@@ -93,9 +106,9 @@ asio::awaitable<Result<Image>> NodeContainers::image(std::string reference) {
   co_return no_such_image(reference);
 }
 
-asio::awaitable<Result<Image>> NodeContainers::pull(
-    std::string reference, std::optional<RegistryAuth> auth,
-    std::function<void(const PullProgress&)> progress) {
+asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
+                                                std::optional<RegistryAuth> auth,
+                                                std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const std::string full, normalize_image_name(reference));
   std::optional<drivers::RegistryAuth> credentials;
   if (auth) {
@@ -118,13 +131,12 @@ asio::awaitable<Result<Image>> NodeContainers::pull(
   }
   SKEP_CO_TRY_ASSIGN(drivers::ImageInfo info,
                      co_await runtime_.image_pull(full, std::move(credentials), std::move(pass)));
-  publish_image("pull", familiar_image_name(full));
+  publish("pull", familiar_image_name(full));
   co_return shown(std::move(info));
 }
 
-asio::awaitable<Result<ImageRemoval>> NodeContainers::remove_image(std::string reference,
-                                                                   bool force) {
-  SKEP_CO_TRY_ASSIGN(const Image target, co_await image(reference));
+asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, bool force) {
+  SKEP_CO_TRY_ASSIGN(const Image target, co_await find(reference));
   // By name only that name goes; by id the whole image.
   const Result<std::string> full = normalize_image_name(reference);
   bool by_name = false;
@@ -138,10 +150,10 @@ asio::awaitable<Result<ImageRemoval>> NodeContainers::remove_image(std::string r
   ImageRemoval result;
   for (const std::string& name : removed.untagged) {
     result.untagged.push_back(familiar_image_name(name));
-    publish_image("untag", result.untagged.back());
+    publish("untag", result.untagged.back());
   }
   for (std::string& id : removed.deleted) {
-    publish_image("delete", id);
+    publish("delete", id);
     result.deleted.push_back(std::move(id));
   }
   co_return result;

@@ -48,6 +48,7 @@ class ClusterNetworks {
   ClusterNetwork& network(model::NetworkId id);
   const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
+  const DataPlane& plane() const { return plane_; }
 
   // All networks of the cluster, as last heard.
   std::vector<model::Network> list() const;

@@ -159,10 +159,10 @@ boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::str
   }
 }
 
-std::optional<Containers::LocalNetwork> LocalNetwork::description() const {
+std::optional<Networks::Local> LocalNetwork::description() const {
   if (!network_) return std::nullopt;
-  return Containers::LocalNetwork{network_->id,     network_->name,    "bridge",
-                                  network_->subnet, network_->gateway, network_->created_at};
+  return Networks::Local{network_->id,     network_->name,    "bridge",
+                         network_->subnet, network_->gateway, network_->created_at};
 }
 
 boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {

@@ -19,7 +19,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/network_driver.hpp"
@@ -70,7 +70,7 @@ class LocalNetwork {
   // task that begins meanwhile must be in it).
   boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
 
-  std::optional<Containers::LocalNetwork> description() const;
+  std::optional<Networks::Local> description() const;
   // The node's own interface on this network.
   struct Device {
     std::string name;

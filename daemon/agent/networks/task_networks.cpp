@@ -284,6 +284,12 @@ model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {
   return model::Cidr::parse(endpoints.front().address).value_or(model::Cidr()).address;
 }
 
+std::vector<Networks::Local> TaskNetworks::local_networks() const {
+  std::vector<Local> all;
+  if (std::optional<Local> bridge = bridge_.description()) all.push_back(std::move(*bridge));
+  return all;
+}
+
 std::vector<ContainerNetwork> TaskNetworks::shown(const Endpoints& endpoints) const {
   std::vector<ContainerNetwork> all;
   for (const StoredEndpoint& endpoint : endpoints) {

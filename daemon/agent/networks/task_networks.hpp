@@ -14,12 +14,14 @@
 #include <string>
 #include <vector>
 
+#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/networks/cluster_networks.hpp"
 #include "daemon/agent/networks/network_namespace.hpp"
+#include "daemon/agent/networks/networks.hpp"
 
 namespace skep::agent {
 
-class TaskNetworks {
+class TaskNetworks final : public Networks {
  public:
   using Endpoints = std::vector<StoredEndpoint>;
 
@@ -66,6 +68,10 @@ class TaskNetworks {
   static model::Ipv4 local_address(const Endpoints& endpoints);
   // As `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
+
+  std::vector<Local> local_networks() const override;
+  std::vector<model::Network> cluster_networks() const override { return cluster_.list(); }
+  bool supports_overlays() const override { return cluster_.plane().usable().has_value(); }
 
   LocalNetwork& bridge() { return bridge_; }
   ClusterNetworks& cluster() { return cluster_; }

@@ -10,7 +10,7 @@
 
 #include "core/model/mounts.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/task_controller.hpp"
+#include "daemon/agent/temporary_errors.hpp"
 
 namespace skep::agent {
 
@@ -54,12 +54,12 @@ Error no_such_volume(std::string_view name) {
 }  // namespace
 
 NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
-                         AgentDb& db, async::BlockingWork& disk, ContainerTable& table,
+                         AgentDb& db, async::BlockingWork& disk, NodeEvents& events,
                          const AgentOptions& options, async::CoroutineGroup& background)
     : loop_(loop),
       db_(db),
       disk_(disk),
-      table_(table),
+      events_(events),
       options_(options),
       background_(background),
       locks_(loop) {
@@ -503,7 +503,7 @@ void NodeVolumes::publish_event(const StoredVolume& row, std::string action, mod
   event.id = row.name;
   event.attributes = std::move(more);
   event.attributes["driver"] = row.driver;
-  table_.publish(std::move(event));
+  events_.publish(std::move(event));
 }
 
 }  // namespace skep::agent

@@ -30,7 +30,8 @@
 #include <vector>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/node_events.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/blocking_work.hpp"
@@ -61,7 +62,7 @@ struct PublishedVolume {
 class NodeVolumes final : public Volumes {
  public:
   NodeVolumes(boost::asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
-              AgentDb& db, async::BlockingWork& disk, ContainerTable& table,
+              AgentDb& db, async::BlockingWork& disk, NodeEvents& events,
               const AgentOptions& options, async::CoroutineGroup& background);
   ~NodeVolumes() override;
   NodeVolumes(const NodeVolumes&) = delete;
@@ -176,7 +177,7 @@ class NodeVolumes final : public Volumes {
   std::vector<std::unique_ptr<Driver>> drivers_;
   AgentDb& db_;
   async::BlockingWork& disk_;
-  ContainerTable& table_;
+  NodeEvents& events_;
   const AgentOptions& options_;
   async::CoroutineGroup& background_;
   async::NameLocks locks_;

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
-#include "daemon/agent/task_controller.hpp"
+#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 
 namespace skep::agent {

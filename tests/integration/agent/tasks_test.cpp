@@ -23,7 +23,7 @@ std::string log_text(Node& node, const std::string& id) {
     text += (line.is_stderr ? "E:" : "O:") + line.text;
     co_return true;
   };
-  const Status read = node.run(node.agent->containers().logs(id, {}, sink));
+  const Status read = node.run(node.agent->resources().containers.logs(id, {}, sink));
   REQUIRE(read.has_value());
   return text;
 }
@@ -33,13 +33,13 @@ std::string exec_text(Node& node, const std::string& id, const std::string& scri
   ExecConfig config;
   config.container_id = id;
   config.argv = {"sh", "-c", script};
-  const Result<std::string> exec = node.agent->containers().exec_create(config);
+  const Result<std::string> exec = node.agent->resources().containers.exec_create(config);
   REQUIRE(exec.has_value());
-  auto streams = node.run(node.agent->containers().exec_start(*exec));
+  auto streams = node.run(node.agent->resources().containers.exec_start(*exec));
   REQUIRE(streams.has_value());
   std::string text;
   while (auto chunk = node.run((*streams)->read())) text += chunk->bytes;
-  CHECK(node.agent->containers().exec_inspect(*exec)->exit_code == exit_code);
+  CHECK(node.agent->resources().containers.exec_inspect(*exec)->exit_code == exit_code);
   return text;
 }
 
@@ -55,7 +55,7 @@ TEST_CASE("a task's life on real drivers") {
   std::printf("assigned to RUNNING: %.1f ms\n",
               std::chrono::duration<double, std::milli>(took).count());
 
-  const auto row = node.agent->containers().find(id);
+  const auto row = node.agent->resources().containers.find(id);
   REQUIRE(row.has_value());
   REQUIRE((*row)->networks.size() == 1);
   const std::string address = (*row)->networks[0].address;
@@ -73,7 +73,7 @@ TEST_CASE("a task's life on real drivers") {
     node.reports.clear();
     node.start_agent();
     CHECK(node.until([&] {
-      const auto again = node.agent->containers().find(id);
+      const auto again = node.agent->resources().containers.find(id);
       return again.has_value() && (*again)->state == ContainerState::running && (*again)->pid > 0;
     }));
     CHECK(node.reports.empty());

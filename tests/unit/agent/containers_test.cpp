@@ -20,7 +20,7 @@ struct Running {
     world.assign({task});
     REQUIRE(world.is(task, TaskState::running));
   }
-  Containers& containers() { return world.agent->containers(); }
+  Containers& containers() { return world.agent->resources().containers; }
 
   World world;
   AssignedTask task;
@@ -50,7 +50,7 @@ TEST_CASE("waiting for a container that was never started returns at once") {
   task.task.desired = TaskState::ready;  // made, and to be started later
   world.assign({task});
   REQUIRE(world.is(task, TaskState::ready));
-  Containers& containers = world.agent->containers();
+  Containers& containers = world.agent->resources().containers;
   REQUIRE((*containers.find(World::id(task)))->state == ContainerState::created);
   const Result<int64_t> code =
       world.run(containers.wait(World::id(task), WaitCondition::not_running));
@@ -62,10 +62,12 @@ TEST_CASE("images are counted when the agent starts and after every change") {
   if (!can_run()) return;
   Running node;
   const size_t before = node.world.runtime.images.size();
-  REQUIRE(node.world.until([&] { return node.containers().image_count() == before; }));
+  REQUIRE(node.world.until([&] { return node.world.agent->resources().images.count() == before; }));
   node.world.runtime.registry.insert("docker.io/library/one:latest");
-  REQUIRE(node.world.run(node.containers().pull("one", std::nullopt, {})).has_value());
-  CHECK(node.world.until([&] { return node.containers().image_count() == before + 1; }));
+  REQUIRE(node.world.run(node.world.agent->resources().images.pull("one", std::nullopt, {}))
+              .has_value());
+  CHECK(
+      node.world.until([&] { return node.world.agent->resources().images.count() == before + 1; }));
 }
 
 TEST_CASE("an unknown container is told by the name it was asked for") {

@@ -255,7 +255,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
   CHECK(world.run(world.agent->remove_all(std::chrono::seconds(5))));
   CHECK(balancer.scopes.empty());
   CHECK(overlay.networks.empty());
-  CHECK(world.agent->containers().cluster_networks().empty());
+  CHECK(world.agent->resources().networks.cluster_networks().empty());
 }
 
 TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new one is complete") {

@@ -25,7 +25,7 @@ TEST_CASE("a restarted agent adopts what runs, without a manager and without a r
   world.reports.clear();
   world.start_agent();
   REQUIRE(world.until([&] {
-    const auto found = world.agent->containers().find(World::id(task));
+    const auto found = world.agent->resources().containers.find(World::id(task));
     return found && (*found)->state == ContainerState::running;
   }));
   CHECK(world.runtime.starts == 1);
@@ -144,7 +144,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
   REQUIRE(std::system((inside + " ip address add 172.20.0.99/16 dev eth0").c_str()) == 0);
   world.start_agent();
   // The images are counted after the first sweep.
-  REQUIRE(world.until([&] { return world.agent->containers().image_count() == 1; }));
+  REQUIRE(world.until([&] { return world.agent->resources().images.count() == 1; }));
   CHECK(world.runtime.containers.size() == 2);
   CHECK(world.runtime.restores_done == 1);  // of the first start alone
   CHECK(world.has_namespace(task));
@@ -157,7 +157,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
   REQUIRE(world.until([&] { return !world.runtime.containers.contains("stale"); }));
   CHECK(world.runtime.containers.size() == 2);
   CHECK(world.runtime.starts == 2);  // each task's container once
-  const auto found = world.agent->containers().find(World::id(task));
+  const auto found = world.agent->resources().containers.find(World::id(task));
   REQUIRE(found);
   REQUIRE((*found)->networks.size() == 1);
   CHECK((*found)->networks[0].address == "172.20.0.99");
@@ -166,7 +166,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
   world.stop_agent();
   world.start_agent();
   REQUIRE(world.until([&] {
-    const auto again = world.agent->containers().find(World::id(task));
+    const auto again = world.agent->resources().containers.find(World::id(task));
     return again && (*again)->state == ContainerState::running;
   }));
   CHECK(world.runtime.starts == 2);

@@ -21,7 +21,7 @@ TEST_CASE("a task whose image is here runs without a pull") {
   CHECK(world.last(task).container->container_id == World::id(task));
   CHECK(world.last(task).container->pid == 4711);
   CHECK(world.has_namespace(task));
-  const auto found = world.agent->containers().find("web.1." + task.task.id.str());
+  const auto found = world.agent->resources().containers.find("web.1." + task.task.id.str());
   REQUIRE(found);
   CHECK((*found)->networks.at(0).address == "172.20.0.2");
   CHECK((*found)->labels.at("com.docker.swarm.task.id") == task.task.id.str());
@@ -159,7 +159,7 @@ TEST_CASE("a task to be removed is reported as shut down, and leaves nothing") {
   world.assign({task});
   REQUIRE(world.is(task, TaskState::shutdown));
   REQUIRE(world.until([&] { return world.runtime.containers.empty(); }));
-  CHECK(world.until([&] { return world.agent->containers().list().empty(); }));
+  CHECK(world.until([&] { return world.agent->resources().containers.list().empty(); }));
 }
 
 TEST_CASE("a task that isn't listed any more leaves nothing on the node") {

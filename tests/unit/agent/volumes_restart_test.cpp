@@ -40,7 +40,7 @@ TEST_CASE(
   CHECK(*world.local.named == std::set<std::string>{"data", "idle"});
   CHECK(world.local.calls.empty());  // nothing is published twice
   CHECK_FALSE(remove(world, "data"));
-  const auto shown = world.agent->containers().find(World::id(first)).value();
+  const auto shown = world.agent->resources().containers.find(World::id(first)).value();
   REQUIRE(shown->mounts.size() == 1);
   CHECK(shown->mounts[0].source == "/volumes/local/data");
   world.assign({first});

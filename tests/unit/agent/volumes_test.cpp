@@ -152,7 +152,7 @@ TEST_CASE("a task has its volumes for as long as its container exists") {
   CHECK(mount.source == "/volumes/local/data");
   CHECK(mount.target == "/data");
   CHECK(mount.volume == "data");
-  const auto shown = world.agent->containers().find(id).value();
+  const auto shown = world.agent->resources().containers.find(id).value();
   REQUIRE(shown->mounts.size() == 1);
   CHECK(shown->mounts[0].source == "/volumes/local/data");
   CHECK(shown->mounts[0].driver == "local");
@@ -314,7 +314,7 @@ TEST_CASE("binds need their source, and mounts come in the order of their places
   CHECK(mounts[2].type == drivers::ContainerMount::Type::tmpfs);
   CHECK(mounts[2].size_bytes == 1 << 20);
   CHECK(mounts[2].mode == 0700);
-  CHECK(world.agent->containers().find(World::id(other)).value()->mounts.size() == 3);
+  CHECK(world.agent->resources().containers.find(World::id(other)).value()->mounts.size() == 3);
 }
 
 }  // namespace

@@ -155,12 +155,12 @@ TEST_CASE("a task of an earlier life that is rejected now leaves no container to
   REQUIRE(world.until([&] { return world.last(task).error == "registry.test does not answer"; }));
   world.stop_agent();
   world.start_agent();
-  CHECK_FALSE(world.agent->containers().find(World::id(task)));
+  CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
   world.runtime.registry_away = false;
   world.assign({task});
   REQUIRE(world.is(task, TaskState::rejected));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
-  CHECK(world.until([&] { return !world.agent->containers().find(World::id(task)); }));
+  CHECK(world.until([&] { return !world.agent->resources().containers.find(World::id(task)); }));
 }
 
 TEST_CASE("a task of an earlier life that is unwanted before it had a container holds no volume") {
@@ -174,13 +174,13 @@ TEST_CASE("a task of an earlier life that is unwanted before it had a container 
   world.stop_agent();
   REQUIRE(world.runtime.containers.size() == 1);
   world.start_agent();
-  CHECK_FALSE(world.agent->containers().find(World::id(task)));
+  CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
   task.task.desired = TaskState::shutdown;
   world.assign({task});
   REQUIRE(world.is(task, TaskState::shutdown));
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
-  CHECK_FALSE(world.agent->containers().find(World::id(task)));
+  CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
   CHECK(remove(world, "data"));
 }
 
@@ -202,7 +202,7 @@ TEST_CASE("a half-made container of a task that has ended goes after a restart a
   world.start_agent();
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
-  CHECK_FALSE(world.agent->containers().find(World::id(task)));
+  CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
 }
 
 TEST_CASE("a container that was whole stays with its ended task over restarts") {
@@ -220,7 +220,7 @@ TEST_CASE("a container that was whole stays with its ended task over restarts") 
   world.stop_agent();
   world.start_agent();
   REQUIRE(world.until([&] {
-    const auto found = world.agent->containers().find(World::id(task));
+    const auto found = world.agent->resources().containers.find(World::id(task));
     return found && (*found)->state == ContainerState::exited;
   }));
   // The next task's whole way gives the ended one time to remove what it must not.

@@ -14,7 +14,7 @@
 namespace skep::agent::test {
 
 inline Volumes& volumes(World& world) {
-  return world.agent->volumes();
+  return world.agent->resources().volumes;
 }
 
 inline Result<Volume> create(World& world, VolumeWish wish) {

@@ -314,7 +314,7 @@ void World::start_agent() {
                                   });
   const Status started = run(agent->start());
   REQUIRE(started.has_value());
-  agent->containers().subscribe([this](const NodeEvent& event) { events.push_back(event); });
+  agent->resources().events.subscribe([this](const NodeEvent& event) { events.push_back(event); });
 }
 
 void World::stop_agent() {

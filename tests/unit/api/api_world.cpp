@@ -141,26 +141,35 @@ class FakeContainers final : public agent::Containers {
   asio::awaitable<Status> exec_resize(std::string, uint16_t, uint16_t) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Result<std::vector<agent::Image>>> images() override {
-    co_return fail(not_here());
-  }
-  size_t image_count() const override { return 0; }
-  asio::awaitable<Result<agent::Image>> image(std::string) override { co_return fail(not_here()); }
+  std::string runtime_trouble() const override { return ""; }
+  std::string runtime_version() const override { return ""; }
+
+ private:
+  const ApiWorld& world_;
+};
+
+class FakeImages final : public agent::Images {
+ public:
+  asio::awaitable<Result<std::vector<agent::Image>>> list() override { co_return fail(not_here()); }
+  size_t count() const override { return 0; }
+  asio::awaitable<Result<agent::Image>> find(std::string) override { co_return fail(not_here()); }
   asio::awaitable<Result<agent::Image>> pull(
       std::string, std::optional<agent::RegistryAuth>,
       std::function<void(const agent::PullProgress&)>) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Result<agent::ImageRemoval>> remove_image(std::string, bool) override {
+  asio::awaitable<Result<agent::ImageRemoval>> remove(std::string, bool) override {
     co_return fail(not_here());
   }
-  std::vector<LocalNetwork> networks() const override { return world_.networks; }
+};
+
+class FakeNetworks final : public agent::Networks {
+ public:
+  explicit FakeNetworks(const ApiWorld& world) : world_(world) {}
+
+  std::vector<Local> local_networks() const override { return world_.networks; }
   std::vector<model::Network> cluster_networks() const override { return world_.cluster_networks; }
   bool supports_overlays() const override { return false; }
-  std::string runtime_trouble() const override { return ""; }
-  std::string runtime_version() const override { return ""; }
-  uint64_t subscribe(std::function<void(const agent::NodeEvent&)>) override { return 1; }
-  void unsubscribe(uint64_t) override {}
 
  private:
   const ApiWorld& world_;
@@ -271,13 +280,19 @@ struct ApiWorld::Node {
   Node(boost::asio::io_context& loop, ApiWorld& world)
       : control(world.cluster),
         containers(world),
+        networks(world),
+        events(options.now),
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginPlace()))),
-        log(loop, control, containers, options.now),
-        context{loop, control, containers, world.volumes, *drivers, log, options} {}
+        log(loop, control, events, options.now),
+        context{loop,     control,  containers, images, world.volumes,
+                networks, *drivers, log,        options} {}
 
   Options options = options_of_test();
   FakeControl control;
   FakeContainers containers;
+  FakeImages images;
+  FakeNetworks networks;
+  agent::NodeEvents events;
   std::unique_ptr<drivers::DriverSet> drivers;
   EventLog log;
   Context context;

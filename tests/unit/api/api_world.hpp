@@ -77,7 +77,7 @@ class ApiWorld {
   FakeCluster cluster;
   FakeVolumes volumes;
   std::vector<std::shared_ptr<const agent::Container>> containers;
-  std::vector<agent::Containers::LocalNetwork> networks;
+  std::vector<agent::Networks::Local> networks;
   std::vector<model::Network> cluster_networks;  // as the agent was told
   // Every exec says this and ends, and never reads its input.
   std::string exec_output;

@@ -1,0 +1,70 @@
+// The images of this node, as the Engine API needs them.
+//
+// Every call except count() goes to the runtime driver. All run on the event loop.
+//
+// Errors: not_found "No such image: X" for an unknown image; unavailable while the runtime is down.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/model/result.hpp"
+#include "core/model/time.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+struct Image {
+  std::string id;                    // sha256:...
+  std::vector<std::string> tags;     // short form, "httpd:2.4.34"
+  std::vector<std::string> digests;  // "httpd@sha256:..."
+  model::WallTime created_at;
+  int64_t size = 0;
+  std::string architecture;
+  std::string os;
+  std::string config_json;  // OCI image config's "config" object, as JSON text
+  std::vector<std::string> layers;
+};
+
+struct PullProgress {
+  std::string layer;
+  std::string status;
+  uint64_t current = 0;
+  uint64_t total = 0;
+};
+
+struct RegistryAuth {
+  std::string username;
+  std::string password;
+  std::string server_address;
+  std::string identity_token;
+};
+
+struct ImageRemoval {
+  std::vector<std::string> untagged;
+  std::vector<std::string> deleted;
+};
+
+class Images {
+ public:
+  virtual ~Images() = default;
+
+  virtual asio::awaitable<Result<std::vector<Image>>> list() = 0;
+  // How many there were when they were last counted: at the start, after every change made through
+  // this node, and now and then. From memory.
+  virtual size_t count() const = 0;
+  // By short or full reference, id or unique id prefix.
+  virtual asio::awaitable<Result<Image>> find(std::string reference) = 0;
+  virtual asio::awaitable<Result<Image>> pull(
+      std::string reference, std::optional<RegistryAuth> auth,
+      std::function<void(const PullProgress&)> progress) = 0;
+  virtual asio::awaitable<Result<ImageRemoval>> remove(std::string reference, bool force) = 0;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,48 @@
+// Implements Images with the runtime driver.
+//
+// The driver gets full image names, and callers get the familiar ones (image_name.hpp). The number
+// of images is cached, so that `docker info` never waits for the driver. Every image event
+// refreshes it, including the event of a pull that a task started.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string_view>
+
+#include "daemon/agent/images/images.hpp"
+#include "daemon/agent/node_events.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/drivers/runtime_driver.hpp"
+
+namespace skep::agent {
+
+class NodeImages final : public Images {
+ public:
+  // The arguments must outlive this object, and it must outlive the coroutines of `background`.
+  NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
+             async::CoroutineGroup& background);
+  ~NodeImages() override;
+  NodeImages(const NodeImages&) = delete;
+  NodeImages& operator=(const NodeImages&) = delete;
+
+  asio::awaitable<Result<std::vector<Image>>> list() override;
+  size_t count() const override { return count_; }
+  // Counts the images anew; a runtime that is away leaves the last count.
+  asio::awaitable<void> recount();
+  asio::awaitable<Result<Image>> find(std::string reference) override;
+  asio::awaitable<Result<Image>> pull(std::string reference, std::optional<RegistryAuth> auth,
+                                      std::function<void(const PullProgress&)> progress) override;
+  asio::awaitable<Result<ImageRemoval>> remove(std::string reference, bool force) override;
+
+ private:
+  asio::awaitable<Result<Image>> by_id(std::string reference);
+  void publish(std::string_view action, const std::string& name);
+
+  drivers::RuntimeDriver& runtime_;
+  NodeEvents& events_;
+  uint64_t subscription_ = 0;
+  size_t count_ = 0;
+  bool counting_ = false;
+  bool count_again_ = false;  // something changed while counting
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,42 @@
+// Events about this node's containers, images and volumes, as `docker events` shows them.
+//
+// Events are delivered synchronously and in order, on the event loop. A subscriber must not block.
+// It may unsubscribe during its callback. Nothing is stored: the API keeps the history.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+
+#include "core/model/objects.hpp"
+
+namespace skep::agent {
+
+struct NodeEvent {
+  std::string type;    // "container", "image", "volume"
+  std::string action;  // "create", "start", "die", "stop", "kill", "destroy", "exec_start: CMD",
+                       // "pull", ...
+  std::string id;
+  model::Labels attributes;  // name, image, exitCode, labels
+  model::WallTime time;
+};
+
+class NodeEvents {
+ public:
+  explicit NodeEvents(std::function<model::WallTime()> clock);
+
+  // Returns the number to pass to unsubscribe().
+  uint64_t subscribe(std::function<void(const NodeEvent&)> sink);
+  void unsubscribe(uint64_t subscription);
+  // An event without a time gets the current time.
+  void publish(NodeEvent event);
+
+ private:
+  std::function<model::WallTime()> clock_;
+  std::map<uint64_t, std::function<void(const NodeEvent&)>> sinks_;
+  uint64_t next_sink_ = 1;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,23 @@
+// What the agent offers to the Engine API: one interface for each kind of object on this node.
+//
+// The references are valid from Agent::start() until the agent is destroyed.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/images/images.hpp"
+#include "daemon/agent/networks/networks.hpp"
+#include "daemon/agent/node_events.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
+
+namespace skep::agent {
+
+struct NodeResources {
+  Containers& containers;
+  Images& images;
+  Volumes& volumes;
+  Networks& networks;
+  NodeEvents& events;
+};
+
+}  // namespace skep::agent
