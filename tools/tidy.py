@@ -79,6 +79,7 @@ PURE = r"core/"
 WORDS = [
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
+    (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "name the Asio headers you need"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
     (r"\bsystem_clock\b", EVERYWHERE,

@@ -1,6 +1,5 @@
 # The part of a node that runs its tasks.
 find_package(OpenSSL REQUIRED)
-find_package(spdlog REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(SQLite3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
@@ -16,7 +15,7 @@ skep_library(skep_agent
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
     networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
   LINK skep_async skep_model skep_endpoints skep_netcheck skep_drivers Boost::headers Threads::Threads
-  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto spdlog::spdlog nlohmann_json::nlohmann_json
+  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json
     SQLite::SQLite3)
 # A node says which version it runs.
 set_source_files_properties(node_description.cpp PROPERTIES

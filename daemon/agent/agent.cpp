@@ -3,8 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <filesystem>
@@ -28,6 +26,7 @@
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -182,7 +181,7 @@ asio::awaitable<Status> Agent::Core::start() {
 asio::awaitable<void> Agent::Core::restore() {
   drivers::RestoreSource containers = [this] { return known_containers(); };
   const Status back = co_await runtime_.restore_from(std::move(containers));
-  if (!back) spdlog::warn("agent: containers are not restored yet: {}", back.error().message);
+  if (!back) base::log_warning("agent", "containers are not restored yet: " + back.error().message);
 }
 
 // A container that is only intended is named as well: it may have been made.
@@ -199,7 +198,7 @@ drivers::RestorePlan Agent::Core::known_containers() const {
   if (!unsure_) plan.ids = std::move(ids);
   plan.told = [](const std::string& id, const Status& back) {
     // Gone, or the runtime is away: the task's own coroutine finds out and says so.
-    if (!back) spdlog::info("agent: container {}: {}", id, back.error().message);
+    if (!back) base::log_info("agent", "container " + id + ": " + back.error().message);
   };
   return plan;
 }
@@ -236,7 +235,7 @@ void Agent::Core::know(StoredTask stored, bool adopted) {
   if (!adopted && task->stored().container_intended) {
     // Taken over on the managers' word: the next start shall know it again.
     const Status kept = db_->put(task->stored());
-    if (!kept) spdlog::error("agent: {}", kept.error().message);
+    if (!kept) base::log_error("agent", kept.error().message);
   }
   tasks_[id] = std::move(task);
 }
@@ -248,7 +247,8 @@ asio::awaitable<void> Agent::Core::take_stock() {
   // From here on the drivers may clear away what was not named.
   const Status done = co_await runtime_.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
-    spdlog::warn("agent: the runtime driver did not end its restore: {}", done.error().message);
+    base::log_warning("agent",
+                      "the runtime driver did not end its restore: " + done.error().message);
   }
   co_await networks_->take_stock(first);
   unsure_ = false;
@@ -363,8 +363,8 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   const std::string trouble =
       health.healthy ? "" : "runtime " + name + " is not reachable: " + health.reason;
   if (trouble != runtime_news_.trouble) {
-    if (health.healthy) spdlog::info("agent: runtime {} is back", name);
-    if (!health.healthy) spdlog::warn("agent: {}", trouble);
+    if (health.healthy) base::log_info("agent", "runtime " + name + " is back");
+    if (!health.healthy) base::log_warning("agent", trouble);
   }
   runtime_news_.trouble = trouble;
   if (!health.version.empty()) runtime_news_.version = name + " " + health.version;
@@ -396,7 +396,7 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
 asio::awaitable<void> Agent::Core::settle_database() {
   std::function<Status()> work = [path = database_path()] { return AgentDb::checkpoint(path); };
   const Status settled = co_await disk_.run(std::move(work));
-  if (!settled) spdlog::warn("agent: {}", settled.error().message);
+  if (!settled) base::log_warning("agent", settled.error().message);
 }
 
 asio::awaitable<void> Agent::Core::sweep() {
@@ -410,10 +410,10 @@ asio::awaitable<void> Agent::Core::sweep() {
     std::set<std::string> strays;
     for (const drivers::ContainerState& container : *all) {
       if (containers.contains(container.id)) continue;
-      spdlog::info("agent: container {} belongs to no task and is removed", container.id);
+      base::log_info("agent", "container " + container.id + " belongs to no task and is removed");
       const Status gone = co_await runtime_.remove(container.id, /*force=*/true);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
-      spdlog::warn("agent: {}", gone.error().message);
+      base::log_warning("agent", gone.error().message);
       strays.insert(container.id);
     }
     strays_ = std::move(strays);
@@ -449,7 +449,7 @@ void Agent::Core::sweep_folders(const std::string& folder,
   }
   for (const std::string& path : stale) {
     if (const Status gone = remove_folder(path); !gone) {
-      spdlog::warn("agent: {}", gone.error().message);
+      base::log_warning("agent", gone.error().message);
     }
   }
 }

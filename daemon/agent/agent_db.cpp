@@ -4,7 +4,6 @@
 #include "daemon/agent/agent_db.hpp"
 
 #include <fcntl.h>
-#include <spdlog/spdlog.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,6 +17,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 namespace {
@@ -327,7 +327,7 @@ int64_t AgentDb::next_generation(int64_t above) {
   generation_ = std::max(generation_, above);
   if (generation_ < generation_reserved_) return ++generation_;
   const Result<int64_t> reserved = reserve_generations();
-  if (!reserved) spdlog::warn("agent: {}", reserved.error().message);
+  if (!reserved) base::log_warning("agent", reserved.error().message);
   generation_reserved_ = reserved.value_or(generation_ + kGenerationBlock);
   generation_ = generation_reserved_ - kGenerationBlock;
   return ++generation_;

@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_controller.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <functional>
@@ -17,6 +15,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
 #include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -89,7 +88,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   if (same) return;
   delay_ = std::chrono::milliseconds(0);
   if (const Status kept = around_.db.put(stored_); !kept) {
-    spdlog::error("agent: {}", kept.error().message);
+    base::log_error("agent", kept.error().message);
   }
   changed_.notify();
 }
@@ -344,7 +343,7 @@ asio::awaitable<void> TaskController::await_listening() {
   while (!exit_ && !unwanted() && std::chrono::steady_clock::now() < limit) {
     const Result<bool> listens =
         co_await around_.networks.listens(id(), stored_.assigned.task.service);
-    if (!listens) spdlog::warn("agent: task {}: {}", name_, listens.error().message);
+    if (!listens) base::log_warning("agent", "task " + name_ + ": " + listens.error().message);
     if (listens.value_or(true)) co_return;
     co_await changed_.changed_within(pause);
     pause = std::min(pause * 2, kListenPauseMax);
@@ -356,7 +355,7 @@ asio::awaitable<void> TaskController::drain() {
   if (std::exchange(drained_, true) || stored_.status.state != TaskState::running) co_return;
   if (!around_.networks.is_backend(stored_.assigned.task)) co_return;
   const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
-  if (!time) spdlog::warn("agent: task {}: {}", name_, time.error().message);
+  if (!time) base::log_warning("agent", "task " + name_ + ": " + time.error().message);
   const auto end = std::chrono::steady_clock::now() + time.value_or(model::Nanoseconds(0));
   while (!exit_ && std::chrono::steady_clock::now() < end) {
     co_await changed_.changed_within(end - std::chrono::steady_clock::now());
@@ -513,7 +512,7 @@ asio::awaitable<void> TaskController::ended_step() {
   if (!stored_.endpoints.empty() && !erased_) {
     const Status released = co_await release_network();
     if (!released) {
-      spdlog::warn("agent: task {}: {}", name_, released.error().message);
+      base::log_warning("agent", "task " + name_ + ": " + released.error().message);
       co_await pause();
     }
     co_return;
@@ -521,7 +520,7 @@ asio::awaitable<void> TaskController::ended_step() {
   if (has_unseen_container()) {
     const Status dropped = co_await drop_container();
     if (!dropped) {
-      spdlog::warn("agent: task {}: {}", name_, dropped.error().message);
+      base::log_warning("agent", "task " + name_ + ": " + dropped.error().message);
       co_await pause();
     }
     co_return;
@@ -559,7 +558,8 @@ asio::awaitable<void> TaskController::erase() {
   while (true) {
     const Status erased = co_await erase_once();
     if (erased) co_return;
-    spdlog::warn("agent: task {} can't be removed yet: {}", name_, erased.error().message);
+    base::log_warning("agent",
+                      "task " + name_ + " can't be removed yet: " + erased.error().message);
     co_await pause();
   }
 }
@@ -614,7 +614,7 @@ void TaskController::trouble(const Error& error) {
 void TaskController::publish_status() {
   stored_.status.timestamp = around_.options.clock();
   if (const Status kept = around_.db.put_status(stored_.assigned.task.id, stored_.status); !kept) {
-    spdlog::error("agent: task {}: {}", name_, kept.error().message);
+    base::log_error("agent", "task " + name_ + ": " + kept.error().message);
   }
   around_.report(TaskReport{stored_.assigned.task.id, stored_.status});
 }

@@ -1,6 +1,6 @@
 # The Engine API. docker_json/ is also the CLI's. Beast is in connection.cpp alone, RE2 in filters.cpp.
 find_package(nlohmann_json REQUIRED)
-find_package(spdlog REQUIRED)
+find_package(fmt REQUIRED)
 # Not by pkg-config: what it adds (-pthread) doesn't go with the precompiled headers.
 find_library(SKEP_RE2 re2 REQUIRED)
 add_subdirectory(docker_json)
@@ -11,4 +11,4 @@ skep_library(skep_api
     api_volumes.cpp lookup.cpp net_trace.cpp pull_stream.cpp task_views.cpp time_query.cpp
   LINK skep_drivers skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
-    ${SKEP_RE2} spdlog::spdlog)
+    ${SKEP_RE2} skep_base fmt::fmt)

@@ -5,7 +5,6 @@
 // `prune` removes what it can: what stays, or could not be counted, is told in `Warnings`, which
 // Docker's answer doesn't have and its clients don't read, and in the log.
 // SPDX-License-Identifier: Apache-2.0
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 
@@ -13,6 +12,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
@@ -147,7 +147,8 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
   for (const agent::Volume& volume : volumes) {
     if (may_go(volume)) co_await prune_one(context, volume, may_go, pruned);
   }
-  for (const std::string& warning : pruned.warnings) spdlog::warn("volume prune: {}", warning);
+  for (const std::string& warning : pruned.warnings)
+    base::log_warning("api", "volume prune: " + warning);
   model::Labels attributes;
   attributes["reclaimed"] = std::to_string(pruned.bytes);
   context.events.tell("volume", "prune", "", std::move(attributes));

@@ -1,4 +1,4 @@
-// The only translation unit of this room that knows spdlog.
+// The only file that uses spdlog; tools/tidy.py enforces that.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/log.hpp"
 
@@ -32,6 +32,13 @@ void set_log_level(std::string_view level) {
 void log(LogLevel level, std::string_view room, std::string_view message) {
   // Messages quote peers, users and drivers, none of which may forge a log line.
   spdlog::log(to_spdlog(level), "[{}] {}", room, model::printable(message));
+}
+
+void log_plugin_line(LogLevel level, std::string_view line) {
+  // A clone shares the sinks but not the level.
+  const auto logger = spdlog::default_logger()->clone("plugin");
+  logger->set_level(spdlog::level::trace);
+  logger->log(to_spdlog(level), "{}", line);
 }
 
 }  // namespace skep::base

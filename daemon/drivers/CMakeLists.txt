@@ -1,5 +1,5 @@
 # The only room that knows the plugin ABI.
-find_package(spdlog REQUIRED)
+find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
@@ -9,4 +9,4 @@ skep_library(skep_drivers
     runtime_driver.cpp runtime_documents.cpp network_driver.cpp typed_call.cpp
     volume_driver.cpp together.cpp balancer_choice.cpp balancer_driver.cpp numbered_call.cpp docker_plugins.cpp
   LINK skep_sdk skep_plugin_host_lib skep_model Boost::headers Threads::Threads
-  PRIVATE_LINK skep_json_schema spdlog::spdlog nlohmann_json::nlohmann_json)
+  PRIVATE_LINK skep_json_schema skep_base fmt::fmt nlohmann_json::nlohmann_json)

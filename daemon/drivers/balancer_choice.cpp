@@ -2,10 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/balancer_choice.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 
+#include "daemon/base/log.hpp"
 #include "daemon/drivers/driver_set.hpp"
 #include "skep/lb.h"
 
@@ -70,11 +69,12 @@ void DriverSet::take_choice(LbChoice choice) {
   const bool chosen = !choice.name.empty();
   if (choice.passed_over != lb_choice_.passed_over) {
     for (const auto& [name, reason] : choice.passed_over) {
-      spdlog::log(chosen ? spdlog::level::info : spdlog::level::warn, "balancer {} is not used: {}",
-                  name, reason);
+      base::log(chosen ? base::LogLevel::info : base::LogLevel::warning, "drivers",
+                "balancer " + name + " is not used: " + reason);
     }
   }
-  if (chosen && choice.name != lb_choice_.name) spdlog::info("balancer {} is used", choice.name);
+  if (chosen && choice.name != lb_choice_.name)
+    base::log_info("drivers", "balancer " + choice.name + " is used");
   lb_choice_ = std::move(choice);
 }
 
@@ -109,7 +109,8 @@ boost::asio::awaitable<Status> DriverSet::reload_balancers() {
   options_.lb.swap(list);
   take_choice(*before);
   const Status undone = co_await options_.swap_lb();
-  if (!undone) spdlog::warn("balancer {}: {}", before->name, undone.error().message);
+  if (!undone)
+    base::log_warning("drivers", "balancer " + before->name + ": " + undone.error().message);
   co_return fail(swapped.error().within(outcome));
 }
 

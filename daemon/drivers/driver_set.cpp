@@ -5,8 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_set.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <array>
 #include <boost/asio/this_coro.hpp>
@@ -14,6 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/together.hpp"
 #include "daemon/drivers/typed_call.hpp"
@@ -257,15 +256,17 @@ void DriverSet::tell() const {
   for (const auto& member : members_) {
     const DriverState& state = member->state;
     if (state.refused) {
-      spdlog::error("plugin {} is not used: {}", state.name, state.refused->message);
+      base::log_error("drivers",
+                      "plugin " + state.name + " is not used: " + state.refused->message);
       continue;
     }
     const RunReport report = member->plugin->report();
     if (report.state == RunState::serving) {
-      spdlog::info("plugin {} is {} {}", state.name, state.id, state.version);
+      base::log_info("drivers", "plugin " + state.name + " is " + state.id + " " + state.version);
     } else {
-      spdlog::warn("plugin {} does not serve yet, and the node starts without it: {}", state.name,
-                   report.reason);
+      base::log_warning(
+          "drivers", "plugin " + state.name +
+                         " does not serve yet, and the node starts without it: " + report.reason);
     }
   }
 }

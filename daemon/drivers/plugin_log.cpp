@@ -1,14 +1,14 @@
-// A copy of the daemon's logger with its level taken off.
+// Filters by the plugin's level and rate, then writes to the daemon's log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_log.hpp"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <array>
 #include <utility>
 
+#include "daemon/base/log.hpp"
 #include "skep/abi.h"
 
 namespace skep::drivers {
@@ -33,12 +33,7 @@ std::string_view log_level_word(int32_t level) {
   return words.at(static_cast<size_t>(std::clamp(level, SKEP_LOG_DEBUG, SKEP_LOG_ERROR)));
 }
 
-PluginLog::PluginLog(std::string name, int32_t level)
-    : name_(std::move(name)), level_(level), logger_(spdlog::default_logger()->clone("plugin")) {
-  logger_->set_level(spdlog::level::trace);
-}
-
-PluginLog::~PluginLog() = default;
+PluginLog::PluginLog(std::string name, int32_t level) : name_(std::move(name)), level_(level) {}
 
 bool PluginLog::admits(uint64_t& dropped) const {
   const std::lock_guard lock(mutex_);
@@ -61,15 +56,17 @@ void PluginLog::line(uint64_t number, int32_t level, std::string_view message) c
   uint64_t dropped = 0;
   if (!admits(dropped)) return;
   if (dropped > 0) {
-    logger_->warn("plugin {}: ({} further lines were dropped: more than {} came in a second)",
-                  name_, dropped, lines_per_second_max);
+    base::log_plugin_line(
+        base::LogLevel::warning,
+        fmt::format("plugin {}: ({} further lines were dropped: more than {} came in a second)",
+                    name_, dropped, lines_per_second_max));
   }
-  spdlog::level::level_enum at = spdlog::level::err;
-  if (level <= SKEP_LOG_DEBUG) at = spdlog::level::debug;
-  if (level == SKEP_LOG_INFO) at = spdlog::level::info;
-  if (level == SKEP_LOG_WARNING) at = spdlog::level::warn;
+  base::LogLevel at = base::LogLevel::error;
+  if (level <= SKEP_LOG_DEBUG) at = base::LogLevel::debug;
+  if (level == SKEP_LOG_INFO) at = base::LogLevel::info;
+  if (level == SKEP_LOG_WARNING) at = base::LogLevel::warning;
   const std::string tag = number == 0 ? name_ : fmt::format("{} [op {}]", name_, number);
-  logger_->log(at, "plugin {}: {}", tag, message.substr(0, log_line_max));
+  base::log_plugin_line(at, fmt::format("plugin {}: {}", tag, message.substr(0, log_line_max)));
 }
 
 void PluginLog::misbehaves(uint64_t number, std::string_view how) const {

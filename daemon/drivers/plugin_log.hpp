@@ -11,16 +11,11 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
 
 #include "core/model/result.hpp"
-
-namespace spdlog {
-class logger;
-}
 
 namespace skep::drivers {
 
@@ -31,7 +26,6 @@ std::string_view log_level_word(int32_t level);
 class PluginLog {
  public:
   PluginLog(std::string name, int32_t level);
-  ~PluginLog();
   PluginLog(const PluginLog&) = delete;
   PluginLog& operator=(const PluginLog&) = delete;
 
@@ -48,7 +42,6 @@ class PluginLog {
 
   const std::string name_;
   std::atomic<int32_t> level_;
-  const std::shared_ptr<spdlog::logger> logger_;  // the daemon's sinks, but no level of its own
   mutable std::mutex mutex_;
   // Under the mutex.
   mutable std::chrono::steady_clock::time_point second_begin_;

@@ -2,9 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/typed_call.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <nlohmann/json.hpp>
+
+#include "daemon/base/log.hpp"
 
 namespace skep::drivers {
 
@@ -22,7 +22,7 @@ Status read_document(const Plugin& plugin, std::string_view text,
 Status read_item(const Plugin& plugin, std::string_view text,
                  const std::function<void(const json&)>& read) {
   Status status = read_document(plugin, text, read);
-  if (!status) spdlog::error("plugin misbehaving: {}", status.error().message);
+  if (!status) base::log_error("drivers", "plugin misbehaving: " + status.error().message);
   return status;
 }
 

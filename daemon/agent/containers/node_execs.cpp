@@ -3,7 +3,6 @@
 // A command that can't be started has an exit code all the same, as a shell would have it: 127 when
 // it isn't there, 126 when it can't be executed.
 // SPDX-License-Identifier: Apache-2.0
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <boost/asio/steady_timer.hpp>
@@ -13,6 +12,7 @@
 
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 namespace {
@@ -135,7 +135,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_made
     // any more costs the layout, not the command.
     const Status told =
         co_await runtime_.exec_resize(container, exec_id, config.rows, config.columns);
-    if (!told) spdlog::debug("agent: exec {}: {}", exec_id, told.error().message);
+    if (!told) base::log_debug("agent", "exec " + exec_id + ": " + told.error().message);
   }
   if (const auto row = table_.get(container)) {
     model::Labels more;
@@ -173,7 +173,7 @@ void NodeContainers::release_old_execs() {
 
 asio::awaitable<void> NodeContainers::end_input(std::string exec_id, std::string container) {
   const Status closed = co_await runtime_.exec_close_stdin(container, exec_id);
-  if (!closed) spdlog::debug("agent: exec {}: {}", exec_id, closed.error().message);
+  if (!closed) base::log_debug("agent", "exec " + exec_id + ": " + closed.error().message);
 }
 
 asio::awaitable<void> NodeContainers::follow_exec(std::string exec_id,

@@ -2,10 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/balancers.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <fstream>
+
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -20,7 +20,8 @@ Balancers::Balancers(asio::any_io_executor loop,
   for (const auto& file : std::filesystem::directory_iterator(directory_, missing)) {
     const std::string name = file.path().filename();
     if (loaded.contains(name)) continue;
-    spdlog::warn("agent: balancer {0} can't be released without its section [plugins.{0}]", name);
+    base::log_warning("agent", "balancer " + name +
+                                   " can't be released without its section [plugins." + name + "]");
   }
 }
 
@@ -46,12 +47,13 @@ asio::awaitable<void> Balancers::take_up(Member& member) {
   std::error_code ignored;  // traffic must not depend on the disk
   std::filesystem::create_directories(directory_, ignored);
   if (!std::ofstream(directory_ / member.name)) {
-    spdlog::warn("agent: can't create {}", (directory_ / member.name).string());
+    base::log_warning("agent", "can't create " + (directory_ / member.name).string());
   }
   member.in_force = true;
   const Status restored = co_await member.driver->restore_from(plan_);
   if (restored) co_return;
-  spdlog::warn("agent: balancer {} is not restored yet: {}", member.name, restored.error().message);
+  base::log_warning(
+      "agent", "balancer " + member.name + " is not restored yet: " + restored.error().message);
 }
 
 bool Balancers::has_previous() const {
@@ -83,7 +85,7 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
   member.in_force = false;
   std::error_code ignored;  // a file that stays causes a needless release
   std::filesystem::remove(directory_ / member.name, ignored);
-  spdlog::info("agent: balancer {} is released", member.name);
+  base::log_info("agent", "balancer " + member.name + " is released");
   co_return Status();
 }
 
@@ -95,7 +97,8 @@ asio::awaitable<Result<T>> Balancers::tell_all(std::function<Reply<T>(Member&)> 
     const async::NameLocks::Held lock = co_await locks_.hold(member.name);
     if (!is_previous(member)) continue;
     const Result<T> told = co_await call(member);
-    if (!told) spdlog::debug("agent: previous balancer {}: {}", member.name, told.error().message);
+    if (!told)
+      base::log_debug("agent", "previous balancer " + member.name + ": " + told.error().message);
   }
   co_return answer;
 }

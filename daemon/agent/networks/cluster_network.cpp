@@ -2,11 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster_network.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 
 #include "daemon/agent/networks/translate.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -137,7 +136,7 @@ asio::awaitable<void> ClusterNetwork::run() {
     const uint64_t wakes = wakes_;
     Status outcome = co_await reconcile();
     if (!outcome && (outcome_ || outcome_.error().message != outcome.error().message)) {
-      spdlog::warn("agent: network {}: {}", stored_.name, outcome.error().message);
+      base::log_warning("agent", "network " + stored_.name + ": " + outcome.error().message);
     }
     outcome_ = std::move(outcome);
     wakes_served_ = wakes;

@@ -2,9 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster_networks.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
+
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -14,7 +14,7 @@ namespace {
 
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
-  spdlog::warn("agent: cluster networks are not restored yet: {}", done.error().message);
+  base::log_warning("agent", "cluster networks are not restored yet: " + done.error().message);
 }
 
 }  // namespace
@@ -135,7 +135,7 @@ asio::awaitable<void> ClusterNetworks::watch_ports() {
       }
     }
     const Result<bool> changed = co_await in_use_.look(std::move(published));
-    if (!changed && !warned) spdlog::warn("agent: {}", changed.error().message);
+    if (!changed && !warned) base::log_warning("agent", changed.error().message);
     warned = !changed;
     if (!changed.value_or(false)) continue;
     if (ingress_) networks_.at(ingress_).resend();

@@ -2,12 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/local_network.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <utility>
 
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -91,7 +90,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   std::vector<std::string> ids = {id_};
   std::optional<StoredNetwork> own;
   Result<std::vector<StoredNetwork>> networks = db_.networks();
-  if (!networks) spdlog::error("agent: {}", networks.error().message);
+  if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
     for (StoredNetwork& network : *networks) {
       if (network.name != kName) continue;  // of the cluster
@@ -106,7 +105,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   }
   if (known.all && networks) plan.ids = std::move(ids);
   plan.told = [this, own = std::move(own)](const std::string& id, const Status& back) {
-    if (!back) spdlog::warn("agent: network object {}: {}", id, back.error().message);
+    if (!back) base::log_warning("agent", "network object " + id + ": " + back.error().message);
     if (id != id_) return;
     network_ = back ? own : std::nullopt;
   };
@@ -116,10 +115,11 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
 boost::asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints()> known) {
   drivers::RestoreSource source = [this, known = std::move(known)] { return plan(known()); };
   const Status back = co_await driver_.restore_from(std::move(source));
-  if (!back) spdlog::warn("agent: networks are not restored yet: {}", back.error().message);
+  if (!back) base::log_warning("agent", "networks are not restored yet: " + back.error().message);
   // A user expects to see it before the first task; and the first task need not wait for it.
   const Status made = co_await ensure();
-  if (!made) spdlog::warn("agent: network {}: {}", kName, made.error().message);
+  if (!made)
+    base::log_warning("agent", "network " + std::string(kName) + ": " + made.error().message);
 }
 
 boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> endpoints) {
@@ -130,7 +130,8 @@ boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> 
   ids.push_back(id_);  // made anew by now, if it wasn't restored
   const Status done = co_await driver_.restore_done(std::move(ids));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
-    spdlog::warn("agent: the network driver did not end its restore: {}", done.error().message);
+    base::log_warning("agent",
+                      "the network driver did not end its restore: " + done.error().message);
   }
 }
 
@@ -150,12 +151,12 @@ boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::str
   const std::set<std::string> kept = wanted();
   for (const drivers::NetworkListing::Endpoint& endpoint : all->endpoints) {
     if (endpoint.network != id_ || kept.contains(endpoint.endpoint)) continue;
-    spdlog::info("agent: endpoint {} belongs to no task and is removed", endpoint.endpoint);
+    base::log_info("agent", "endpoint " + endpoint.endpoint + " belongs to no task and is removed");
     StoredEndpoint stale;
     stale.network = endpoint.network;
     stale.endpoint = endpoint.endpoint;
     const Status gone = co_await detach(stale, "");
-    if (!gone) spdlog::warn("agent: {}", gone.error().message);
+    if (!gone) base::log_warning("agent", gone.error().message);
   }
 }
 

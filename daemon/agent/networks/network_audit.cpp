@@ -2,11 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_audit.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 
 #include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 
 namespace skep::agent {
@@ -43,17 +42,18 @@ void log_drift(const std::vector<Finding>& news) {
     const Finding& one = news[at];
     const std::string where = one.network.empty() ? "the resolver" : "network " + one.network;
     if (one.state == Finding::State::repaired) {
-      spdlog::info("agent: repaired in {}: {}", where, one.text);
+      base::log_info("agent", "repaired in " + where + ": " + one.text);
     } else {
-      spdlog::warn("agent: drift in {}: {}", where, one.text);
+      base::log_warning("agent", "drift in " + where + ": " + one.text);
     }
   }
-  if (news.size() > kLoggedMax) spdlog::info("agent: and {} more", news.size() - kLoggedMax);
+  if (news.size() > kLoggedMax)
+    base::log_info("agent", "and " + std::to_string(news.size() - kLoggedMax) + " more");
 }
 
 // A failure is only logged: the check that follows shows what is left.
 void warn_of_repair(const Status& done) {
-  if (!done) spdlog::warn("agent: repairing the networks: {}", done.error().message);
+  if (!done) base::log_warning("agent", "repairing the networks: " + done.error().message);
 }
 
 }  // namespace

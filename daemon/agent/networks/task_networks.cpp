@@ -2,10 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/task_networks.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -63,8 +62,8 @@ asio::awaitable<void> TaskNetworks::take_stock(std::vector<AssignedTask> tasks) 
     if (adopted) {
       tasks_.at(id).endpoints.front() = std::move(*adopted);
     } else {
-      spdlog::info("agent: the address of task {} is not taken over: {}", id.str(),
-                   adopted.error().message);
+      base::log_info("agent", "the address of task " + id.str() +
+                                  " is not taken over: " + adopted.error().message);
     }
   }
   all_known_ = true;
@@ -192,7 +191,7 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
       delay = options_.retry_first;
       continue;
     }
-    spdlog::warn("agent: {}", attached.error().message);
+    base::log_warning("agent", attached.error().message);
     attach_again_ = true;
     co_await changed_.changed_within(delay);
     delay = std::min(delay * 2, options_.retry_max);
@@ -240,7 +239,7 @@ asio::awaitable<void> TaskNetworks::sweep() {
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     if (const auto id = model::TaskId::parse(name); id && knows(*id)) continue;
     const Status gone = co_await namespaces_.remove(name);
-    if (!gone) spdlog::warn("agent: {}", gone.error().message);
+    if (!gone) base::log_warning("agent", gone.error().message);
   }
   std::function<std::set<std::string>()> wanted = [this] {
     std::set<std::string> ids;

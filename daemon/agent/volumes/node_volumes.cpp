@@ -3,14 +3,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/node_volumes.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <algorithm>
 #include <utility>
 
 #include "core/model/mounts.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -399,7 +398,8 @@ asio::awaitable<Status> NodeVolumes::let_go(std::string name, std::string contai
   const Result<Driver*> owner = driver(rows_.at(name).driver);
   if (!owner) {
     // Its driver was taken out of the configuration; nobody is left to be told.
-    spdlog::warn("agent: volume {} of {}: {}", name, container, owner.error().message);
+    base::log_warning("agent",
+                      "volume " + name + " of " + container + ": " + owner.error().message);
     StoredVolume row = rows_.at(name);
     row.holders.erase(container);
     arriving_.erase(std::pair(name, container));
@@ -476,7 +476,7 @@ void NodeVolumes::correct(StoredVolume row) {
   rows_.insert_or_assign(name, row);
   const Status kept = keep(std::move(row));
   if (kept) return;
-  spdlog::error("agent: volume {}: {}", name, kept.error().message);
+  base::log_error("agent", "volume " + name + ": " + kept.error().message);
   unwritten_.insert(name);
 }
 
@@ -493,7 +493,7 @@ asio::awaitable<void> NodeVolumes::to_disk() {
     return AgentDb::checkpoint(path);
   };
   const Status written = co_await disk_.run(std::move(work));
-  if (!written) spdlog::warn("agent: {}", written.error().message);
+  if (!written) base::log_warning("agent", written.error().message);
 }
 
 void NodeVolumes::publish_event(const StoredVolume& row, std::string action, model::Labels more) {

@@ -3,7 +3,6 @@
 // Nothing here takes a volume's lock while a driver is restored: whoever holds one may be waiting
 // for exactly that driver. In return nobody else touches its rows, since all wait for ready().
 // SPDX-License-Identifier: Apache-2.0
-#include <spdlog/spdlog.h>
 
 #include <algorithm>
 #include <utility>
@@ -11,6 +10,7 @@
 #include "core/model/mounts.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
@@ -71,7 +71,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
     if (first) {
       const std::string trouble = done ? "" : done.error().message;
       if (!done && trouble != driver.trouble) {
-        spdlog::warn("agent: volume driver {}: {}", driver.named.name, trouble);
+        base::log_warning("agent", "volume driver " + driver.named.name + ": " + trouble);
       }
       driver.trouble = trouble;
       driver.ready = done.has_value();
@@ -143,13 +143,15 @@ Status NodeVolumes::take_up_one(Driver& driver, drivers::KnownVolume known) {
   const auto at = rows_.find(known.volume);
   if (at != rows_.end() && at->second.driver == driver.named.name) return {};
   if (at != rows_.end() || !model::validate_volume_name(known.volume)) {
-    spdlog::warn("agent: volume {} of driver {} is hidden: {}", known.volume, driver.named.name,
-                 at == rows_.end() ? "no volume is called so"
-                                   : "driver " + at->second.driver + " has one of this name");
+    base::log_warning(
+        "agent", "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
+                     (at == rows_.end() ? "no volume is called so"
+                                        : "driver " + at->second.driver + " has one of this name"));
     driver.strange.insert(known.volume);
     return {};
   }
-  spdlog::info("agent: volume {} of driver {} is taken up", known.volume, driver.named.name);
+  base::log_info("agent",
+                 "volume " + known.volume + " of driver " + driver.named.name + " is taken up");
   StoredVolume row;
   row.name = known.volume;
   row.driver = driver.named.name;
@@ -187,8 +189,8 @@ drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
     }
     // Its row stays: that its data are gone is for a person to find out and to decide about.
     if (back || back.error().message == before) return;
-    spdlog::warn("agent: volume {} of driver {} is not as it was: {}", name, of,
-                 back.error().message);
+    base::log_warning("agent", "volume " + name + " of driver " + of +
+                                   " is not as it was: " + back.error().message);
   };
   return plan;
 }
@@ -207,7 +209,7 @@ asio::awaitable<void> NodeVolumes::settle() {
     if (locks_.is_held(name)) continue;
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     const Status settled = co_await settle_one(name);
-    if (!settled) spdlog::warn("agent: volume {}: {}", name, settled.error().message);
+    if (!settled) base::log_warning("agent", "volume " + name + ": " + settled.error().message);
   }
 }
 
@@ -242,9 +244,9 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     // Looked at anew: a task may have come back while others let go, and under the volume's lock it
     // can't become its holder.
     for (const std::string& container : gone_from(at->second, existing())) {
-      spdlog::info("agent: container {} is gone and lets go of volume {}", container, name);
+      base::log_info("agent", "container " + container + " is gone and lets go of volume " + name);
       const Status left = co_await let_go(name, container);
-      if (!left) spdlog::warn("agent: {}", left.error().message);
+      if (!left) base::log_warning("agent", left.error().message);
     }
   }
 }

@@ -2,14 +2,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 
-#include <spdlog/spdlog.h>
-
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/system/system_error.hpp>
 #include <exception>
 #include <utility>
+
+#include "daemon/base/log.hpp"
 
 namespace skep::async {
 namespace {
@@ -20,9 +20,9 @@ void log_unless_cancelled(const std::exception_ptr& failure) {
     std::rethrow_exception(failure);
   } catch (const boost::system::system_error& error) {
     if (error.code() == boost::asio::error::operation_aborted) return;
-    spdlog::error("a coroutine ended with {}", error.what());
+    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
   } catch (const std::exception& error) {
-    spdlog::error("a coroutine ended with {}", error.what());
+    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
   }
 }
 
