@@ -4,9 +4,7 @@
 #include "daemon/api/event_log.hpp"
 
 #include <algorithm>
-#include <boost/asio/redirect_error.hpp>
 #include <boost/asio/this_coro.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
 namespace skep::api {
@@ -77,7 +75,7 @@ void EventLog::add(Event event) {
     } else {
       reader->backlog_.push_back(shared);
     }
-    reader->wake_.cancel();
+    reader->wake_.notify();
   }
 }
 
@@ -90,11 +88,11 @@ void EventLog::tell(std::string type, std::string action, std::string id,
 void EventLog::end_readers() {
   for (Reader* reader : readers_) {
     reader->ended_ = true;
-    reader->wake_.cancel();
+    reader->wake_.notify();
   }
 }
 
-EventLog::Reader::Reader(EventLog& log) : log_(log), wake_(log.loop_) {
+EventLog::Reader::Reader(EventLog& log) : log_(log), wake_(log.loop_.get_executor()) {
   log_.readers_.push_back(this);
 }
 
@@ -107,12 +105,10 @@ asio::awaitable<std::optional<Event>> EventLog::Reader::next(model::WallTime unt
     if (until) {
       const model::WallTime now = log_.now_();
       if (now >= until) co_return std::nullopt;
-      wake_.expires_after(until - now);
+      co_await wake_.changed_within(until - now);
     } else {
-      wake_.expires_at(asio::steady_timer::time_point::max());
+      co_await wake_.changed();
     }
-    boost::system::error_code ignored;  // operation_aborted is how we are woken
-    co_await wake_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
     const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return std::nullopt;
   }

@@ -8,7 +8,6 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -18,6 +17,7 @@
 
 #include "core/model/objects.hpp"
 #include "daemon/agent/node_events.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::api {
@@ -55,7 +55,7 @@ class EventLog {
    private:
     friend class EventLog;
     EventLog& log_;
-    asio::steady_timer wake_;
+    async::Signal wake_;
     std::deque<std::shared_ptr<const Event>> backlog_;
     bool ended_ = false;
   };

@@ -3,9 +3,7 @@
 #include "daemon/api/pull_stream.hpp"
 
 #include <boost/asio/experimental/awaitable_operators.hpp>
-#include <boost/asio/redirect_error.hpp>
 #include <boost/asio/this_coro.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <nlohmann/json.hpp>
 
 namespace skep::api {
@@ -62,7 +60,7 @@ PullStream::PullStream(Context& context, std::string reference,
     : context_(context),
       reference_(std::move(reference)),
       auth_(std::move(auth)),
-      wake_(context.loop) {}
+      wake_(context.loop.get_executor()) {}
 
 asio::awaitable<void> PullStream::run(Exchange& exchange) {
   using namespace asio::experimental::awaitable_operators;
@@ -74,12 +72,12 @@ asio::awaitable<void> PullStream::pull() {
   const auto note = [this](const agent::PullProgress& progress) {
     if (waiting_.size() >= kLayersMax && !waiting_.contains(progress.layer)) return;
     waiting_[progress.layer] = progress;
-    wake_.cancel();
+    wake_.notify();
   };
   const Result<agent::Image> before = co_await context_.images.find(reference_);
   if (before) known_id_ = before->id;
   outcome_ = co_await context_.images.pull(reference_, auth_, note);
-  wake_.cancel();
+  wake_.notify();
 }
 
 asio::awaitable<void> PullStream::tell(Exchange& exchange) {
@@ -93,9 +91,7 @@ asio::awaitable<void> PullStream::tell(Exchange& exchange) {
       if (!co_await exchange.write(progress_line(progress))) co_return;
     }
     if (outcome_) break;
-    wake_.expires_at(asio::steady_timer::time_point::max());
-    boost::system::error_code ignored;  // operation_aborted is how we are woken
-    co_await wake_.async_wait(asio::redirect_error(asio::use_awaitable, ignored));
+    co_await wake_.changed();
     const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;
     if (state.cancelled() != asio::cancellation_type::none) co_return;
   }

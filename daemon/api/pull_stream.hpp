@@ -6,12 +6,12 @@
 #pragma once
 
 #include <boost/asio/awaitable.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <map>
 #include <optional>
 #include <string>
 
 #include "daemon/api/context.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::api {
 
@@ -29,7 +29,7 @@ class PullStream {
   Context& context_;
   const std::string reference_;
   const std::optional<agent::RegistryAuth> auth_;
-  asio::steady_timer wake_;
+  async::Signal wake_;
   std::map<std::string, agent::PullProgress> waiting_;  // by layer
   std::string known_id_;  // what the name meant here before the pull; "" for nothing
   std::optional<Result<agent::Image>> outcome_;

@@ -5,9 +5,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
 namespace skep::drivers {
@@ -33,7 +31,7 @@ HelperLife::HelperLife(asio::any_io_executor loop, std::shared_ptr<CallTable> ta
       table_(std::move(table)),
       on_lost_(std::move(on_lost)),
       dying_(loop),
-      changed_(loop, steady_clock::time_point::max()) {}
+      changed_(loop) {}
 
 HelperLife::~HelperLife() {
   detach();
@@ -73,12 +71,7 @@ void HelperLife::watch() {
 }
 
 asio::awaitable<void> HelperLife::change(steady_clock::time_point until) {
-  asio::steady_timer limit(loop_, until);
-  limit.async_wait([self = weak_from_this()](const boost::system::error_code& stopped) {
-    const std::shared_ptr<HelperLife> life = self.lock();
-    if (life && !stopped) life->changed_.cancel();
-  });
-  co_await changed_.async_wait(asio::as_tuple(asio::use_awaitable));
+  return changed_.changed_within(until - steady_clock::now());
 }
 
 asio::awaitable<Status> HelperLife::stands(std::chrono::milliseconds patience) {
@@ -161,7 +154,7 @@ asio::awaitable<void> HelperLife::end(std::string reason, std::chrono::milliseco
   const auto until = steady_clock::now() + patience;
   while (!lost_ && steady_clock::now() < until) co_await change(until);
   if (!lost_) kill(kill_reason_);
-  while (!lost_) co_await changed_.async_wait(asio::as_tuple(asio::use_awaitable));
+  while (!lost_) co_await changed_.changed();
 }
 
 void HelperLife::kill(std::string reason) {
@@ -190,7 +183,7 @@ void HelperLife::drop() {
   how_ = "it was ended";
   in_flight_.clear();
   detach();
-  changed_.cancel();
+  changed_.notify();
   helper_.reset();
 }
 
@@ -200,12 +193,12 @@ void HelperLife::ready(const std::vector<const host::Operation*>& present,
   ready_ = true;
   present_ = present;
   facts_ = {true, std::string(config_schema), std::string(options_schema), flags};
-  changed_.cancel();
+  changed_.notify();
 }
 
 void HelperLife::refused(Error reason) {
   refused_ = std::move(reason);
-  changed_.cancel();
+  changed_.notify();
 }
 
 void HelperLife::completed(uint64_t number, skep_status status, std::string_view reply,
@@ -213,7 +206,7 @@ void HelperLife::completed(uint64_t number, skep_status status, std::string_view
   if (ending_) return;  // its caller was told already
   in_flight_.erase(number);
   table_->complete(number, status, reply, error);
-  changed_.cancel();
+  changed_.notify();
 }
 
 void HelperLife::emitted(uint64_t number, std::string_view item) {
@@ -246,7 +239,7 @@ void HelperLife::lost(std::string_view how) {
   how_ = kill_reason_.empty() ? std::string(how) : kill_reason_;
   detach();
   end_calls(how_);
-  changed_.cancel();
+  changed_.notify();
   if (!on_lost_) return;
   asio::post(loop_,
              [self = shared_from_this(), told = std::exchange(on_lost_, nullptr)] { told(self); });

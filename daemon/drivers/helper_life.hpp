@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/body.hpp"
 #include "sdk/host/helper.hpp"
 
@@ -107,8 +108,8 @@ class HelperLife final : public Callee,
   std::vector<const host::Operation*> present_;
   DriverFacts facts_;
   std::unordered_map<uint64_t, InFlight> in_flight_;
-  boost::asio::steady_timer dying_;    // once killed
-  boost::asio::steady_timer changed_;  // never expires; cancelled when something changes
+  boost::asio::steady_timer dying_;  // once killed
+  async::Signal changed_;
   std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
   std::string kill_reason_;
   bool ending_ = false;  // end() was asked for

@@ -55,8 +55,7 @@ asio::awaitable<Status> Supervisor::came_up(std::optional<steady_clock::time_poi
   const std::shared_ptr<Supervisor> self = shared_from_this();
   const auto last = until.value_or(steady_clock::time_point::max());
   while (!settled_ && !stopped_ && steady_clock::now() < last) {
-    first_start_.expires_at(last);
-    co_await first_start_.async_wait(asio::as_tuple(asio::use_awaitable));
+    co_await first_start_.changed_within(last - steady_clock::now());
   }
   awaited_ = false;
   if (refusal_) co_return fail(*refusal_);
@@ -69,7 +68,7 @@ void Supervisor::settle(std::optional<Error> refusal) {
   if (settled_) return;
   settled_ = true;
   refusal_ = std::move(refusal);
-  first_start_.cancel();
+  first_start_.notify();
 }
 
 asio::awaitable<Result<Supervisor::LifePtr>> Supervisor::bring_up(ProgramPtr program) {
@@ -400,7 +399,7 @@ void Supervisor::stop() {
   stopped_ = true;
   changed_ = nullptr;
   pause_.cancel();
-  first_start_.cancel();
+  first_start_.notify();
   source_ = nullptr;
   waiting_.clear();
   table_->cancel_all();

@@ -22,6 +22,7 @@
 #include <optional>
 #include <string>
 
+#include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/body.hpp"
 #include "daemon/drivers/helper_life.hpp"
 #include "daemon/drivers/restart_policy.hpp"
@@ -103,12 +104,12 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
   RestartPolicy policy_;
   std::chrono::milliseconds next_wait_{0};
   std::chrono::steady_clock::time_point served_since_;
-  boost::asio::steady_timer pause_;        // before the next start
-  boost::asio::steady_timer first_start_;  // cancelled when that has an outcome
-  bool settled_ = false;                   // it has one
-  bool awaited_ = true;                    // somebody is there to be told of a refusal
-  std::optional<Error> refusal_;           // which it was then
-  bool trying_ = false;                    // keep_trying() runs
+  boost::asio::steady_timer pause_;  // before the next start
+  async::Signal first_start_;        // notified when the first start has an outcome
+  bool settled_ = false;             // it has one
+  bool awaited_ = true;              // somebody is there to be told of a refusal
+  std::optional<Error> refusal_;     // which it was then
+  bool trying_ = false;              // keep_trying() runs
   bool reloading_ = false;
   bool exchanging_ = false;  // a reload moves the objects
   LifePtr restoring_;        // which restore_from() works on
