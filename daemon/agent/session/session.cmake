@@ -3,4 +3,4 @@ skep_library(skep_session
   SOURCES ${CMAKE_SOURCE_DIR}/daemon/agent/session/session.cpp
           ${CMAKE_SOURCE_DIR}/daemon/agent/session/assignment_state.cpp
           ${CMAKE_SOURCE_DIR}/daemon/agent/session/status_queue.cpp
-  LINK skep_transport skep_identity skep_raft skep_base skep_codec skep_model)
+  LINK skep_async skep_transport skep_identity skep_raft skep_base skep_codec skep_model)

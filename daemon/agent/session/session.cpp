@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
-#include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <random>
@@ -19,6 +18,7 @@
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/agent/session/status_queue.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/transport/join.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -49,12 +49,6 @@ constexpr std::chrono::seconds kClockLook{30};  // a wall clock may be set meanw
 constexpr std::chrono::seconds kWantedAgain{10};
 constexpr size_t kBatchMax = 2'000;  // reports; some hundred bytes each, well under 4 MiB
 
-asio::awaitable<void> sleep(asio::steady_timer& timer, Clock::duration time) {
-  boost::system::error_code code;  // woken early is fine
-  timer.expires_after(time);
-  co_await timer.async_wait(asio::redirect_error(asio::use_awaitable, code));
-}
-
 std::string hours_text(model::Nanoseconds time) {
   return std::to_string(std::chrono::duration_cast<std::chrono::hours>(time).count()) + " hours";
 }
@@ -82,7 +76,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
         : client(std::move(dialled)),
           address(std::move(to)),
           first(loop),
-          beat_timer(loop),
+          beat_wake(loop),
           status_wake(loop),
           reopen(loop),
           renewal_wake(loop) {}
@@ -92,10 +86,10 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     std::string session;  // empty until the manager has accepted it
     milliseconds beat{1'000};
     asio::steady_timer first;
-    asio::steady_timer beat_timer;
-    asio::steady_timer status_wake;
-    asio::steady_timer reopen;
-    asio::steady_timer renewal_wake;
+    async::Signal beat_wake;
+    async::Signal status_wake;
+    async::Signal reopen;
+    async::Signal renewal_wake;
     model::NodeTrust told;        // what this manager knows of the node's trust
     std::optional<Error> reason;  // why this side closed it
     uint64_t network_check = 0;   // the last one that was asked for
@@ -105,10 +99,10 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
       if (!reason) reason = why;
       client->close(why.message);
       first.cancel();
-      beat_timer.cancel();
-      status_wake.cancel();
-      reopen.cancel();
-      renewal_wake.cancel();
+      beat_wake.notify();
+      status_wake.notify();
+      reopen.notify();
+      renewal_wake.notify();
     }
   };
   using LinkPtr = std::shared_ptr<Link>;
@@ -120,7 +114,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
         random(options.seed),
         renewal(options.credentials.life, options.credentials.draw),
         pause(options.pause_min),
-        pause_timer(loop) {}
+        pause_wake(loop) {}
 
   asio::awaitable<void> run();
   asio::awaitable<Error> serve(LinkPtr link);
@@ -164,7 +158,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::optional<model::NodeRole> wanted_role;
   std::optional<model::Issuer> wanted_issuer;
   milliseconds pause;
-  asio::steady_timer pause_timer;
+  async::Signal pause_wake;
   StatusQueue queue;
   LinkPtr current;
   size_t next_manager = 0;
@@ -218,7 +212,7 @@ asio::awaitable<void> AgentSession::State::wait_before_next(bool good) {
   std::uniform_int_distribution<int64_t> draw(options.pause_min.count() / 2, pause.count());
   const milliseconds time(draw(random));
   pause = std::min(pause * 2, options.pause_max);
-  co_await sleep(pause_timer, time);
+  co_await pause_wake.changed_within(time);
   sent_elsewhere = false;
 }
 
@@ -320,7 +314,7 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
   }
   std::uniform_int_distribution<uint32_t> draw(0, item.renew_within_ms());
   compare_with_wanted(milliseconds(draw(random)));
-  link->renewal_wake.cancel();
+  link->renewal_wake.notify();
 }
 
 // An issuer has time, as all nodes hear of it at once; a role is waited for.
@@ -339,7 +333,7 @@ asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
   while (link->open()) {
     const model::Nanoseconds left = renewal.due() - options.clock();
     if (left.count() > 0) {
-      co_await sleep(link->renewal_wake, std::min<model::Nanoseconds>(left, kClockLook));
+      co_await link->renewal_wake.changed_within(std::min<model::Nanoseconds>(left, kClockLook));
       continue;
     }
     const std::string why = renewal.why();
@@ -386,7 +380,7 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
   if (mine.identity.role != before.identity.role) {
     reconnect("this node's role has changed");
   } else if (current) {
-    current->beat_timer.cancel();  // it tells the manager
+    current->beat_wake.notify();  // it tells the manager
   }
   return {};
 }
@@ -468,7 +462,7 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
       co_return;
     }
     if (!end) log("asking for all assignments again: " + end.error().message);
-    if (link->open()) co_await sleep(link->reopen, kReopenPause);
+    if (link->open()) co_await link->reopen.changed_within(kReopenPause);
   }
 }
 
@@ -497,14 +491,14 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     }
     const Clock::time_point now = Clock::now();
     if (link->open() && next > now && trust() == link->told)
-      co_await sleep(link->beat_timer, next - now);
+      co_await link->beat_wake.changed_within(next - now);
   }
 }
 
 asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
   while (link->open()) {
     if (!queue.ready()) {
-      co_await sleep(link->status_wake, std::chrono::hours(1));
+      co_await link->status_wake.changed_within(std::chrono::hours(1));
       continue;
     }
     rpc::StatusRequest request;
@@ -531,7 +525,7 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     }
     queue.failed();
     link->close(answer.error());
-    if (current) current->status_wake.cancel();  // a newer link may have waited for this one
+    if (current) current->status_wake.notify();  // a newer link may have waited for this one
   }
 }
 
@@ -549,14 +543,14 @@ asio::awaitable<void> AgentSession::State::answer_network_check(LinkPtr link) {
 
 void AgentSession::State::reconnect(const std::string& why) {
   hurry = true;
-  pause_timer.cancel();
+  pause_wake.notify();
   if (current) current->close(Error{ErrorKind::cancelled, why});
 }
 
 void AgentSession::State::stop() {
   if (stopped) return;
   stopped = true;
-  pause_timer.cancel();
+  pause_wake.notify();
   if (current) current->close(Error{ErrorKind::cancelled, "this agent is stopping"});
 }
 
@@ -582,7 +576,7 @@ void AgentSession::stop() {
 
 void AgentSession::report(std::vector<TaskReport> reports) {
   state_->queue.add(std::move(reports));
-  if (state_->current) state_->current->status_wake.cancel();
+  if (state_->current) state_->current->status_wake.notify();
 }
 
 size_t AgentSession::unsent_reports() const {
