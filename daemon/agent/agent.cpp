@@ -22,7 +22,7 @@
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/task_controller.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
-#include "daemon/agent/volumes/path_looks.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -88,10 +88,10 @@ class Agent::Core {
   NetworkAudit& audit() { return *audit_; }
 
  private:
-  void know(StoredTask stored, bool adopted);
+  void add_task(StoredTask stored, bool adopted);
   void begin(StoredTask stored, bool adopted);
-  void bring_about(const AssignmentSet& wanted);
-  asio::awaitable<void> take_stock();
+  void reconcile(const AssignmentSet& wanted);
+  asio::awaitable<void> adopt_existing();
   asio::awaitable<void> run(model::TaskId id);
   asio::awaitable<void> restore();
   asio::awaitable<void> restore_volumes(VolumeHolders holders);
@@ -100,7 +100,7 @@ class Agent::Core {
   asio::awaitable<void> sweep_forever();
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
-  asio::awaitable<void> settle_database();
+  asio::awaitable<void> checkpoint_database();
   void sweep_folders(const std::string& folder, const std::set<std::string>& wanted) const;
   std::string database_path() const { return options_.data_dir + "/agent.db"; }
   void note_health(const drivers::RuntimeHealth& health);
@@ -114,7 +114,7 @@ class Agent::Core {
   Report report_;
   std::unique_ptr<AgentDb> db_;
   async::BlockingWork disk_;
-  PathLooks paths_;
+  PathProbes paths_;
   NodeEvents events_;
   ContainerTable table_;
   async::Signal runtime_back_;
@@ -123,7 +123,7 @@ class Agent::Core {
   std::optional<TaskNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
-  std::optional<TaskSurroundings> around_;
+  std::optional<TaskContext> context_;
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
@@ -131,14 +131,14 @@ class Agent::Core {
   std::set<model::TaskId> leaving_;
   // The database named no task: it may have been lost, so nothing is known of what is here until
   // the first assignment has come and stock was taken.
-  bool unsure_ = false;
-  std::optional<AssignmentSet> first_wanted_;  // while unsure_
+  bool adoption_pending_ = false;
+  std::optional<AssignmentSet> first_wanted_;  // while adoption_pending_
   // Containers that no task wants and that could not be removed: they go on, with their volumes.
   // Nothing before the runtime was asked for the first time. What it was asked last is good enough:
   // all that comes later belongs to a task.
   std::optional<std::set<std::string>> strays_;
   std::vector<TaskReport> collected_;
-  RuntimeNews runtime_news_;
+  RuntimeStatus runtime_status_;
   bool stopped_ = false;
   async::CoroutineGroup group_;
   std::shared_ptr<bool> alive_;  // false once *this is gone: for what was posted to the loop
@@ -155,18 +155,18 @@ asio::awaitable<Status> Agent::Core::start() {
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
-  around_.emplace(TaskSurroundings{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
-                                   *db_, table_, events_, group_, runtime_back_,
-                                   [this] { return runtime_news_.trouble; },
-                                   [this](TaskReport report) { collect(report); }});
+  context_.emplace(TaskContext{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
+                               *db_, table_, events_, group_, runtime_back_,
+                               [this] { return runtime_status_.trouble; },
+                               [this](TaskReport report) { collect(report); }});
   containers_ =
-      std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_news_, group_);
+      std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
   images_.emplace(runtime_, events_, group_);
   containers_->release_old_execs();
-  unsure_ = tasks.empty();
+  adoption_pending_ = tasks.empty();
   VolumeHolders holders = holders_of(tasks);
   SKEP_CO_TRY(co_await networks_->start(tasks));
-  for (StoredTask& task : tasks) know(std::move(task), /*adopted=*/true);
+  for (StoredTask& task : tasks) add_task(std::move(task), /*adopted=*/true);
   co_await restore();
   group_.start(restore_volumes(std::move(holders)));
   for (const auto& [id, task] : tasks_) group_.start(run(id));
@@ -195,7 +195,7 @@ drivers::RestorePlan Agent::Core::known_containers() const {
     if (stored.container_handle.empty()) continue;
     plan.objects.push_back({task->container_id(), stored.container_handle});
   }
-  if (!unsure_) plan.ids = std::move(ids);
+  if (!adoption_pending_) plan.ids = std::move(ids);
   plan.told = [](const std::string& id, const Status& back) {
     // Gone, or the runtime is away: the task's own coroutine finds out and says so.
     if (!back) base::log_info("agent", "container " + id + ": " + back.error().message);
@@ -206,10 +206,10 @@ drivers::RestorePlan Agent::Core::known_containers() const {
 // Beside what the agent remembers stands what is: a container that exists has its volumes, though
 // the database may have been lost. Then nobody else knows of it, and it is waited for.
 asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
-  const bool lost = unsure_ && volumes_->something_unknown();
+  const bool lost = adoption_pending_ && volumes_->inventory_incomplete();
   Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   while (!all && lost) {
-    volumes_->hold_up("who has which volume can't be found out: " + all.error().message);
+    volumes_->set_wait_reason("who has which volume can't be found out: " + all.error().message);
     co_await runtime_back_.changed_within(options_.retry_max);
     all = co_await runtime_.list();
   }
@@ -225,13 +225,13 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
 
 void Agent::Core::begin(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  know(std::move(stored), adopted);
+  add_task(std::move(stored), adopted);
   group_.start(run(id));
 }
 
-void Agent::Core::know(StoredTask stored, bool adopted) {
+void Agent::Core::add_task(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  auto task = std::make_unique<TaskController>(*around_, std::move(stored), adopted);
+  auto task = std::make_unique<TaskController>(*context_, std::move(stored), adopted);
   if (!adopted && task->stored().container_intended) {
     // Taken over on the managers' word: the next start shall know it again.
     const Status kept = db_->put(task->stored());
@@ -240,7 +240,7 @@ void Agent::Core::know(StoredTask stored, bool adopted) {
   tasks_[id] = std::move(task);
 }
 
-asio::awaitable<void> Agent::Core::take_stock() {
+asio::awaitable<void> Agent::Core::adopt_existing() {
   const std::vector<AssignedTask> first = first_wanted_->tasks;
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
@@ -250,15 +250,15 @@ asio::awaitable<void> Agent::Core::take_stock() {
     base::log_warning("agent",
                       "the runtime driver did not end its restore: " + done.error().message);
   }
-  co_await networks_->take_stock(first);
-  unsure_ = false;
+  co_await networks_->adopt_existing(first);
+  adoption_pending_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();
   // A task that was taken over needs a controller to remove it, also if it isn't listed any more.
   for (const AssignedTask& task : first) {
     if (networks_->knows(task.task.id)) begin({.assigned = task}, /*adopted=*/false);
   }
-  bring_about(wanted);
+  reconcile(wanted);
   tasks_changed_.notify();
   co_await sweep();
 }
@@ -278,13 +278,13 @@ asio::awaitable<void> Agent::Core::run(model::TaskId id) {
 
 void Agent::Core::assign(const AssignmentSet& wanted) {
   if (stopped_) return;
-  if (!unsure_) return bring_about(wanted);
+  if (!adoption_pending_) return reconcile(wanted);
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
-  if (first) group_.start(take_stock());
+  if (first) group_.start(adopt_existing());
 }
 
-void Agent::Core::bring_about(const AssignmentSet& wanted) {
+void Agent::Core::reconcile(const AssignmentSet& wanted) {
   std::set<model::TaskId> listed;
   wanted_again_.clear();
   for (const AssignedTask& task : wanted.tasks) {
@@ -315,12 +315,12 @@ void Agent::Core::assign_nothing() {
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
   const auto deadline = std::chrono::steady_clock::now() + limit;
   assign_nothing();
-  while (unsure_ || !tasks_.empty()) {
+  while (adoption_pending_ || !tasks_.empty()) {
     const auto left = deadline - std::chrono::steady_clock::now();
     if (left <= left.zero()) {
       co_return fail(ErrorKind::unavailable,
                      std::to_string(tasks_.size()) + " tasks could not be removed yet" +
-                         (runtime_news_.trouble.empty() ? "" : ": " + runtime_news_.trouble));
+                         (runtime_status_.trouble.empty() ? "" : ": " + runtime_status_.trouble));
     }
     co_await tasks_changed_.changed_within(left);
   }
@@ -362,12 +362,12 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   const std::string name = health.name.empty() ? "containerd" : health.name;
   const std::string trouble =
       health.healthy ? "" : "runtime " + name + " is not reachable: " + health.reason;
-  if (trouble != runtime_news_.trouble) {
+  if (trouble != runtime_status_.trouble) {
     if (health.healthy) base::log_info("agent", "runtime " + name + " is back");
     if (!health.healthy) base::log_warning("agent", trouble);
   }
-  runtime_news_.trouble = trouble;
-  if (!health.version.empty()) runtime_news_.version = name + " " + health.version;
+  runtime_status_.trouble = trouble;
+  if (!health.version.empty()) runtime_status_.version = name + " " + health.version;
   if (health.healthy) runtime_back_.notify();
 }
 
@@ -377,7 +377,7 @@ asio::awaitable<void> Agent::Core::follow_health() {
       note_health(health);
     };
     const Status end = co_await runtime_.fingerprint(std::move(note));
-    if (!end) runtime_news_.trouble = "runtime driver: " + end.error().message;
+    if (!end) runtime_status_.trouble = "runtime driver: " + end.error().message;
     async::Signal never(loop_);
     co_await never.changed_within(options_.retry_first);
   }
@@ -387,20 +387,20 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
   while (true) {
     co_await sweep();
     co_await images_->recount();
-    co_await settle_database();
+    co_await checkpoint_database();
     // Also when the runtime is back: what it could not list before is looked at then.
     co_await runtime_back_.changed_within(options_.sweep_period);
   }
 }
 
-asio::awaitable<void> Agent::Core::settle_database() {
+asio::awaitable<void> Agent::Core::checkpoint_database() {
   std::function<Status()> work = [path = database_path()] { return AgentDb::checkpoint(path); };
   const Status settled = co_await disk_.run(std::move(work));
   if (!settled) base::log_warning("agent", settled.error().message);
 }
 
 asio::awaitable<void> Agent::Core::sweep() {
-  if (unsure_) co_return;
+  if (adoption_pending_) co_return;
   // Listed before the wanted set is taken: what a task makes meanwhile is in the set.
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   std::set<std::string> containers;

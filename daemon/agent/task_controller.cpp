@@ -26,7 +26,7 @@ using namespace asio::experimental::awaitable_operators;  // && and || on awaita
 namespace {
 
 // How long a stopped container's exit may take to be told after stop() has returned.
-constexpr std::chrono::seconds kExitNewsMax{2};
+constexpr std::chrono::seconds kExitEventWaitMax{2};
 // Between two looks at whether a task listens; the pause doubles.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
@@ -46,14 +46,14 @@ Error unwanted_error() {
 
 }  // namespace
 
-TaskController::TaskController(TaskSurroundings& surroundings, StoredTask stored, bool adopted)
-    : around_(surroundings),
+TaskController::TaskController(TaskContext& context, StoredTask stored, bool adopted)
+    : context_(context),
       stored_(std::move(stored)),
       container_id_(container_id_of(stored_.assigned.task.id)),
       name_(stored_.assigned.task.id.str()),
       adopted_(adopted),
-      changed_(surroundings.loop),
-      removed_(surroundings.loop) {
+      changed_(context.loop),
+      removed_(context.loop) {
   if (!adopted_) {
     // The managers may know more than our database, when that was lost: trust them, and find out.
     stored_.status = stored_.assigned.task.status;
@@ -64,17 +64,17 @@ TaskController::TaskController(TaskSurroundings& surroundings, StoredTask stored
       // Nobody knows how far it came: it may have run, so it is not taken for a half-made one.
       if (!was_prepared()) stored_.status.container = model::ContainerStatus{container_id_, 0, 0};
     }
-    if (adopted_ || stored_.status.holds_addresses || around_.networks.knows(id()))
+    if (adopted_ || stored_.status.holds_addresses || context_.networks.knows(id()))
       reserve_endpoints();
   }
   // Versions before 0.3 didn't report it.
   if (!stored_.status.local_address) {
-    stored_.status.local_address = around_.networks.local_address(stored_.endpoints);
+    stored_.status.local_address = context_.networks.local_address(stored_.endpoints);
   }
 }
 
 void TaskController::reserve_endpoints() {
-  stored_.endpoints = around_.networks.reserve(stored_.assigned);
+  stored_.endpoints = context_.networks.reserve(stored_.assigned);
   stored_.status.holds_addresses = !stored_.assigned.task.addresses.empty();
 }
 
@@ -87,7 +87,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   listed_ = true;
   if (same) return;
   delay_ = std::chrono::milliseconds(0);
-  if (const Status kept = around_.db.put(stored_); !kept) {
+  if (const Status kept = context_.db.put(stored_); !kept) {
     base::log_error("agent", kept.error().message);
   }
   changed_.notify();
@@ -108,9 +108,9 @@ void TaskController::show_known_container() {
   if (!stored_.container_intended || !was_prepared()) return;
   Container row = shown_container();
   if (stored_.status.state <= TaskState::running) {
-    row.networks = around_.networks.shown(stored_.endpoints);
+    row.networks = context_.networks.shown(stored_.endpoints);
   }
-  around_.table.put(std::move(row));
+  context_.table.put(std::move(row));
   shown_ = true;
 }
 
@@ -120,7 +120,7 @@ asio::awaitable<void> TaskController::run() {
     if (stored_.status.state == TaskState::running) begin_watch();
     if (stored_.status.state > TaskState::running && shown_) {
       describing_ = true;
-      around_.background.start(describe());
+      context_.background.start(describe());
     }
   }
   while (listed_) {
@@ -178,41 +178,41 @@ asio::awaitable<Status> TaskController::prepare() {
   SKEP_CO_TRY(normalize_image_name(assigned.spec->container.image));
   reserve_endpoints();
   stored_.container_intended = true;
-  SKEP_CO_TRY(around_.db.put(stored_));
-  const ContainerFiles files{container_files_folder(around_.options, container_id_)};
+  SKEP_CO_TRY(context_.db.put(stored_));
+  const ContainerFiles files{container_files_folder(context_.options, container_id_)};
   SKEP_CO_TRY(write_container_files(files, *assigned.spec, container_hostname(assigned)));
-  SKEP_CO_TRY(co_await around_.networks.open(id()));
+  SKEP_CO_TRY(co_await context_.networks.open(id()));
   // The interface goes in while the runtime unpacks and sets up: neither needs the other.
   std::tuple<Status, Status> both = co_await (attach() && make_container());
   SKEP_CO_TRY(std::move(std::get<1>(both)));
   SKEP_CO_TRY(std::move(std::get<0>(both)));
-  const std::vector<ContainerNetwork> networks = around_.networks.shown(stored_.endpoints);
+  const std::vector<ContainerNetwork> networks = context_.networks.shown(stored_.endpoints);
   // Programs announce the address of their hostname to their peers: the first overlay's, if any.
   const std::string& address = networks[networks.size() > 1 ? 1 : 0].address;
   SKEP_CO_TRY(rewrite_hosts(files, stored_.assigned.spec->container,
                             container_hostname(stored_.assigned), address,
                             networks.front().gateway));
-  SKEP_CO_TRY(around_.db.put(stored_));
+  SKEP_CO_TRY(context_.db.put(stored_));
   Container row = shown_container();
-  row.created_at = around_.options.clock();
+  row.created_at = context_.options.clock();
   row.networks = networks;
-  if (!shown_) around_.table.publish(row, "create", {});
-  around_.table.put(std::move(row));
+  if (!shown_) context_.table.publish(row, "create", {});
+  context_.table.put(std::move(row));
   shown_ = true;
   stored_.status.container = model::ContainerStatus{container_id_, 0, 0};
   co_return Status();
 }
 
 asio::awaitable<Status> TaskController::attach() {
-  SKEP_CO_TRY_ASSIGN(stored_.endpoints, co_await around_.networks.attach(id()));
-  stored_.status.local_address = around_.networks.local_address(stored_.endpoints);
+  SKEP_CO_TRY_ASSIGN(stored_.endpoints, co_await context_.networks.attach(id()));
+  stored_.status.local_address = context_.networks.local_address(stored_.endpoints);
   co_return Status();
 }
 
 asio::awaitable<Status> TaskController::make_container() {
-  SKEP_CO_TRY_ASSIGN(
-      drivers::ContainerRequest request,
-      container_request(stored_.assigned, around_.options, around_.networks.namespace_path(id())));
+  SKEP_CO_TRY_ASSIGN(drivers::ContainerRequest request,
+                     container_request(stored_.assigned, context_.options,
+                                       context_.networks.namespace_path(id())));
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ContainerMount> wanted, co_await mounts());
   put_mounts(std::move(wanted), &request);
   Result<drivers::CreatedContainer> made = co_await create(request);
@@ -228,7 +228,7 @@ asio::awaitable<Status> TaskController::make_container() {
 asio::awaitable<Result<drivers::CreatedContainer>> TaskController::create(
     const drivers::ContainerRequest& request) {
   std::variant<Result<drivers::CreatedContainer>, std::monostate> first =
-      co_await (around_.runtime.create(request) || stop_wanted());
+      co_await (context_.runtime.create(request) || stop_wanted());
   if (first.index() == 1) co_return fail(unwanted_error());
   co_return std::get<0>(std::move(first));
 }
@@ -242,7 +242,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mo
     drivers::ContainerMount made = runtime_mount(mount);
     if (mount.type == model::MountType::volume) {
       SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
-                         co_await around_.volumes.publish(container_id_, mount));
+                         co_await context_.volumes.publish(container_id_, mount));
       made.source = std::move(volume.path);
       made.volume = std::move(volume.name);
       made.populate = !mount.volume || !mount.volume->no_copy;
@@ -257,7 +257,7 @@ asio::awaitable<Status> TaskController::check_sources() {
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
   for (const model::Mount& mount : spec->container.mounts) {
     if (mount.type != model::MountType::bind) continue;
-    const Result<bool> there = co_await around_.paths.exists(mount.source);
+    const Result<bool> there = co_await context_.paths.exists(mount.source);
     if (!there) co_return fail(there.error().within("bind source path " + mount.source));
     if (*there) continue;
     co_return fail(
@@ -268,8 +268,8 @@ asio::awaitable<Status> TaskController::check_sources() {
 }
 
 Container TaskController::shown_container() const {
-  Container row = container_record(stored_.assigned, around_.options);
-  row.mounts = around_.volumes.shown_mounts(container_id_, row.spec.mounts);
+  Container row = container_record(stored_.assigned, context_.options);
+  row.mounts = context_.volumes.shown_mounts(container_id_, row.spec.mounts);
   return row;
 }
 
@@ -280,7 +280,7 @@ asio::awaitable<Status> TaskController::pull() {
   std::optional<drivers::RegistryAuth> auth = registry_auth(spec->registry_auth);
   std::function<void(drivers::PullProgress)> no_progress;
   std::variant<Result<drivers::ImageInfo>, std::monostate> first = co_await (
-      around_.runtime.image_pull(std::move(image), std::move(auth), no_progress) || stop_wanted());
+      context_.runtime.image_pull(std::move(image), std::move(auth), no_progress) || stop_wanted());
   if (first.index() == 1) co_return fail(unwanted_error());
   Result<drivers::ImageInfo>& pulled = std::get<0>(first);
   if (pulled) {
@@ -289,7 +289,7 @@ asio::awaitable<Status> TaskController::pull() {
     event.action = "pull";
     event.id = familiar_image_name(spec->container.image);
     event.attributes["name"] = event.id;
-    around_.events.publish(std::move(event));
+    context_.events.publish(std::move(event));
     co_return Status();
   }
   if (pulled.error().kind == ErrorKind::not_found) {
@@ -303,18 +303,19 @@ asio::awaitable<void> TaskController::stop_wanted() {
 }
 
 asio::awaitable<void> TaskController::start_step() {
-  const Result<drivers::StartedContainer> started = co_await around_.runtime.start(container_id_);
+  const Result<drivers::StartedContainer> started = co_await context_.runtime.start(container_id_);
   if (started) {
     stored_.status.container = model::ContainerStatus{container_id_, started->pid, 0};
     const model::WallTime at = parse_time_text(started->started_at);
     const int64_t pid = started->pid;
-    const model::WallTime now = around_.options.clock();
-    around_.table.change(container_id_, [at, pid, now](Container& row) {
+    const model::WallTime now = context_.options.clock();
+    context_.table.change(container_id_, [at, pid, now](Container& row) {
       row.state = ContainerState::running;
       row.pid = pid;
       row.started_at = at ? at : now;
     });
-    if (const auto row = around_.table.get(container_id_)) around_.table.publish(*row, "start", {});
+    if (const auto row = context_.table.get(container_id_))
+      context_.table.publish(*row, "start", {});
     begin_watch();
     co_await await_listening();
     if (unwanted()) co_return;
@@ -323,7 +324,7 @@ asio::awaitable<void> TaskController::start_step() {
     } else {
       // The error is the only text that `service ps` shows.
       advance(TaskState::running, "started",
-              around_.volumes.ignored_options(stored_.assigned.spec->container.mounts));
+              context_.volumes.ignored_options(stored_.assigned.spec->container.mounts));
     }
   } else if (is_temporary(started.error().kind)) {
     trouble(started.error());
@@ -332,17 +333,17 @@ asio::awaitable<void> TaskController::start_step() {
     advance(TaskState::failed, stored_.status.message, "container disappeared");
   } else {
     const std::string reason = "starting container failed: " + started.error().message;
-    around_.table.change(container_id_, [&reason](Container& row) { row.error = reason; });
+    context_.table.change(container_id_, [&reason](Container& row) { row.error = reason; });
     advance(TaskState::failed, stored_.status.message, reason);
   }
 }
 
 asio::awaitable<void> TaskController::await_listening() {
-  const auto limit = std::chrono::steady_clock::now() + around_.options.listen_wait_max;
+  const auto limit = std::chrono::steady_clock::now() + context_.options.listen_wait_max;
   std::chrono::milliseconds pause = kListenPauseFirst;
   while (!exit_ && !unwanted() && std::chrono::steady_clock::now() < limit) {
     const Result<bool> listens =
-        co_await around_.networks.listens(id(), stored_.assigned.task.service);
+        co_await context_.networks.listens(id(), stored_.assigned.task.service);
     if (!listens) base::log_warning("agent", "task " + name_ + ": " + listens.error().message);
     if (listens.value_or(true)) co_return;
     co_await changed_.changed_within(pause);
@@ -353,7 +354,7 @@ asio::awaitable<void> TaskController::await_listening() {
 // The transaction that stops a task also withdraws it. This is the time for all nodes to follow.
 asio::awaitable<void> TaskController::drain() {
   if (std::exchange(drained_, true) || stored_.status.state != TaskState::running) co_return;
-  if (!around_.networks.is_backend(stored_.assigned.task)) co_return;
+  if (!context_.networks.is_backend(stored_.assigned.task)) co_return;
   const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
   if (!time) base::log_warning("agent", "task " + name_ + ": " + time.error().message);
   const auto end = std::chrono::steady_clock::now() + time.value_or(model::Nanoseconds(0));
@@ -365,14 +366,14 @@ asio::awaitable<void> TaskController::drain() {
 void TaskController::begin_watch() {
   if (watching_) return;
   watching_ = true;
-  around_.background.start(watch());
+  context_.background.start(watch());
 }
 
 asio::awaitable<void> TaskController::watch() {
-  std::chrono::milliseconds delay = around_.options.retry_first;
+  std::chrono::milliseconds delay = context_.options.retry_first;
   while (!co_await watch_once()) {
     co_await background_pause(delay);
-    delay = std::min(delay * 2, around_.options.retry_max);
+    delay = std::min(delay * 2, context_.options.retry_max);
   }
   watching_ = false;
   changed_.notify();
@@ -380,7 +381,7 @@ asio::awaitable<void> TaskController::watch() {
 
 asio::awaitable<bool> TaskController::watch_once() {
   TaskExit exit;
-  const Result<drivers::ContainerState> state = co_await around_.runtime.inspect(container_id_);
+  const Result<drivers::ContainerState> state = co_await context_.runtime.inspect(container_id_);
   if (!state) {
     if (state.error().kind != ErrorKind::not_found) co_return false;
     exit.vanished = true;
@@ -393,8 +394,8 @@ asio::awaitable<bool> TaskController::watch_once() {
     note_exit(exit);
     co_return true;
   }
-  around_.table.change(container_id_, [&state](Container& row) { apply_state(*state, &row); });
-  const Result<drivers::ContainerExit> end = co_await around_.runtime.wait(container_id_);
+  context_.table.change(container_id_, [&state](Container& row) { apply_state(*state, &row); });
+  const Result<drivers::ContainerExit> end = co_await context_.runtime.wait(container_id_);
   if (!end) {
     if (end.error().kind != ErrorKind::not_found) co_return false;
     exit.vanished = true;
@@ -409,9 +410,9 @@ asio::awaitable<bool> TaskController::watch_once() {
 }
 
 void TaskController::note_exit(TaskExit exit) {
-  if (!exit.finished_at) exit.finished_at = around_.options.clock();
+  if (!exit.finished_at) exit.finished_at = context_.options.clock();
   exit_ = exit;
-  around_.table.change(container_id_, [&exit](Container& row) {
+  context_.table.change(container_id_, [&exit](Container& row) {
     row.state = exit.vanished ? ContainerState::dead : ContainerState::exited;
     row.pid = 0;
     row.exit_code = exit.exit_code;
@@ -419,34 +420,34 @@ void TaskController::note_exit(TaskExit exit) {
     row.finished_at = exit.finished_at;
     row.networks.clear();
   });
-  const auto row = around_.table.get(container_id_);
+  const auto row = context_.table.get(container_id_);
   if (!row) return;
   model::Labels more;
   more["exitCode"] = std::to_string(exit.exit_code);
-  around_.table.publish(*row, "die", std::move(more));
+  context_.table.publish(*row, "die", std::move(more));
 }
 
 asio::awaitable<void> TaskController::describe() {
-  std::chrono::milliseconds delay = around_.options.retry_first;
+  std::chrono::milliseconds delay = context_.options.retry_first;
   while (true) {
-    const Result<drivers::ContainerState> state = co_await around_.runtime.inspect(container_id_);
+    const Result<drivers::ContainerState> state = co_await context_.runtime.inspect(container_id_);
     if (state) {
-      around_.table.change(container_id_, [&state](Container& row) { apply_state(*state, &row); });
+      context_.table.change(container_id_, [&state](Container& row) { apply_state(*state, &row); });
       break;
     }
     if (state.error().kind == ErrorKind::not_found) {
-      around_.table.erase(container_id_);
+      context_.table.erase(container_id_);
       break;
     }
     co_await background_pause(delay);
-    delay = std::min(delay * 2, around_.options.retry_max);
+    delay = std::min(delay * 2, context_.options.retry_max);
   }
   describing_ = false;
   changed_.notify();
 }
 
 asio::awaitable<void> TaskController::background_pause(std::chrono::milliseconds delay) {
-  co_await (around_.runtime_back.changed_within(delay) || removed_.changed());
+  co_await (context_.runtime_back.changed_within(delay) || removed_.changed());
 }
 
 asio::awaitable<void> TaskController::running_step() {
@@ -473,23 +474,23 @@ asio::awaitable<Status> TaskController::stop_container() {
   // A share of it, not a reference, as in pull().
   const std::shared_ptr<const model::TaskSpec> task = stored_.assigned.spec;
   const model::ContainerSpec& spec = task->container;
-  if (const auto row = around_.table.get(container_id_);
+  if (const auto row = context_.table.get(container_id_);
       row && row->state == ContainerState::running) {
-    around_.table.publish(*row, "kill", {});
+    context_.table.publish(*row, "kill", {});
   }
   Status stopped =
-      co_await around_.runtime.stop(container_id_, spec.stop_signal, stop_grace_ms(spec));
+      co_await context_.runtime.stop(container_id_, spec.stop_signal, stop_grace_ms(spec));
   if (!stopped && stopped.error().kind == ErrorKind::invalid) {
     // The runtime doesn't know the stop signal of the service or of its image.
-    stopped = co_await around_.runtime.stop(container_id_, "SIGTERM", stop_grace_ms(spec));
+    stopped = co_await context_.runtime.stop(container_id_, "SIGTERM", stop_grace_ms(spec));
   }
   if (!stopped && stopped.error().kind != ErrorKind::not_found) co_return stopped;
-  const auto limit = std::chrono::steady_clock::now() + kExitNewsMax;
+  const auto limit = std::chrono::steady_clock::now() + kExitEventWaitMax;
   while (watching_ && !exit_ && std::chrono::steady_clock::now() < limit) {
-    co_await changed_.changed_within(kExitNewsMax);
+    co_await changed_.changed_within(kExitEventWaitMax);
   }
-  if (const auto row = around_.table.get(container_id_); row && exit_) {
-    around_.table.publish(*row, "stop", {});
+  if (const auto row = context_.table.get(container_id_); row && exit_) {
+    context_.table.publish(*row, "stop", {});
   }
   co_return Status();
 }
@@ -530,28 +531,28 @@ asio::awaitable<void> TaskController::ended_step() {
 
 bool TaskController::has_unseen_container() const {
   if (erased_ || !stored_.container_intended || describing_) return false;
-  return stored_.status.state == TaskState::rejected || !around_.table.get(container_id_);
+  return stored_.status.state == TaskState::rejected || !context_.table.get(container_id_);
 }
 
 asio::awaitable<Status> TaskController::drop_container() {
-  const Status removed = co_await around_.runtime.remove(container_id_, /*force=*/true);
+  const Status removed = co_await context_.runtime.remove(container_id_, /*force=*/true);
   if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
-  SKEP_CO_TRY(co_await around_.volumes.release(container_id_));
-  if (const auto row = around_.table.get(container_id_)) {
-    around_.table.erase(container_id_);
-    around_.table.publish(*row, "destroy", {});
+  SKEP_CO_TRY(co_await context_.volumes.release(container_id_));
+  if (const auto row = context_.table.get(container_id_)) {
+    context_.table.erase(container_id_);
+    context_.table.publish(*row, "destroy", {});
   }
   stored_.container_intended = false;
   stored_.container_handle.clear();
-  co_return around_.db.put(stored_);
+  co_return context_.db.put(stored_);
 }
 
 asio::awaitable<Status> TaskController::release_network() {
-  SKEP_CO_TRY(co_await around_.networks.release(id()));
+  SKEP_CO_TRY(co_await context_.networks.release(id()));
   stored_.endpoints.clear();
   // The managers may give its addresses to others now.
   if (std::exchange(stored_.status.holds_addresses, false)) publish_status();
-  co_return around_.db.put(stored_);
+  co_return context_.db.put(stored_);
 }
 
 asio::awaitable<void> TaskController::erase() {
@@ -567,28 +568,28 @@ asio::awaitable<void> TaskController::erase() {
 asio::awaitable<Status> TaskController::erase_once() {
   if (stored_.status.state <= TaskState::running) SKEP_CO_TRY(co_await stop_container());
   if (stored_.container_intended) {
-    const Status removed = co_await around_.runtime.remove(container_id_, /*force=*/true);
+    const Status removed = co_await context_.runtime.remove(container_id_, /*force=*/true);
     if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
   }
   // Neither a network nor a volume whose driver is away keeps the other.
   Status detached;
   if (!stored_.endpoints.empty()) detached = co_await release_network();
-  SKEP_CO_TRY(co_await around_.volumes.release(container_id_));
+  SKEP_CO_TRY(co_await context_.volumes.release(container_id_));
   SKEP_CO_TRY(std::move(detached));
-  const std::string files = container_files_folder(around_.options, container_id_);
-  const std::string logs = container_log_folder(around_.options, container_id_);
+  const std::string files = container_files_folder(context_.options, container_id_);
+  const std::string logs = container_log_folder(context_.options, container_id_);
   std::function<Status()> remove_folders = [files, logs]() -> Status {
     SKEP_TRY(remove_folder(files));
     return remove_folder(logs);
   };
-  SKEP_CO_TRY(co_await around_.disk.run(std::move(remove_folders)));
-  SKEP_CO_TRY(around_.db.remove(stored_.assigned.task.id));
+  SKEP_CO_TRY(co_await context_.disk.run(std::move(remove_folders)));
+  SKEP_CO_TRY(context_.db.remove(stored_.assigned.task.id));
   // What runs in the background must not outlive us; the removal above ends its waits.
   removed_.notify();
   while (watching_ || describing_) co_await changed_.changed();
-  if (const auto row = around_.table.get(container_id_)) {
-    around_.table.erase(container_id_);
-    around_.table.publish(*row, "destroy", {});
+  if (const auto row = context_.table.get(container_id_)) {
+    context_.table.erase(container_id_);
+    context_.table.publish(*row, "destroy", {});
   }
   erased_ = true;
   co_return Status();
@@ -604,7 +605,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
 }
 
 void TaskController::trouble(const Error& error) {
-  std::string text = around_.runtime_trouble();
+  std::string text = context_.runtime_problem();
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
   if (text == stored_.status.error) return;
   stored_.status.error = std::move(text);
@@ -612,18 +613,18 @@ void TaskController::trouble(const Error& error) {
 }
 
 void TaskController::publish_status() {
-  stored_.status.timestamp = around_.options.clock();
-  if (const Status kept = around_.db.put_status(stored_.assigned.task.id, stored_.status); !kept) {
+  stored_.status.timestamp = context_.options.clock();
+  if (const Status kept = context_.db.put_status(stored_.assigned.task.id, stored_.status); !kept) {
     base::log_error("agent", "task " + name_ + ": " + kept.error().message);
   }
-  around_.report(TaskReport{stored_.assigned.task.id, stored_.status});
+  context_.report(TaskReport{stored_.assigned.task.id, stored_.status});
 }
 
 asio::awaitable<void> TaskController::pause() {
-  delay_ = delay_.count() == 0 ? around_.options.retry_first
-                               : std::min(delay_ * 2, around_.options.retry_max);
+  delay_ = delay_.count() == 0 ? context_.options.retry_first
+                               : std::min(delay_ * 2, context_.options.retry_max);
   // Whichever comes first: the delay, the runtime being back, or other wishes.
-  co_await (around_.runtime_back.changed_within(delay_) || changed_.changed());
+  co_await (context_.runtime_back.changed_within(delay_) || changed_.changed());
 }
 
 }  // namespace skep::agent

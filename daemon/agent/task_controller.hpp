@@ -36,7 +36,7 @@
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
-#include "daemon/agent/volumes/path_looks.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -45,20 +45,20 @@
 namespace skep::agent {
 
 // What all tasks of a node share. Owned by the Agent, which outlives its tasks.
-struct TaskSurroundings {
+struct TaskContext {
   boost::asio::any_io_executor loop;
   const AgentOptions& options;
   drivers::RuntimeDriver& runtime;
   TaskNetworks& networks;
   NodeVolumes& volumes;
   async::BlockingWork& disk;  // of this node's own folders; users' paths are looked at by `paths`
-  PathLooks& paths;
+  PathProbes& paths;
   AgentDb& db;
   ContainerTable& table;
   NodeEvents& events;
   async::CoroutineGroup& background;
   async::Signal& runtime_back;                   // notified when the runtime is well again
-  std::function<std::string()> runtime_trouble;  // "" when it is well
+  std::function<std::string()> runtime_problem;  // "" when it is well
   std::function<void(TaskReport)> report;
 };
 
@@ -74,7 +74,7 @@ struct TaskExit {
 class TaskController {
  public:
   // `adopted`: the task was stored by an earlier life of the agent.
-  TaskController(TaskSurroundings& surroundings, StoredTask stored, bool adopted);
+  TaskController(TaskContext& context, StoredTask stored, bool adopted);
   TaskController(const TaskController&) = delete;
   TaskController& operator=(const TaskController&) = delete;
 
@@ -138,7 +138,7 @@ class TaskController {
   bool was_prepared() const { return stored_.status.container.has_value(); }
   void show_known_container();  // if it was whole
 
-  TaskSurroundings& around_;
+  TaskContext& context_;
   StoredTask stored_;
   std::string container_id_;
   std::string name_;  // the task's id, for the log

@@ -165,7 +165,7 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["ContainerdCommit"] = json["RuncCommit"] = json["InitCommit"] = Json{{"ID", ""}};
   json["SecurityOptions"] = Json::array();
   json["Warnings"] = Json::array();
-  if (const std::string trouble = context.containers.runtime_trouble(); !trouble.empty()) {
+  if (const std::string trouble = context.containers.runtime_problem(); !trouble.empty()) {
     json["Warnings"].push_back("WARNING: " + trouble);
   }
   co_return Response::json(text_of(json));

@@ -36,7 +36,7 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
                                                 Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::VolumeCreate asked,
                      docker_json::parse_volume_create(request.body));
-  agent::VolumeWish wish;
+  agent::VolumeSpec wish;
   wish.name = std::move(asked.name);
   wish.driver = std::move(asked.driver);
   wish.options = std::move(asked.options);

@@ -35,8 +35,8 @@ json service_document(const BalancedService& service) {
           {"backends", std::move(backends)}};
 }
 
-asio::awaitable<Status> tell_scope(Plugin& plugin, const host::Operation& operation,
-                                   const std::string& scope, json request) {
+asio::awaitable<Status> call_with_scope(Plugin& plugin, const host::Operation& operation,
+                                        const std::string& scope, json request) {
   request["scope"] = scope;
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
@@ -51,11 +51,12 @@ asio::awaitable<Status> BalancerDriver::endpoint_attach(BalancerEndpoint endpoin
                   {"addresses", json::array({endpoint.address})}};
   if (!endpoint.netns.empty()) request["netns"] = endpoint.netns;
   if (!endpoint.mac.empty()) request["mac"] = endpoint.mac;
-  return tell_scope(*plugin_, BALANCER_CALL(endpoint_attach), endpoint.scope, std::move(request));
+  return call_with_scope(*plugin_, BALANCER_CALL(endpoint_attach), endpoint.scope,
+                         std::move(request));
 }
 
 asio::awaitable<Status> BalancerDriver::endpoint_detach(std::string scope, std::string endpoint) {
-  return tell_scope(*plugin_, BALANCER_CALL(endpoint_detach), scope, {{"endpoint", endpoint}});
+  return call_with_scope(*plugin_, BALANCER_CALL(endpoint_detach), scope, {{"endpoint", endpoint}});
 }
 
 asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
@@ -65,11 +66,11 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
 }
 
 asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {
-  return tell_scope(*plugin_, BALANCER_CALL(cut), scope, {{"task", task}});
+  return call_with_scope(*plugin_, BALANCER_CALL(cut), scope, {{"task", task}});
 }
 
 asio::awaitable<Status> BalancerDriver::release(std::string scope) {
-  return tell_scope(*plugin_, BALANCER_CALL(release), scope, json::object());
+  return call_with_scope(*plugin_, BALANCER_CALL(release), scope, json::object());
 }
 
 asio::awaitable<Result<std::vector<std::string>>> BalancerDriver::check(std::string scope) {
@@ -85,7 +86,7 @@ asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::strin
   json request;
   request["fabric"] = json::parse(fabric, nullptr, /*allow_exceptions=*/false);
   const Status set =
-      co_await tell_scope(*plugin_, BALANCER_CALL(fabric_set), scope, std::move(request));
+      co_await call_with_scope(*plugin_, BALANCER_CALL(fabric_set), scope, std::move(request));
   if (!set && set.error().kind == ErrorKind::unimplemented) co_return Status();
   co_return set;
 }

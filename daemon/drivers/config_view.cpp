@@ -11,9 +11,9 @@ using json = nlohmann::json;
 
 constexpr int depth_max = 32;  // of references and nesting; deeper is hidden, not shown
 
-class Hiding {
+class Redactor {
  public:
-  explicit Hiding(const json& root) : root_(root) {}
+  explicit Redactor(const json& root) : root_(root) {}
 
   void hide(json& value, const json& schema, int depth) const {
     if (!schema.is_object()) return;
@@ -92,7 +92,7 @@ std::string shown_config(const std::string& config, const std::string& schema) {
   json shown = json::parse(config, nullptr, false);
   if (shown.is_discarded()) return "{}";
   const json described = json::parse(schema, nullptr, false);
-  if (described.is_object()) Hiding(described).hide(shown, described, 0);
+  if (described.is_object()) Redactor(described).hide(shown, described, 0);
   return shown.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 

@@ -9,7 +9,7 @@
 
 #include <string>
 
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 
 namespace skep::drivers {
 

@@ -14,8 +14,8 @@
 
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
-#include "daemon/drivers/together.hpp"
 #include "daemon/drivers/typed_call.hpp"
+#include "daemon/drivers/wait_group.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -58,15 +58,16 @@ Status one_kind(const Plugin& plugin) {
 
 // A key that is gone from the configuration means what it means at a fresh start, so the mode by
 // default counts like one that is named.
-Status keeps_its_place(const Plugin& plugin, const PluginConfig& fresh) {
+Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
   const Isolation wanted = isolation_of(fresh, plugin.identity());
   if (wanted == plugin.isolation()) return {};
   const std::string inside = "in the process of skepd";
   const std::string apart = "in a process of its own";
-  const bool runs_inside = plugin.isolation() == Isolation::in_process;
+  const bool runs_in_process = plugin.isolation() == Isolation::in_process;
   return fail(ErrorKind::conflict,
-              "plugin " + plugin.name() + " runs " + (runs_inside ? inside : apart) +
-                  ", and as it is configured now it is to run " + (runs_inside ? apart : inside) +
+              "plugin " + plugin.name() + " runs " + (runs_in_process ? inside : apart) +
+                  ", and as it is configured now it is to run " +
+                  (runs_in_process ? apart : inside) +
                   (fresh.isolation ? "" : " (no isolation is named, and that is its default)") +
                   ": that needs a restart of skepd");
 }
@@ -81,21 +82,21 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   std::unique_ptr<NetworkDriver> network;
   std::unique_ptr<VolumeDriver> volume;
   std::unique_ptr<BalancerDriver> balancer;
-  std::optional<uint64_t> probed_life;  // the plugin's restarts when it was last probed
+  std::optional<uint64_t> probed_start;  // the plugin's restarts when it was last probed
   milliseconds probe_pause = probe_pause_min;
 
   bool is_lb() const { return plugin && plugin->has(std::string_view(SKEP_LB_1)); }
   // Whether a node without it is none.
   bool is_needed() const { return runtime || network; }
   // Serves, and was not asked since it does.
-  bool is_news() const;
+  bool needs_probe() const;
 
   asio::awaitable<Status> open(PluginConfig config, PluginPlace place,
                                std::function<void()> changed);
   asio::awaitable<void> begin(PluginConfig config, PluginPlace place,
                               std::function<void()> changed);
   // Until it is refused or not; its probe begins among `probes`.
-  asio::awaitable<void> come_up(std::optional<Together::Moment> until, Together probes);
+  asio::awaitable<void> await_start(std::optional<WaitGroup::TimePoint> until, WaitGroup probes);
   asio::awaitable<void> probe();
   void refuse(const Error& why);
   void end();
@@ -134,10 +135,10 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginPlace 
   if (is_lb()) balancer = std::make_unique<BalancerDriver>(*plugin);
 }
 
-asio::awaitable<void> DriverSet::Member::come_up(std::optional<Together::Moment> until,
-                                                 Together probes) {
+asio::awaitable<void> DriverSet::Member::await_start(std::optional<WaitGroup::TimePoint> until,
+                                                     WaitGroup probes) {
   const std::shared_ptr<Member> self = shared_from_this();
-  const Status there = co_await plugin->came_up(until);
+  const Status there = co_await plugin->await_first_start(until);
   if (there) {
     probes.start(probe());
   } else {
@@ -158,10 +159,10 @@ void DriverSet::Member::end() {
   plugin.reset();
 }
 
-bool DriverSet::Member::is_news() const {
+bool DriverSet::Member::needs_probe() const {
   if (!plugin) return false;
   const RunReport report = plugin->report();
-  return report.state == RunState::serving && probed_life != report.restarts;
+  return report.state == RunState::serving && probed_start != report.restarts;
 }
 
 asio::awaitable<void> DriverSet::Member::probe() {
@@ -174,8 +175,8 @@ asio::awaitable<void> DriverSet::Member::probe() {
     state.reason.clear();
     co_return;
   }
-  if (is_news()) probe_pause = probe_pause_min / 2;
-  probed_life = report.restarts;
+  if (needs_probe()) probe_pause = probe_pause_min / 2;
+  probed_start = report.restarts;
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, probe);
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
@@ -206,7 +207,7 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
   std::unique_ptr<DriverSet> set(new DriverSet(std::move(options)));
   set->place_ = place;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  Together begun(loop);
+  WaitGroup begun(loop);
   for (PluginConfig& config : configs) {
     auto member = std::make_shared<Member>();
     const bool taken =
@@ -224,24 +225,24 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
     set->members_.push_back(std::move(member));
   }
   co_await begun.end();
-  co_await set->come_up();
+  co_await set->await_start();
   set->tell();
   set->choose_lb();
   co_return set;
 }
 
-asio::awaitable<void> DriverSet::come_up() {
+asio::awaitable<void> DriverSet::await_start() {
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  const auto until = steady_clock::now() + options_.start_patience;
-  Together starts(loop);
-  Together needed(loop);
-  Together others(loop);
+  const auto until = steady_clock::now() + options_.start_timeout;
+  WaitGroup starts(loop);
+  WaitGroup needed(loop);
+  WaitGroup others(loop);
   for (const auto& member : members_) {
     if (!member->plugin) continue;
     if (member->is_needed()) {
-      starts.start(member->come_up({}, needed));
+      starts.start(member->await_start({}, needed));
     } else {
-      starts.start(member->come_up(until, others));
+      starts.start(member->await_start(until, others));
     }
   }
   // Each start is limited by itself. A refusal takes the member's clients away, so none may come
@@ -324,13 +325,13 @@ std::vector<DriverSet::VolumeMember> DriverSet::volumes() {
 asio::awaitable<Result<VolumeDriver*>> DriverSet::add_volume_driver(PluginConfig config) {
   if (find(config.name)) co_return fail(ErrorKind::conflict, "another plugin has this name");
   const std::shared_ptr<Member> member = newest_ = std::make_shared<Member>();
-  const auto until = steady_clock::now() + options_.start_patience;
-  Together probes(co_await asio::this_coro::executor);
+  const auto until = steady_clock::now() + options_.start_timeout;
+  WaitGroup probes(co_await asio::this_coro::executor);
   co_await member->begin(std::move(config), place_, options_.changed);
   if (member->plugin && !member->volume) {
     member->refuse({ErrorKind::invalid, "it is not a volume driver"});
   }
-  if (member->plugin) co_await member->come_up(until, probes);
+  if (member->plugin) co_await member->await_start(until, probes);
   co_await probes.end(until);
   if (member->state.refused) co_return fail(*member->state.refused);
   members_.push_back(member);
@@ -361,7 +362,7 @@ std::map<std::string, BalancerDriver*> DriverSet::balancers() {
 }
 
 asio::awaitable<void> DriverSet::probe() {
-  Together probes(co_await asio::this_coro::executor);
+  WaitGroup probes(co_await asio::this_coro::executor);
   for (const auto& member : members_) probes.start(member->probe());
   co_await probes.end();
   choose_lb();
@@ -373,7 +374,7 @@ milliseconds DriverSet::probe_pause() const {
     if (!member->plugin || member->plugin->report().state != RunState::serving) continue;
     const bool spare = !lb_choice_.name.empty() && lb_choice_.name != member->state.name;
     if (member->balancer && spare) continue;  // nothing waits for it
-    pause = std::min(pause, member->is_news() ? milliseconds(0) : member->probe_pause);
+    pause = std::min(pause, member->needs_probe() ? milliseconds(0) : member->probe_pause);
   }
   return pause;
 }
@@ -384,7 +385,7 @@ asio::awaitable<Status> DriverSet::reload(std::string name) {
     co_return fail(ErrorKind::unimplemented, "this node's plugins have no configuration to reload");
   }
   SKEP_CO_TRY_ASSIGN(PluginConfig fresh, options_.fresh_config(plugin->name()));
-  SKEP_CO_TRY(keeps_its_place(*plugin, fresh));
+  SKEP_CO_TRY(check_same_isolation(*plugin, fresh));
   const Status reloaded = co_await plugin->reload(std::move(fresh));
   co_await find(name)->probe();
   choose_lb();
@@ -405,7 +406,7 @@ std::vector<DriverState> DriverSet::states() const {
 }
 
 asio::awaitable<void> DriverSet::shutdown() {
-  Together ends(co_await asio::this_coro::executor);
+  WaitGroup ends(co_await asio::this_coro::executor);
   for (const auto& member : members_) {
     if (member->plugin) ends.start(member->plugin->end());
   }

@@ -27,7 +27,7 @@
 #include "core/model/result.hpp"
 #include "daemon/drivers/balancer_choice.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -67,7 +67,7 @@ struct DriverSetOptions {
   std::function<void()> changed;
   // How long load() waits for a process that the node can do without, and for its probe, once all
   // are begun. A refusal that comes later is a loss of that process: what load() gave stays.
-  std::chrono::milliseconds start_patience{3'000};
+  std::chrono::milliseconds start_timeout{3'000};
 };
 
 class DriverSet {
@@ -130,7 +130,7 @@ class DriverSet {
 
   explicit DriverSet(DriverSetOptions options);
   Member* find(std::string_view id) const;
-  boost::asio::awaitable<void> come_up();
+  boost::asio::awaitable<void> await_start();
   void tell() const;
   void choose_lb();
   void take_choice(LbChoice choice);

@@ -7,29 +7,29 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/drivers/first_steps.hpp"
+#include "daemon/drivers/driver_setup.hpp"
 
 namespace skep::drivers {
 namespace {
 
 namespace asio = boost::asio;
 
-constexpr size_t workers_max = 32;                          // threads of one plugin
-constexpr std::chrono::milliseconds close_patience{5'000};  // for a driver to let go of its calls
+constexpr size_t workers_max = 32;                         // threads of one plugin
+constexpr std::chrono::milliseconds kCloseTimeout{5'000};  // for a driver to let go of its calls
 
 // Whatever a driver may still use after its instance was destroyed. Nothing is ever taken out, and
 // the list itself outlives the process's own destructors. [any thread]
 template <class T>
-T& keep_for_ever(std::unique_ptr<T> thing) {
+T& leak(std::unique_ptr<T> thing) {
   static std::mutex mutex;
   static auto* const kept = new std::vector<std::unique_ptr<T>>;
   const std::lock_guard lock(mutex);
   return *kept->emplace_back(std::move(thing));
 }
 
-class Ear final : public host::Listener {
+class InstanceListener final : public host::Listener {
  public:
-  explicit Ear(std::shared_ptr<CallTable> table) : table_(std::move(table)) {}
+  explicit InstanceListener(std::shared_ptr<CallTable> table) : table_(std::move(table)) {}
 
   void completed(uint64_t number, skep_status status, std::string_view reply,
                  std::string_view error) override {
@@ -79,7 +79,7 @@ Result<std::shared_ptr<InProcess>> InProcess::load(PluginConfig config, host::Ch
                                                    host::PluginIdentity identity,
                                                    std::shared_ptr<CallTable> table) {
   SKEP_TRY_ASSIGN(std::string content, host::sha256_of(file.descriptor()));
-  Ear& ear = keep_for_ever(std::make_unique<Ear>(table));
+  InstanceListener& ear = leak(std::make_unique<InstanceListener>(table));
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
                   host::Instance::load(std::move(file), std::move(identity), ear));
   return std::shared_ptr<InProcess>(
@@ -94,8 +94,8 @@ void InProcess::stop() {
   if (!instance_) return;
   // What is pending ends only when the driver hears of it.
   for (const uint64_t number : table_->cancel_all()) instance_->cancel(number);
-  const bool returned = workers_->close(close_patience);
-  if (returned && table_->wait_until_idle(close_patience)) {
+  const bool returned = workers_->close(kCloseTimeout);
+  if (returned && table_->wait_until_idle(kCloseTimeout)) {
     instance_.reset();
     return;
   }
@@ -111,7 +111,8 @@ asio::awaitable<Status> InProcess::configure(PluginPlace place) {
   return configure_driver(shared_from_this(), table_, config_, std::move(place), std::move(schema));
 }
 
-asio::awaitable<Status> InProcess::came_up(std::optional<std::chrono::steady_clock::time_point>) {
+asio::awaitable<Status> InProcess::await_first_start(
+    std::optional<std::chrono::steady_clock::time_point>) {
   co_return Status();
 }
 

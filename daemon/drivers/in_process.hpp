@@ -14,13 +14,13 @@
 #include <optional>
 #include <string>
 
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "sdk/host/instance.hpp"
 #include "sdk/host/worker_pool.hpp"
 
 namespace skep::drivers {
 
-class InProcess final : public Body, public std::enable_shared_from_this<InProcess> {
+class InProcess final : public DriverHost, public std::enable_shared_from_this<InProcess> {
  public:
   // Maps the library and makes an instance; not configured yet. Blocks (disk, dynamic linker:
   // milliseconds to tenths of a second), so it belongs to the start of a node.
@@ -32,7 +32,7 @@ class InProcess final : public Body, public std::enable_shared_from_this<InProce
   boost::asio::awaitable<Status> configure(PluginPlace place);
 
   // It has come up when it is configured.
-  boost::asio::awaitable<Status> came_up(
+  boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;

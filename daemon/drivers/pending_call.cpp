@@ -65,7 +65,7 @@ class Waiting {
   std::shared_ptr<CallTable> table_;
 };
 
-// Needs neither the plugin nor its body to be alive: they may go while the coroutine sleeps.
+// Needs neither the plugin nor its host to be alive: they may go while the coroutine sleeps.
 asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
                                               std::shared_ptr<CallTable> table,
                                               std::weak_ptr<Callee> callee) {
@@ -205,9 +205,9 @@ std::vector<uint64_t> CallTable::cancel_all() {
   return numbers;
 }
 
-bool CallTable::wait_until_idle(std::chrono::milliseconds patience) {
+bool CallTable::wait_until_idle(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
-  return idle_.wait_for(lock, patience, [this] { return calls_.empty(); });
+  return idle_.wait_for(lock, timeout, [this] { return calls_.empty(); });
 }
 
 asio::awaitable<Result<std::string>> make_call(std::shared_ptr<Callee> callee,

@@ -68,7 +68,7 @@ struct PendingCall {
   std::optional<Result<std::string>> outcome;
 };
 
-// Who runs calls: a body, or one life of a helper process. On the loop.
+// Who runs calls: a host, or one life of a helper process. On the loop.
 class Callee {
  public:
   virtual ~Callee() = default;
@@ -97,8 +97,8 @@ class CallTable {
   int64_t deadline_ms(uint64_t number);
   // Marks every call as cancelled and ends the waiting for it; their numbers.
   std::vector<uint64_t> cancel_all();
-  // Waits until every call has been ended; false when that takes longer than `patience`.
-  bool wait_until_idle(std::chrono::milliseconds patience);
+  // Waits until every call has been ended; false when that takes longer than `timeout`.
+  bool wait_until_idle(std::chrono::milliseconds timeout);
 
   // A figure of the driver's own.
   void note_metric(std::string_view name, int64_t value, bool set);

@@ -1,4 +1,4 @@
-// Choosing the body, and asking it.
+// Choosing the host, and asking it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin.hpp"
 
@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/drivers/first_steps.hpp"
-#include "daemon/drivers/helper_life.hpp"
+#include "daemon/drivers/driver_process.hpp"
+#include "daemon/drivers/driver_setup.hpp"
 #include "daemon/drivers/in_process.hpp"
 #include "daemon/drivers/supervisor.hpp"
 
@@ -22,8 +22,8 @@ namespace {
 namespace asio = boost::asio;
 
 // Of a library that is only looked at.
-constexpr std::chrono::milliseconds look_patience{10'000};
-constexpr std::chrono::milliseconds look_end_patience{2'000};
+constexpr std::chrono::milliseconds kInspectTimeout{10'000};
+constexpr std::chrono::milliseconds kInspectExitTimeout{2'000};
 
 bool names(const PluginIdentity& identity, std::string_view interface) {
   const std::vector<std::string>& all = identity.interfaces;
@@ -32,27 +32,27 @@ bool names(const PluginIdentity& identity, std::string_view interface) {
 
 // Whether a library may be mapped here. Its flags are known only once it is mapped somewhere, so
 // that is done in a process that costs nothing.
-asio::awaitable<Status> may_run_inside(const PluginConfig* config, const PluginPlace* place,
-                                       const CheckedFile* file, const PluginIdentity* identity,
-                                       std::shared_ptr<CallTable> table) {
+asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginPlace* place,
+                                         const CheckedFile* file, const PluginIdentity* identity,
+                                         std::shared_ptr<CallTable> table) {
   host::HelperOptions options;
   options.program = place->helper;
   options.name = config->name;
   options.limits = config->limits;
   options.log_level = place->log_level;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  SKEP_CO_TRY_ASSIGN(
-      const std::shared_ptr<HelperLife> life,
-      HelperLife::begin(loop, *file, *identity, options, std::move(table), HelperLife::OnLost()));
-  const Status stands = co_await life->stands(look_patience);
-  const uint32_t flags = life->facts().flags;
-  co_await life->end("it was only looked at", look_end_patience);
-  if (!stands && stands.error().kind != ErrorKind::plugin_lost) co_return stands;
-  if (!stands) {
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<DriverProcess> process,
+                     DriverProcess::begin(loop, *file, *identity, options, std::move(table),
+                                          DriverProcess::OnLost()));
+  const Status ready = co_await process->wait_until_ready(kInspectTimeout);
+  const uint32_t flags = process->facts().flags;
+  co_await process->end("it was only looked at", kInspectExitTimeout);
+  if (!ready && ready.error().kind != ErrorKind::plugin_lost) co_return ready;
+  if (!ready) {
     co_return fail(ErrorKind::internal,
                    fmt::format("init_failed: {} dies while it is loaded ({}); look for its lines "
                                "in the log",
-                               config->path, stands.error().message));
+                               config->path, ready.error().message));
   }
   if ((flags & SKEP_PLUGIN_PROCESS_ONLY) != 0) {
     co_return fail(ErrorKind::invalid,
@@ -63,30 +63,29 @@ asio::awaitable<Status> may_run_inside(const PluginConfig* config, const PluginP
   co_return Status();
 }
 
-asio::awaitable<Result<std::shared_ptr<Body>>> begin_inside(PluginConfig config, PluginPlace place,
-                                                            CheckedFile file,
-                                                            PluginIdentity identity,
-                                                            std::shared_ptr<CallTable> table) {
+asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
+    PluginConfig config, PluginPlace place, CheckedFile file, PluginIdentity identity,
+    std::shared_ptr<CallTable> table) {
   if (!config.shipped) {
-    SKEP_CO_TRY(co_await may_run_inside(&config, &place, &file, &identity, table));
+    SKEP_CO_TRY(co_await check_in_process(&config, &place, &file, &identity, table));
   }
-  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<InProcess> body,
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<InProcess> driver_host,
                      InProcess::load(config, std::move(file), std::move(identity), table));
-  SKEP_CO_TRY(co_await body->configure(std::move(place)));
-  co_return body;
+  SKEP_CO_TRY(co_await driver_host->configure(std::move(place)));
+  co_return driver_host;
 }
 
-// Needs neither the plugin nor, once begun, its body to be alive.
-asio::awaitable<Result<std::string>> call_body(std::shared_ptr<Body> body,
+// Needs neither the plugin nor, once begun, its host to be alive.
+asio::awaitable<Result<std::string>> call_host(std::shared_ptr<DriverHost> driver_host,
                                                std::shared_ptr<CallTable> table,
                                                const host::Operation& operation, std::string key,
                                                std::string request, CallOptions options) {
-  if (!body->has(operation)) {
+  if (!driver_host->has(operation)) {
     co_return fail(ErrorKind::unimplemented,
                    fmt::format("driver {} does not implement {} {}", table->log.name(),
                                operation.interface, operation.name));
   }
-  co_return co_await make_call(std::move(body), std::move(table), operation, std::move(key),
+  co_return co_await make_call(std::move(driver_host), std::move(table), operation, std::move(key),
                                std::move(request), std::move(options));
 }
 
@@ -100,15 +99,16 @@ Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identit
   return config.shipped && kind ? Isolation::in_process : Isolation::process;
 }
 
-Plugin::Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<Body> body, Isolation isolation)
-    : table_(std::move(table)), body_(std::move(body)), isolation_(isolation) {}
+Plugin::Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> driver_host,
+               Isolation isolation)
+    : table_(std::move(table)), host_(std::move(driver_host)), isolation_(isolation) {}
 
 asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::open(PluginConfig config,
                                                               PluginPlace place,
                                                               std::function<void()> changed) {
   SKEP_CO_TRY_ASSIGN(std::unique_ptr<Plugin> plugin,
                      co_await begin(std::move(config), std::move(place), std::move(changed)));
-  SKEP_CO_TRY(co_await plugin->came_up());
+  SKEP_CO_TRY(co_await plugin->await_first_start());
   co_return plugin;
 }
 
@@ -119,69 +119,71 @@ asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::begin(PluginConfig conf
   SKEP_CO_TRY_ASSIGN(PluginIdentity identity, host::read_note(file));
   const Isolation isolation = isolation_of(config, identity);
   auto table = std::make_shared<CallTable>(config.name, place.log_level);
-  std::shared_ptr<Body> body;
+  std::shared_ptr<DriverHost> driver_host;
   if (isolation == Isolation::in_process) {
-    SKEP_CO_TRY_ASSIGN(body, co_await begin_inside(std::move(config), std::move(place),
-                                                   std::move(file), std::move(identity), table));
+    SKEP_CO_TRY_ASSIGN(
+        driver_host, co_await start_in_process(std::move(config), std::move(place), std::move(file),
+                                               std::move(identity), table));
   } else {
     const asio::any_io_executor loop = co_await asio::this_coro::executor;
     const auto supervisor = std::make_shared<Supervisor>(loop, std::move(config), std::move(place),
                                                          table, std::move(changed));
     supervisor->begin(std::move(file), std::move(identity));
-    body = supervisor;
+    driver_host = supervisor;
   }
-  co_return std::unique_ptr<Plugin>(new Plugin(std::move(table), std::move(body), isolation));
+  co_return std::unique_ptr<Plugin>(
+      new Plugin(std::move(table), std::move(driver_host), isolation));
 }
 
 Plugin::~Plugin() {
-  body_->stop();
+  host_->stop();
 }
 
 asio::awaitable<Result<std::string>> Plugin::call(const host::Operation& operation, std::string key,
                                                   std::string request, CallOptions options) {
-  return call_body(body_, table_, operation, std::move(key), std::move(request),
+  return call_host(host_, table_, operation, std::move(key), std::move(request),
                    std::move(options));
 }
 
-asio::awaitable<Status> Plugin::came_up(
+asio::awaitable<Status> Plugin::await_first_start(
     std::optional<std::chrono::steady_clock::time_point> until) {
-  return body_->came_up(until);
+  return host_->await_first_start(until);
 }
 bool Plugin::has(const host::Operation& operation) const {
-  return body_->has(operation);
+  return host_->has(operation);
 }
 bool Plugin::has(std::string_view interface) const {
-  return names(body_->identity(), interface);
+  return names(host_->identity(), interface);
 }
 asio::awaitable<Status> Plugin::restore_from(RestoreSource source) {
-  return body_->restore_from(std::move(source));
+  return host_->restore_from(std::move(source));
 }
 void Plugin::forget_source() {
-  body_->forget_source();
+  host_->forget_source();
 }
 asio::awaitable<Status> Plugin::reload(PluginConfig fresh) {
-  return body_->reload(std::move(fresh));
+  return host_->reload(std::move(fresh));
 }
 asio::awaitable<void> Plugin::end() {
-  return body_->end();
+  return host_->end();
 }
 void Plugin::set_log_level(int32_t level) {
-  body_->set_log_level(level);
+  host_->set_log_level(level);
 }
 int32_t Plugin::log_level() const {
   return table_->log.level();
 }
 PluginIdentity Plugin::identity() const {
-  return body_->identity();
+  return host_->identity();
 }
 PluginConfig Plugin::config() const {
-  return body_->config();
+  return host_->config();
 }
 DriverFacts Plugin::facts() const {
-  return body_->facts();
+  return host_->facts();
 }
 RunReport Plugin::report() const {
-  return body_->report();
+  return host_->report();
 }
 const CallMetrics& Plugin::metrics() const {
   return table_->metrics;

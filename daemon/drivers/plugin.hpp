@@ -24,7 +24,7 @@
 #include <string_view>
 
 #include "core/model/result.hpp"
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"
@@ -49,17 +49,17 @@ class Plugin {
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> open(
       PluginConfig config, PluginPlace place, std::function<void()> changed = {});
 
-  // The same, but a process of the driver's own is begun and not waited for: came_up() does.
+  // The same, but a process of the driver's own is begun and not waited for: await_first_start() does.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginPlace place, std::function<void()> changed = {});
   // Until the process has come up, was lost over it or was refused (which is the error; then the
   // plugin is of no use). When `until` comes first that is no error either: the start goes on,
   // calls wait for it, and a refusal that comes then is a loss like any other, told by report().
-  boost::asio::awaitable<Status> came_up(
+  boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until = {});
 
   // Cancels what is in flight (its callers get ErrorKind::cancelled). May block for seconds, see
-  // Body::stop().
+  // DriverHost::stop().
   ~Plugin();
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
@@ -103,10 +103,11 @@ class Plugin {
   const std::string& name() const;
 
  private:
-  Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<Body> body, Isolation isolation);
+  Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> driver_host,
+         Isolation isolation);
 
   std::shared_ptr<CallTable> table_;
-  std::shared_ptr<Body> body_;
+  std::shared_ptr<DriverHost> host_;
   const Isolation isolation_;
 };
 

@@ -6,10 +6,10 @@
 
 namespace skep::drivers {
 
-RestartPolicy::Milliseconds RestartPolicy::lost(Moment now, Milliseconds lived) {
+RestartPolicy::Milliseconds RestartPolicy::lost(TimePoint now, Milliseconds uptime) {
   losses_.push_back(now);
   while (now - losses_.front() > window) losses_.pop_front();
-  if (lived >= good_life) {
+  if (uptime >= kStableUptime) {
     next_ = Milliseconds(0);
     if (on_trial_) losses_ = {now};
     on_trial_ = false;
@@ -24,9 +24,9 @@ RestartPolicy::Milliseconds RestartPolicy::lost(Moment now, Milliseconds lived) 
   return wait;
 }
 
-size_t RestartPolicy::losses(Moment now) const {
+size_t RestartPolicy::losses(TimePoint now) const {
   return static_cast<size_t>(std::count_if(losses_.begin(), losses_.end(),
-                                           [&](Moment loss) { return now - loss <= window; }));
+                                           [&](TimePoint loss) { return now - loss <= window; }));
 }
 
 void RestartPolicy::reset() {

@@ -14,7 +14,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
-#include "daemon/drivers/first_steps.hpp"
+#include "daemon/drivers/driver_setup.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -23,10 +23,10 @@ namespace asio = boost::asio;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr milliseconds init_patience{10'000};   // until a library stands in a new process
-constexpr milliseconds quiet_patience{10'000};  // for calls to end before the objects move
-constexpr milliseconds end_patience{2'000};     // for a process to destroy its instance and exit
-constexpr size_t waiting_max = 4096;            // calls that wait for a driver to come back
+constexpr milliseconds kInitTimeout{10'000};  // until a library stands in a new process
+constexpr milliseconds kIdleTimeout{10'000};  // for calls to end before the objects move
+constexpr milliseconds kExitTimeout{2'000};   // for a process to destroy its instance and exit
+constexpr size_t waiting_max = 4096;          // calls that wait for a driver to come back
 
 }  // namespace
 
@@ -47,11 +47,12 @@ Supervisor::~Supervisor() {
 void Supervisor::begin(host::CheckedFile file, host::PluginIdentity identity) {
   program_ = std::make_shared<const Program>(
       Program{std::move(config_), std::move(file), std::move(identity)});
-  become(RunState::restarting, fmt::format("driver {} is being started", table_->log.name()));
+  set_state(RunState::restarting, fmt::format("driver {} is being started", table_->log.name()));
   try_in(milliseconds(0));
 }
 
-asio::awaitable<Status> Supervisor::came_up(std::optional<steady_clock::time_point> until) {
+asio::awaitable<Status> Supervisor::await_first_start(
+    std::optional<steady_clock::time_point> until) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   const auto last = until.value_or(steady_clock::time_point::max());
   while (!settled_ && !stopped_ && steady_clock::now() < last) {
@@ -71,7 +72,7 @@ void Supervisor::settle(std::optional<Error> refusal) {
   first_start_.notify();
 }
 
-asio::awaitable<Result<Supervisor::LifePtr>> Supervisor::bring_up(ProgramPtr program) {
+asio::awaitable<Result<Supervisor::ProcessPtr>> Supervisor::bring_up(ProgramPtr program) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   host::HelperOptions options;
   options.program = place_.helper;
@@ -79,46 +80,47 @@ asio::awaitable<Result<Supervisor::LifePtr>> Supervisor::bring_up(ProgramPtr pro
   options.limits = program->config.limits;
   options.log_level = table_->log.level();
   options.debug = program->config.debug;
-  HelperLife::OnLost lost = [weak = weak_from_this()](const LifePtr& life) {
-    if (const std::shared_ptr<Supervisor> there = weak.lock()) there->on_lost(life);
+  DriverProcess::OnLost lost = [weak = weak_from_this()](const ProcessPtr& process) {
+    if (const std::shared_ptr<Supervisor> there = weak.lock()) there->on_lost(process);
   };
   ++starts_;
-  SKEP_CO_TRY_ASSIGN(const LifePtr life, HelperLife::begin(loop_, program->file, program->identity,
-                                                           options, table_, std::move(lost)));
-  std::erase_if(lives_, [](const auto& old) { return old.expired(); });
-  lives_.push_back(life);
-  Status stands = co_await life->stands(init_patience);
-  if (stands) {
-    if (!facts_.known) facts_ = life->facts();
-    std::string schema = life->facts().config_schema;
-    stands = co_await configure_driver(life, table_, program->config, place_, std::move(schema));
+  SKEP_CO_TRY_ASSIGN(const ProcessPtr process,
+                     DriverProcess::begin(loop_, program->file, program->identity, options, table_,
+                                          std::move(lost)));
+  std::erase_if(processes_, [](const auto& old) { return old.expired(); });
+  processes_.push_back(process);
+  Status ready = co_await process->wait_until_ready(kInitTimeout);
+  if (ready) {
+    if (!facts_.known) facts_ = process->facts();
+    std::string schema = process->facts().config_schema;
+    ready = co_await configure_driver(process, table_, program->config, place_, std::move(schema));
   }
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
-  if (!stands) {
+  if (!ready) {
     // A process that hangs over its configuration is dead to us as well.
-    co_await life->end("it was not configured", end_patience);
-    co_return fail(stands.error());
+    co_await process->end("it was not configured", kExitTimeout);
+    co_return fail(ready.error());
   }
-  co_return life;
+  co_return process;
 }
 
 // The last step before a life serves. What is lost until then has nobody who would hear of it, so
 // it is looked at here. A source that was exchanged meanwhile is asked as well.
-asio::awaitable<Status> Supervisor::restore(LifePtr life) {
+asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   uint64_t asked = 0;
   while (source_ && asked != source_number_) {
     asked = source_number_;
     RestorePlan plan = source_();
-    if (plan.told) plan.told = while_asked(asked, std::move(plan.told));
-    SKEP_CO_TRY(co_await restore_objects(life, table_, std::move(plan)));
+    if (plan.told) plan.told = while_source_current(asked, std::move(plan.told));
+    SKEP_CO_TRY(co_await restore_objects(process, table_, std::move(plan)));
   }
-  if (life->is_lost()) co_return fail(ErrorKind::plugin_lost, life->how());
+  if (process->is_lost()) co_return fail(ErrorKind::plugin_lost, process->how());
   co_return Status();
 }
 
 // `told`, as long as the source with this number is the one that is asked: its owner may go first.
-Supervisor::Told Supervisor::while_asked(uint64_t number, Told told) {
+Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnRestored told) {
   return [weak = weak_from_this(), number, told = std::move(told)](const std::string& id,
                                                                    const Status& outcome) {
     const std::shared_ptr<Supervisor> there = weak.lock();
@@ -140,7 +142,7 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
       pause_.expires_after(wait);
       co_await pause_.async_wait(asio::as_tuple(asio::use_awaitable));
     }
-    if (stopped_ || reloading_ || life_) break;
+    if (stopped_ || reloading_ || process_) break;
     const bool done = co_await try_once();
     settle({});
     if (done) break;
@@ -149,16 +151,16 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
   trying_ = false;
   settle({});
   // A reload took this attempt's place, and failed while the attempt was being ended.
-  if (!life_ && !reloading_ && !refusal_) try_in(next_wait_);
+  if (!process_ && !reloading_ && !refusal_) try_in(next_wait_);
 }
 
 asio::awaitable<bool> Supervisor::try_once() {
-  const Result<LifePtr> up = co_await bring_up(program_);
+  const Result<ProcessPtr> up = co_await bring_up(program_);
   Status done = up ? Status() : Status(fail(up.error()));
   if (up) done = co_await restore(*up);
   if (stopped_) co_return true;
-  if (up && (reloading_ || life_)) {
-    co_await (*up)->end("a reload took its place", end_patience);
+  if (up && (reloading_ || process_)) {
+    co_await (*up)->end("a reload took its place", kExitTimeout);
     co_return true;
   }
   if (done) {
@@ -167,7 +169,7 @@ asio::awaitable<bool> Supervisor::try_once() {
   }
   if (up) (*up)->drop();
   // A reload was quicker, or goes on: what became of this attempt concerns nobody.
-  if (reloading_ || life_) co_return true;
+  if (reloading_ || process_) co_return true;
   if (!up && !settled_ && awaited_ && !is_loss(up.error())) {
     settle(up.error());
     co_return true;
@@ -176,54 +178,54 @@ asio::awaitable<bool> Supervisor::try_once() {
   co_return false;
 }
 
-void Supervisor::on_lost(const LifePtr& life) {
-  if (life != life_ || stopped_) return;
-  life_.reset();
+void Supervisor::on_lost(const ProcessPtr& process) {
+  if (process != process_ || stopped_) return;
+  process_.reset();
   gate_closed_ = true;
-  note_loss(life->how(),
+  note_loss(process->how(),
             std::chrono::duration_cast<milliseconds>(steady_clock::now() - served_since_));
   if (!reloading_) try_in(next_wait_);
 }
 
-void Supervisor::note_loss(const std::string& how, milliseconds lived) {
-  next_wait_ = policy_.lost(steady_clock::now(), lived);
+void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
+  next_wait_ = policy_.lost(steady_clock::now(), uptime);
   const std::string& name = table_->log.name();
   if (policy_.open()) {
-    become(RunState::unhealthy,
-           fmt::format("driver {} is unhealthy: lost {} times in 2 minutes, the last time: {}",
-                       name, RestartPolicy::losses_max, how));
+    set_state(RunState::unhealthy,
+              fmt::format("driver {} is unhealthy: lost {} times in 2 minutes, the last time: {}",
+                          name, RestartPolicy::losses_max, how));
     refuse_waiting();
   } else {
-    become(RunState::restarting, fmt::format("driver {} is being restarted: {}", name, how));
+    set_state(RunState::restarting, fmt::format("driver {} is being restarted: {}", name, how));
   }
   table_->log.line(0, SKEP_LOG_ERROR,
                    fmt::format("{}; next start in {} ms", reason_, next_wait_.count()));
 }
 
-void Supervisor::serve(LifePtr life) {
-  life_ = std::move(life);
-  life_->set_log_level(table_->log.level());  // it may have been changed meanwhile
-  facts_ = life_->facts();
-  present_ = life_->present();
+void Supervisor::serve(ProcessPtr process) {
+  process_ = std::move(process);
+  process_->set_log_level(table_->log.level());  // it may have been changed meanwhile
+  facts_ = process_->facts();
+  present_ = process_->present();
   served_since_ = steady_clock::now();
   unrestored_.clear();
   policy_.served();
   const bool again = starts_ > 1;
-  become(RunState::serving, "");
+  set_state(RunState::serving, "");
   if (again) {
-    table_->log.line(0, SKEP_LOG_INFO, fmt::format("serves again, as process {}", life_->pid()));
+    table_->log.line(0, SKEP_LOG_INFO, fmt::format("serves again, as process {}", process_->pid()));
   }
   open_gate();
 }
 
 // The life that serves may get calls, unless somebody still moves or restores its objects: who is
 // the last of them asks again.
-void Supervisor::go_on() {
-  if (!life_ || stopped_ || exchanging_ || restoring_ == life_) return;
+void Supervisor::resume() {
+  if (!process_ || stopped_ || exchanging_ || restoring_ == process_) return;
   if (unrestored_.empty()) {
     open_gate();
   } else {
-    life_->kill("killed, because it did not restore its objects: " + unrestored_);
+    process_->kill("killed, because it did not restore its objects: " + unrestored_);
   }
 }
 
@@ -242,7 +244,7 @@ void Supervisor::refuse_waiting() {
   }
 }
 
-void Supervisor::become(RunState state, std::string reason) {
+void Supervisor::set_state(RunState state, std::string reason) {
   const bool other = state != state_;
   state_ = state;
   reason_ = std::move(reason);
@@ -254,8 +256,8 @@ void Supervisor::start(std::shared_ptr<PendingCall> call) {
     table_->finish(call->number, fail(ErrorKind::cancelled, "the driver is being ended"));
   } else if (state_ == RunState::unhealthy) {
     table_->finish(call->number, fail(ErrorKind::unavailable, reason_));
-  } else if (life_ && !gate_closed_ && !life_->is_lost()) {
-    life_->start(std::move(call));
+  } else if (process_ && !gate_closed_ && !process_->is_lost()) {
+    process_->start(std::move(call));
   } else if (waiting_.size() >= waiting_max) {
     table_->finish(call->number,
                    fail(ErrorKind::unavailable,
@@ -272,8 +274,8 @@ void Supervisor::give_up(uint64_t number) {
   if (found != waiting_.end()) {
     waiting_.erase(found);
     table_->finish(number, fail(ErrorKind::cancelled, "it was never begun"));
-  } else if (life_) {
-    life_->give_up(number);
+  } else if (process_) {
+    process_->give_up(number);
   }
 }
 
@@ -292,7 +294,7 @@ RunReport Supervisor::report() const {
   RunReport report;
   report.state = state_;
   report.reason = reason_;
-  report.pid = life_ ? life_->pid() : 0;
+  report.pid = process_ ? process_->pid() : 0;
   report.restarts = starts_ == 0 ? 0 : starts_ - 1;
   report.recent_losses = policy_.losses(steady_clock::now());
   return report;
@@ -300,28 +302,28 @@ RunReport Supervisor::report() const {
 
 void Supervisor::set_log_level(int32_t level) {
   table_->log.set_level(level);
-  if (life_) life_->set_log_level(level);
+  if (process_) process_->set_log_level(level);
 }
 
 asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   source_ = std::move(source);
   ++source_number_;
-  const LifePtr life = life_;
+  const ProcessPtr process = process_;
   // Whoever brings the driver back asks the source then.
-  if (!life) co_return fail(ErrorKind::unavailable, reason_);
+  if (!process) co_return fail(ErrorKind::unavailable, reason_);
   if (gate_closed_) {
     co_return fail(ErrorKind::unavailable,
                    fmt::format("driver {} {}", table_->log.name(),
                                exchanging_ ? "is being reloaded" : "is restoring its objects"));
   }
   gate_closed_ = true;
-  restoring_ = life;
-  const Status done = co_await restore(life);
-  if (restoring_ == life) restoring_.reset();
-  if (life_ != life) co_return done;
+  restoring_ = process;
+  const Status done = co_await restore(process);
+  if (restoring_ == process) restoring_.reset();
+  if (process_ != process) co_return done;
   if (!done) unrestored_ = done.error().message;
-  go_on();
+  resume();
   co_return done;
 }
 
@@ -349,50 +351,50 @@ asio::awaitable<Status> Supervisor::reload(PluginConfig fresh) {
       Program{std::move(fresh), std::move(file), std::move(identity)});
   reloading_ = true;
   pause_.cancel();
-  const Result<LifePtr> up = co_await bring_up(program);
+  const Result<ProcessPtr> up = co_await bring_up(program);
   Status done = up ? Status() : Status(fail(up.error()));
   if (up) done = co_await exchange(*up, program);
   reloading_ = false;
-  if (!life_) try_in(next_wait_);
+  if (!process_) try_in(next_wait_);
   co_return done;
 }
 
-asio::awaitable<Status> Supervisor::exchange(LifePtr fresh, ProgramPtr program) {
+asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr program) {
   exchanging_ = true;
   gate_closed_ = true;
-  const LifePtr old = life_;
-  if (old) co_await old->quiet(quiet_patience);
+  const ProcessPtr old = process_;
+  if (old) co_await old->quiet(kIdleTimeout);
   const Status moved = co_await restore(fresh);
   exchanging_ = false;
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
   if (!moved) {
-    go_on();
-    co_await fresh->end("it could not take over", end_patience);
+    resume();
+    co_await fresh->end("it could not take over", kExitTimeout);
     co_return moved;
   }
   program_ = program;
   policy_.reset();
   serve(fresh);
-  if (old) co_await old->end("the plugin was reloaded", end_patience);
+  if (old) co_await old->end("the plugin was reloaded", kExitTimeout);
   co_return Status();
 }
 
 asio::awaitable<void> Supervisor::end() {
   const std::shared_ptr<Supervisor> self = shared_from_this();
-  const LifePtr life = life_;
-  if (life) {
+  const ProcessPtr process = process_;
+  if (process) {
     const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, shutdown);
     CallOptions options;
     options.deadline_ms = operation.deadline_ms;
     const Result<std::string> ended =
-        co_await make_call(life, table_, operation, std::string(), std::string("{}"), options);
+        co_await make_call(process, table_, operation, std::string(), std::string("{}"), options);
     if (!ended && ended.error().kind != ErrorKind::unimplemented) {
       table_->log.line(0, SKEP_LOG_WARNING, "at its end: " + ended.error().message);
     }
   }
   stopped_ = true;
   pause_.cancel();
-  if (life) co_await life->end("the node is ending", end_patience);
+  if (process) co_await process->end("the node is ending", kExitTimeout);
 }
 
 void Supervisor::stop() {
@@ -403,12 +405,12 @@ void Supervisor::stop() {
   source_ = nullptr;
   waiting_.clear();
   table_->cancel_all();
-  for (const std::weak_ptr<HelperLife>& weak : lives_) {
-    if (const LifePtr life = weak.lock()) life->drop();
+  for (const std::weak_ptr<DriverProcess>& weak : processes_) {
+    if (const ProcessPtr process = weak.lock()) process->drop();
   }
-  lives_.clear();
-  life_.reset();
-  become(RunState::ended, "the plugin was ended");
+  processes_.clear();
+  process_.reset();
+  set_state(RunState::ended, "the plugin was ended");
 }
 
 }  // namespace skep::drivers

@@ -23,13 +23,13 @@
 #include <string>
 
 #include "daemon/base/async/signal.hpp"
-#include "daemon/drivers/body.hpp"
-#include "daemon/drivers/helper_life.hpp"
+#include "daemon/drivers/driver_host.hpp"
+#include "daemon/drivers/driver_process.hpp"
 #include "daemon/drivers/restart_policy.hpp"
 
 namespace skep::drivers {
 
-class Supervisor final : public Body, public std::enable_shared_from_this<Supervisor> {
+class Supervisor final : public DriverHost, public std::enable_shared_from_this<Supervisor> {
  public:
   // `changed` is told on the loop whenever report() has another state.
   Supervisor(boost::asio::any_io_executor loop, PluginConfig config, PluginPlace place,
@@ -41,7 +41,7 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
   // Errors: what an operator has to mend (the file or the configuration is refused). A process that
   // dies over its start is no error: it is started again like any other. Nor is `until`: from then
   // on a refusal counts as a loss.
-  boost::asio::awaitable<Status> came_up(
+  boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;
@@ -61,7 +61,7 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
   void stop() override;
 
  private:
-  using LifePtr = std::shared_ptr<HelperLife>;
+  using ProcessPtr = std::shared_ptr<DriverProcess>;
   // What is started: a checked file, and what it is configured with.
   struct Program {
     PluginConfig config;
@@ -69,21 +69,21 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
     host::PluginIdentity identity;
   };
   using ProgramPtr = std::shared_ptr<const Program>;
-  using Told = std::function<void(const std::string& id, const Status& outcome)>;
+  using OnRestored = std::function<void(const std::string& id, const Status& outcome)>;
 
-  boost::asio::awaitable<Result<LifePtr>> bring_up(ProgramPtr program);
-  boost::asio::awaitable<Status> restore(LifePtr life);
-  Told while_asked(uint64_t number, Told told);
-  boost::asio::awaitable<Status> exchange(LifePtr fresh, ProgramPtr program);
+  boost::asio::awaitable<Result<ProcessPtr>> bring_up(ProgramPtr program);
+  boost::asio::awaitable<Status> restore(ProcessPtr process);
+  OnRestored while_source_current(uint64_t number, OnRestored told);
+  boost::asio::awaitable<Status> exchange(ProcessPtr fresh, ProgramPtr program);
   boost::asio::awaitable<void> keep_trying(std::chrono::milliseconds wait);
   boost::asio::awaitable<bool> try_once();
   void settle(std::optional<Error> refusal);
-  void on_lost(const LifePtr& life);
-  void note_loss(const std::string& how, std::chrono::milliseconds lived);
-  void serve(LifePtr life);
-  void go_on();
+  void on_lost(const ProcessPtr& process);
+  void note_loss(const std::string& how, std::chrono::milliseconds uptime);
+  void serve(ProcessPtr process);
+  void resume();
   void open_gate();
-  void become(RunState state, std::string reason);
+  void set_state(RunState state, std::string reason);
   void refuse_waiting();
   void try_in(std::chrono::milliseconds wait);
 
@@ -96,10 +96,10 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
   DriverFacts facts_;                            // of the last life, as the next
   std::vector<const host::Operation*> present_;  // likewise; empty until one stood
   RestoreSource source_;
-  uint64_t source_number_ = 0;                    // of source_, counted up
-  LifePtr life_;                                  // that serves; empty: none does
-  std::vector<std::weak_ptr<HelperLife>> lives_;  // for stop(): whatever may still run
-  bool gate_closed_ = true;                       // calls wait
+  uint64_t source_number_ = 0;                           // of source_, counted up
+  ProcessPtr process_;                                   // that serves; empty: none does
+  std::vector<std::weak_ptr<DriverProcess>> processes_;  // for stop(): whatever may still run
+  bool gate_closed_ = true;                              // calls wait
   std::deque<std::shared_ptr<PendingCall>> waiting_;
   RestartPolicy policy_;
   std::chrono::milliseconds next_wait_{0};
@@ -112,8 +112,8 @@ class Supervisor final : public Body, public std::enable_shared_from_this<Superv
   bool trying_ = false;              // keep_trying() runs
   bool reloading_ = false;
   bool exchanging_ = false;  // a reload moves the objects
-  LifePtr restoring_;        // which restore_from() works on
-  std::string unrestored_;   // why it failed at life_; empty: it did not
+  ProcessPtr restoring_;     // which restore_from() works on
+  std::string unrestored_;   // why it failed at process_; empty: it did not
   bool stopped_ = false;
   RunState state_ = RunState::restarting;
   std::string reason_;

@@ -162,7 +162,7 @@ class Containers {
                                               uint16_t columns) = 0;
 
   // What the runtime says of itself: "" when it is well.
-  virtual std::string runtime_trouble() const = 0;
+  virtual std::string runtime_problem() const = 0;
   virtual std::string runtime_version() const = 0;  // "containerd 1.6.20"
 };
 

@@ -74,10 +74,10 @@ Result<std::unique_ptr<FifoExecStreams>> FifoExecStreams::make(
 }
 
 FifoExecStreams::~FifoExecStreams() {
-  if (on_let_go_ && (in_.is_open() || out_.is_open() || err_.is_open())) {
+  if (on_detach_ && (in_.is_open() || out_.is_open() || err_.is_open())) {
     const bool input_open = in_.is_open();
-    on_let_go_(std::make_shared<ExecRemains>(
-        ExecRemains{std::move(out_), std::move(err_), input_open, folder_}));
+    on_detach_(std::make_shared<DetachedStreams>(
+        DetachedStreams{std::move(out_), std::move(err_), input_open, folder_}));
     return;
   }
   // A folder that can't be removed is removed at the next start of the agent.
@@ -121,7 +121,7 @@ asio::awaitable<void> discard(asio::posix::stream_descriptor& stream) {
 
 }  // namespace
 
-asio::awaitable<void> discard_output(std::shared_ptr<ExecRemains> remains) {
+asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains) {
   co_await (discard(remains->out) && discard(remains->err));
   static_cast<void>(remove_folder(remains->folder).has_value());  // else at the next start
 }
@@ -143,10 +143,11 @@ void reopen_fifo(const std::string& path, asio::posix::stream_descriptor* stream
 
 }  // namespace
 
-std::shared_ptr<ExecRemains> reopen_output(const asio::any_io_executor& loop, std::string folder) {
-  auto remains = std::make_shared<ExecRemains>(ExecRemains{asio::posix::stream_descriptor(loop),
-                                                           asio::posix::stream_descriptor(loop),
-                                                           false, std::move(folder)});
+std::shared_ptr<DetachedStreams> reopen_output(const asio::any_io_executor& loop,
+                                               std::string folder) {
+  auto remains = std::make_shared<DetachedStreams>(
+      DetachedStreams{asio::posix::stream_descriptor(loop), asio::posix::stream_descriptor(loop),
+                      false, std::move(folder)});
   reopen_fifo(remains->folder + "/stdout", &remains->out);
   reopen_fifo(remains->folder + "/stderr", &remains->err);
   return remains;

@@ -10,7 +10,7 @@
 //
 // Whoever lets go of the streams early (a detached exec, a client that went away) must not stop the
 // process, which would block once the FIFO is full. So the destructor hands what is still open to
-// `on_let_go`, and somebody who lives longer reads it to its end. On the loop.
+// `on_detach`, and somebody who lives longer reads it to its end. On the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,7 +36,7 @@ struct ExecProgress {
 };
 
 // The ends of a running process's streams that nobody reads any more.
-struct ExecRemains {
+struct DetachedStreams {
   asio::posix::stream_descriptor out;
   asio::posix::stream_descriptor err;
   bool input_open = false;  // the process still waits for input that will not come
@@ -45,15 +45,15 @@ struct ExecRemains {
 
 // Reads both to their end, drops what it reads, and then removes the folder. Until then the folder
 // stays: an agent that is started anew finds by it whom to read from.
-asio::awaitable<void> discard_output(std::shared_ptr<ExecRemains> remains);
+asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains);
 
 // The ends of what an earlier life of the agent left in `folder`; a closed one has no writer.
-std::shared_ptr<ExecRemains> reopen_output(const boost::asio::any_io_executor& loop,
-                                           std::string folder);
+std::shared_ptr<DetachedStreams> reopen_output(const boost::asio::any_io_executor& loop,
+                                               std::string folder);
 
 class FifoExecStreams final : public ExecStreams {
  public:
-  using LetGo = std::function<void(std::shared_ptr<ExecRemains>)>;
+  using OnDetach = std::function<void(std::shared_ptr<DetachedStreams>)>;
 
   // Makes the FIFOs the config asks for and opens our ends. Errors: internal, with the reason.
   static Result<std::unique_ptr<FifoExecStreams>> make(boost::asio::any_io_executor loop,
@@ -66,7 +66,7 @@ class FifoExecStreams final : public ExecStreams {
   void describe(drivers::ExecRequest* request) const;
 
   // From now on a process reads and writes the FIFOs. Called by the destructor, at most once.
-  void when_let_go(LetGo on_let_go) { on_let_go_ = std::move(on_let_go); }
+  void set_on_detach(OnDetach on_detach) { on_detach_ = std::move(on_detach); }
 
   asio::awaitable<std::optional<Chunk>> read() override;
   asio::awaitable<Status> write(std::string bytes) override;
@@ -87,7 +87,7 @@ class FifoExecStreams final : public ExecStreams {
   Stream in_;
   Stream out_;
   Stream err_;
-  LetGo on_let_go_;
+  OnDetach on_detach_;
 };
 
 }  // namespace skep::agent

@@ -42,8 +42,8 @@ constexpr size_t kLineMax = size_t{1} << 20;    // a longer line is given out in
 constexpr size_t kStreams = 2;
 constexpr int kOpenTries = 10;
 constexpr std::chrono::milliseconds kWriterBehindMax{1000};
-constexpr std::chrono::milliseconds kWriterLook{20};
-constexpr std::chrono::milliseconds kFollowLook{5000};
+constexpr std::chrono::milliseconds kWriterPollPeriod{20};
+constexpr std::chrono::milliseconds kFollowPollPeriod{5000};
 
 // A file descriptor that closes itself.
 class Descriptor {
@@ -322,7 +322,7 @@ class Choice {
   std::array<bool, kStreams> taken_{};
 };
 
-asio::awaitable<void> breathe() {
+asio::awaitable<void> yield_to_loop() {
   co_await asio::post(co_await asio::this_coro::executor, asio::use_awaitable);
 }
 
@@ -348,7 +348,7 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
     between();
     if (*more) {
       if (reader.bytes_read() >= end) co_return true;
-      co_await breathe();
+      co_await yield_to_loop();
     } else if (!rotated) {
       // What was written between the end just seen and the rotation is read by one more round.
       rotated = reader.has_next();
@@ -410,14 +410,14 @@ class FolderWatch {
 
   asio::awaitable<void> changed() {
     if (!stream_.is_open()) {
-      asio::steady_timer timer(loop_, kFollowLook);
+      asio::steady_timer timer(loop_, kFollowPollPeriod);
       co_await timer.async_wait(asio::as_tuple(asio::use_awaitable));
       co_return;
     }
     co_await stream_.async_wait(asio::posix::stream_descriptor::wait_read,
                                 asio::as_tuple(asio::use_awaitable));
-    char news[4096];
-    while (read(stream_.native_handle(), news, sizeof news) > 0) {
+    char runtime_status[4096];
+    while (read(stream_.native_handle(), runtime_status, sizeof runtime_status) > 0) {
     }
   }
 
@@ -448,7 +448,7 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
     const auto now = std::chrono::steady_clock::now();
     if (!ended_at) ended_at = now;
     if (!written || now - *ended_at > kWriterBehindMax) co_return true;
-    asio::steady_timer look(loop, kWriterLook);
+    asio::steady_timer look(loop, kWriterPollPeriod);
     co_await (watch.changed() || look.async_wait(asio::as_tuple(asio::use_awaitable)));
   }
 }

@@ -11,12 +11,13 @@ namespace skep::agent {
 
 NodeContainers::NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
                                ContainerTable& table, const AgentOptions& options,
-                               const RuntimeNews& news, async::CoroutineGroup& background)
+                               const RuntimeStatus& runtime_status,
+                               async::CoroutineGroup& background)
     : loop_(std::move(loop)),
       runtime_(runtime),
       table_(table),
       options_(options),
-      news_(news),
+      runtime_status_(runtime_status),
       background_(background) {}
 
 std::vector<std::shared_ptr<const Container>> NodeContainers::list() const {

@@ -18,7 +18,7 @@
 namespace skep::agent {
 
 // What the runtime last said of itself.
-struct RuntimeNews {
+struct RuntimeStatus {
   std::string trouble;  // "runtime containerd is not reachable: ..."; empty: it is well
   std::string version;  // "containerd 1.6.20"
 };
@@ -26,7 +26,7 @@ struct RuntimeNews {
 class NodeContainers final : public Containers {
  public:
   NodeContainers(asio::any_io_executor loop, drivers::RuntimeDriver& runtime, ContainerTable& table,
-                 const AgentOptions& options, const RuntimeNews& news,
+                 const AgentOptions& options, const RuntimeStatus& runtime_status,
                  async::CoroutineGroup& background);
 
   // Processes that were started with exec outlive the agent, and would stand still once nobody
@@ -47,23 +47,23 @@ class NodeContainers final : public Containers {
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> exec_start(std::string exec_id) override;
   asio::awaitable<Status> exec_resize(std::string exec_id, uint16_t rows,
                                       uint16_t columns) override;
-  std::string runtime_trouble() const override { return news_.trouble; }
-  std::string runtime_version() const override { return news_.version; }
+  std::string runtime_problem() const override { return runtime_status_.trouble; }
+  std::string runtime_version() const override { return runtime_status_.version; }
 
  private:
   asio::awaitable<void> follow_exec(std::string exec_id, std::shared_ptr<ExecProgress> exec);
-  asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_made_exec(
+  asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_created_exec(
       std::string exec_id, std::shared_ptr<ExecProgress> exec,
       std::unique_ptr<FifoExecStreams> streams);
   Status forget_old_execs();  // exhausted: all that are remembered still run
-  FifoExecStreams::LetGo let_go(std::string exec_id, std::shared_ptr<ExecProgress> exec);
+  FifoExecStreams::OnDetach detach_handler(std::string exec_id, std::shared_ptr<ExecProgress> exec);
   asio::awaitable<void> end_input(std::string exec_id, std::string container);
 
   asio::any_io_executor loop_;
   drivers::RuntimeDriver& runtime_;
   ContainerTable& table_;
   const AgentOptions& options_;
-  const RuntimeNews& news_;
+  const RuntimeStatus& runtime_status_;
   async::CoroutineGroup& background_;
   std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
   std::deque<std::string> exec_order_;  // oldest first, to forget the oldest

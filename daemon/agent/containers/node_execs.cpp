@@ -104,10 +104,10 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::exec_start
     exec->state.exit_code = kExitNotExecutable;
     co_return fail(std::move(streams).error());
   }
-  co_return co_await start_made_exec(exec_id, exec, std::move(*streams));
+  co_return co_await start_created_exec(exec_id, exec, std::move(*streams));
 }
 
-asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_made_exec(
+asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_created_exec(
     std::string exec_id, std::shared_ptr<ExecProgress> exec,
     std::unique_ptr<FifoExecStreams> streams) {
   const std::string container = exec->state.config.container_id;
@@ -128,7 +128,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_made
   exec->state.running = true;
   exec->waiting = true;
   background_.start(follow_exec(exec_id, exec));
-  streams->when_let_go(let_go(exec_id, exec));
+  streams->set_on_detach(detach_handler(exec_id, exec));
   const ExecConfig& config = exec->state.config;
   if (config.rows != request.rows || config.columns != request.columns) {
     // The terminal's size was told while the process was being started. A size that can't be set
@@ -146,10 +146,10 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_made
 }
 
 // The streams may be destroyed later than all of us, when the daemon ends: hence the weak pointer.
-FifoExecStreams::LetGo NodeContainers::let_go(std::string exec_id,
-                                              std::shared_ptr<ExecProgress> exec) {
+FifoExecStreams::OnDetach NodeContainers::detach_handler(std::string exec_id,
+                                                         std::shared_ptr<ExecProgress> exec) {
   return [this, alive = std::weak_ptr<const bool>(alive_), exec_id = std::move(exec_id),
-          exec = std::move(exec)](std::shared_ptr<ExecRemains> remains) {
+          exec = std::move(exec)](std::shared_ptr<DetachedStreams> remains) {
     if (alive.expired()) return;
     if (remains->input_open && exec->state.running) {
       background_.start(end_input(exec_id, exec->state.config.container_id));

@@ -38,12 +38,12 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
   for (Member& member : members_) {
     std::error_code missing;
     const bool left_over = std::filesystem::exists(directory_ / member.name, missing);
-    if (!member.in_force && (left_over || member.driver == driver)) co_await take_up(member);
+    if (!member.in_force && (left_over || member.driver == driver)) co_await activate(member);
   }
   chosen_ = &*next;
 }
 
-asio::awaitable<void> Balancers::take_up(Member& member) {
+asio::awaitable<void> Balancers::activate(Member& member) {
   std::error_code ignored;  // traffic must not depend on the disk
   std::filesystem::create_directories(directory_, ignored);
   if (!std::ofstream(directory_ / member.name)) {
@@ -90,7 +90,7 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
 }
 
 template <class T>
-asio::awaitable<Result<T>> Balancers::tell_all(std::function<Reply<T>(Member&)> call) {
+asio::awaitable<Result<T>> Balancers::call_all(std::function<Reply<T>(Member&)> call) {
   const Result<T> answer = co_await call(*chosen_);
   for (Member& member : members_) {
     if (!is_previous(member)) continue;
@@ -104,42 +104,42 @@ asio::awaitable<Result<T>> Balancers::tell_all(std::function<Reply<T>(Member&)> 
 }
 
 asio::awaitable<Status> Balancers::endpoint_attach(drivers::BalancerEndpoint endpoint) {
-  return tell_all<void>([=](Member& one) { return one.driver->endpoint_attach(endpoint); });
+  return call_all<void>([=](Member& one) { return one.driver->endpoint_attach(endpoint); });
 }
 
 asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::string endpoint) {
-  return tell_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
+  return call_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
 }
 
 // A round that began before the swap must not bring the new balancer services before their fabric.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
-  return tell_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {
+  return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {
     if (one.scopes.contains(scope)) co_return co_await one.driver->apply(scope, change);
     co_return fail(ErrorKind::unavailable, "balancer " + one.name + " is not set up yet");
   });
 }
 
 asio::awaitable<Status> Balancers::cut(std::string scope, std::string task) {
-  return tell_all<void>([=](Member& one) { return one.driver->cut(scope, task); });
+  return call_all<void>([=](Member& one) { return one.driver->cut(scope, task); });
 }
 
 asio::awaitable<Status> Balancers::release(std::string scope) {
-  return tell_all<void>([=](Member& one) {
+  return call_all<void>([=](Member& one) {
     one.scopes.erase(scope);
     return one.driver->release(scope);
   });
 }
 
 asio::awaitable<Status> Balancers::fabric_set(std::string scope, std::string fabric) {
-  return tell_all<void>([=](Member& one) {
+  return call_all<void>([=](Member& one) {
     one.scopes.insert(scope);
     return one.driver->fabric_set(scope, fabric);
   });
 }
 
 asio::awaitable<Status> Balancers::restore_done(std::vector<std::string> ids) {
-  return tell_all<void>([=](Member& one) { return one.driver->restore_done(ids); });
+  return call_all<void>([=](Member& one) { return one.driver->restore_done(ids); });
 }
 
 }  // namespace skep::agent

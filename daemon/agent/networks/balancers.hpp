@@ -57,10 +57,10 @@ class Balancers final : public drivers::BalancerDriver {
   };
 
   bool is_previous(const Member& member) const { return member.in_force && &member != chosen_; }
-  boost::asio::awaitable<void> take_up(Member& member);
+  boost::asio::awaitable<void> activate(Member& member);
   Reply<void> retire(Member& member);
   template <class T>
-  Reply<T> tell_all(std::function<Reply<T>(Member&)> call);
+  Reply<T> call_all(std::function<Reply<T>(Member&)> call);
 
   std::vector<Member> members_;  // never resized
   Member* chosen_ = nullptr;

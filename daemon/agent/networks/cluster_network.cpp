@@ -11,29 +11,29 @@ namespace skep::agent {
 
 namespace asio = boost::asio;
 
-ClusterNetwork::ClusterNetwork(const NetworkSurroundings& surroundings, model::NetworkId id)
-    : around_(surroundings),
+ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId id)
+    : context_(context),
       stored_{.id = id.str()},
       peers_(
-          table_, around_.db,
-          [this](const auto& task) { return peer_of(task, around_.plane.self()); },
+          table_, context_.db,
+          [this](const auto& task) { return peer_of(task, context_.plane.self()); },
           [this](auto change) {
-            return around_.plane.overlay().peers_apply(stored_.id, std::move(change));
+            return context_.plane.overlay().peers_apply(stored_.id, std::move(change));
           }),
-      virtual_ips_(table_, around_.db, &virtual_ip_of,
+      virtual_ips_(table_, context_.db, &virtual_ip_of,
                    [this](auto change) {
-                     return around_.plane.overlay().vips_apply(stored_.id, std::move(change));
+                     return context_.plane.overlay().vips_apply(stored_.id, std::move(change));
                    }),
       services_(
-          table_, around_.db,
+          table_, context_.db,
           [this](const auto& service) {
-            return balanced_service(service, table_, around_.ports_in_use);
+            return balanced_service(service, table_, context_.ports_in_use);
           },
           [this](auto change) {
-            return around_.plane.balancer()->apply(scope(), std::move(change));
+            return context_.plane.balancer()->apply(scope(), std::move(change));
           }),
-      woken_(around_.loop),
-      served_(around_.loop) {}
+      woken_(context_.loop),
+      served_(context_.loop) {}
 
 // No other network may have this name.
 bool ClusterNetwork::is_ingress() const {
@@ -55,7 +55,7 @@ void ClusterNetwork::adopt(StoredNetwork stored) {
 }
 
 void ClusterNetwork::take(const endpoints::Change& change) {
-  const auto* entry = around_.plane.directory().find<endpoints::NetworkEntry>(change.topic.bits);
+  const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(change.topic.bits);
   if (entry && !entry_) {
     entry_ = *entry;
     stored_.name = entry->spec.name;
@@ -69,7 +69,7 @@ void ClusterNetwork::take(const endpoints::Change& change) {
     names.zone = stored_.id;
     names.name = stored_.name;
     names.full = was_empty;
-    around_.plane.resolver().change(std::move(names));
+    context_.plane.resolver().change(std::move(names));
   }
   wake();
 }
@@ -131,7 +131,7 @@ asio::awaitable<Status> ClusterNetwork::ready() {
 }
 
 asio::awaitable<void> ClusterNetwork::run() {
-  std::chrono::milliseconds delay = around_.options.retry_first;
+  std::chrono::milliseconds delay = context_.options.retry_first;
   while (true) {
     const uint64_t wakes = wakes_;
     Status outcome = co_await reconcile();
@@ -145,14 +145,14 @@ asio::awaitable<void> ClusterNetwork::run() {
     if (wakes != wakes_) continue;
     if (feed_ == Feed::closed && holders_.empty() && !present_) break;
     if (outcome_) {
-      delay = around_.options.retry_first;
+      delay = context_.options.retry_first;
       co_await woken_.changed();
     } else {
       co_await woken_.changed_within(delay);
-      delay = std::min(delay * 2, around_.options.retry_max);
+      delay = std::min(delay * 2, context_.options.retry_max);
     }
   }
-  around_.plane.resolver().remove_zone(stored_.id);
+  context_.plane.resolver().remove_zone(stored_.id);
 }
 
 asio::awaitable<Status> ClusterNetwork::reconcile() {
@@ -160,14 +160,14 @@ asio::awaitable<Status> ClusterNetwork::reconcile() {
     if (present_) SKEP_CO_TRY(co_await remove());
     co_return Status();
   }
-  if (!entry_ || around_.plane.directory().empty()) co_return Status();
-  SKEP_CO_TRY(co_await around_.plane.prepare());
+  if (!entry_ || context_.plane.directory().empty()) co_return Status();
+  SKEP_CO_TRY(co_await context_.plane.prepare());
   if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
   co_return co_await send();
 }
 
 asio::awaitable<Status> ClusterNetwork::create() {
-  const model::Ipv4 local = around_.plane.own_address();
+  const model::Ipv4 local = context_.plane.own_address();
   if (!local) {
     co_return fail(ErrorKind::unimplemented,
                    "not implemented yet: tunnels of a node that has joined by an IPv6 address");
@@ -177,20 +177,20 @@ asio::awaitable<Status> ClusterNetwork::create() {
   services_.mark_all();
   present_ = true;
   // A network that is stored already writes nothing, so it goes on when the disk is full.
-  if (stored_.handle.empty()) SKEP_CO_TRY(around_.db.put(stored_));
+  if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
-                     co_await around_.plane.overlay().create(network_request(*entry_, local)));
+                     co_await context_.plane.overlay().create(network_request(*entry_, local)));
   if (std::exchange(stored_.handle, made.handle) != made.handle) {
-    SKEP_CO_TRY(around_.db.put(stored_));
+    SKEP_CO_TRY(context_.db.put(stored_));
   }
-  SKEP_CO_TRY_ASSIGN(std::string fabric, co_await around_.plane.overlay().fabric(stored_.id));
-  SKEP_CO_TRY(co_await around_.plane.balancer()->fabric_set(scope(), std::move(fabric)));
+  SKEP_CO_TRY_ASSIGN(std::string fabric, co_await context_.plane.overlay().fabric(stored_.id));
+  SKEP_CO_TRY(co_await context_.plane.balancer()->fabric_set(scope(), std::move(fabric)));
   if (!is_ingress()) co_return Status();
   // Published ports lead through the bridge to this node's tasks.
-  SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await around_.bridge.device());
+  SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());
   drivers::BalancerEndpoint node{
       .scope = scope(), .endpoint = "node", .interface = bridge.name, .address = bridge.address};
-  co_return co_await around_.plane.balancer()->endpoint_attach(std::move(node));
+  co_return co_await context_.plane.balancer()->endpoint_attach(std::move(node));
 }
 
 asio::awaitable<Status> ClusterNetwork::send() {
@@ -206,7 +206,7 @@ asio::awaitable<Status> ClusterNetwork::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    SKEP_CO_TRY(co_await around_.plane.balancer()->cut(scope(), task.str()));
+    SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);
     if (wakes != wakes_) break;  // withdrawing a backend is more urgent
   }
@@ -216,11 +216,11 @@ asio::awaitable<Status> ClusterNetwork::send() {
 asio::awaitable<Status> ClusterNetwork::remove() {
   created_ = false;
   gone_.clear();
-  if (drivers::BalancerDriver* balancer = around_.plane.balancer()) {
+  if (drivers::BalancerDriver* balancer = context_.plane.balancer()) {
     SKEP_CO_TRY(co_await balancer->release(scope()));
   }
-  SKEP_CO_TRY(co_await around_.plane.overlay().remove(stored_.id));
-  SKEP_CO_TRY(around_.db.remove_network(stored_.id));
+  SKEP_CO_TRY(co_await context_.plane.overlay().remove(stored_.id));
+  SKEP_CO_TRY(context_.db.remove_network(stored_.id));
   stored_.handle.clear();
   present_ = false;
   co_return Status();

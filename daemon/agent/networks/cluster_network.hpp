@@ -19,7 +19,7 @@
 namespace skep::agent {
 
 // Owned by ClusterNetworks, which outlives its networks.
-struct NetworkSurroundings {
+struct NetworkContext {
   boost::asio::any_io_executor loop;
   const AgentOptions& options;
   AgentDb& db;
@@ -30,7 +30,7 @@ struct NetworkSurroundings {
 
 class ClusterNetwork {
  public:
-  ClusterNetwork(const NetworkSurroundings& surroundings, model::NetworkId id);
+  ClusterNetwork(const NetworkContext& context, model::NetworkId id);
   ClusterNetwork(const ClusterNetwork&) = delete;
   ClusterNetwork& operator=(const ClusterNetwork&) = delete;
 
@@ -84,7 +84,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> remove();
   void mark(const endpoints::Entry& entry);
 
-  const NetworkSurroundings& around_;
+  const NetworkContext& context_;
   StoredNetwork stored_;
   std::optional<endpoints::NetworkEntry> entry_;  // kept when the directory drops it
   Feed feed_ = Feed::awaited;

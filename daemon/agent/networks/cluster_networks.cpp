@@ -25,12 +25,12 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
     : background_(background),
       callbacks_(std::move(callbacks)),
       plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
-      around_{loop, options, db, plane_, bridge, in_use_.ports()},
+      context_{loop, options, db, plane_, bridge, in_use_.ports()},
       removed_(loop) {}
 
 asio::awaitable<Status> ClusterNetworks::start() {
   if (!plane_.configured()) co_return Status();
-  SKEP_CO_TRY_ASSIGN(std::vector<StoredNetwork> rows, around_.db.networks());
+  SKEP_CO_TRY_ASSIGN(std::vector<StoredNetwork> rows, context_.db.networks());
   for (StoredNetwork& row : rows) {
     if (const auto id = model::NetworkId::parse(row.id)) network(*id).adopt(std::move(row));
   }
@@ -108,7 +108,7 @@ void ClusterNetworks::take(const NetworkNews& news) {
 }
 
 ClusterNetwork& ClusterNetworks::network(model::NetworkId id) {
-  const auto [at, is_new] = networks_.try_emplace(id, around_, id);
+  const auto [at, is_new] = networks_.try_emplace(id, context_, id);
   if (is_new && started_) background_.start(run(id));
   return at->second;
 }
@@ -124,22 +124,22 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
 }
 
 asio::awaitable<void> ClusterNetworks::watch_ports() {
-  async::Signal never(around_.loop);
+  async::Signal never(context_.loop);
   bool warned = false;
   while (true) {
-    co_await never.changed_within(PortsInUse::kLookPeriod);
+    co_await never.changed_within(PortsInUse::kScanPeriod);
     std::set<model::Port> published;
     if (ingress_) {
       for (const auto* service : networks_.at(ingress_).table().all<endpoints::ServiceEntry>()) {
         for (const auto& port : service->ports) published.insert({port.published, port.protocol});
       }
     }
-    const Result<bool> changed = co_await in_use_.look(std::move(published));
+    const Result<bool> changed = co_await in_use_.scan(std::move(published));
     if (!changed && !warned) base::log_warning("agent", changed.error().message);
     warned = !changed;
     if (!changed.value_or(false)) continue;
     if (ingress_) networks_.at(ingress_).resend();
-    if (around_.options.description_changed) around_.options.description_changed();
+    if (context_.options.description_changed) context_.options.description_changed();
   }
 }
 

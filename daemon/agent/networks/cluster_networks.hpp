@@ -72,7 +72,7 @@ class ClusterNetworks {
   Callbacks callbacks_;
   PortsInUse in_use_;
   DataPlane plane_;
-  NetworkSurroundings around_;
+  NetworkContext context_;
   std::map<model::NetworkId, ClusterNetwork> networks_;
   model::NetworkId ingress_;  // of the present cluster; none before its topic has come
   bool started_ = false;

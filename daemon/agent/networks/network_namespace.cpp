@@ -60,7 +60,7 @@ Status raise_loopback() {
 }
 
 // On the thread that ends right after this.
-Status make_here(const std::string& path) {
+Status create_on_this_thread(const std::string& path) {
   if (unshare(CLONE_NEWNET) != 0) {
     return fail(system_error("can't make a network namespace for", path));
   }
@@ -80,13 +80,13 @@ Status make(const std::string& folder, const std::string& path) {
   if (file < 0) return fail(system_error("can't make", path));
   close(file);
   Status made;
-  std::thread maker([&] { made = make_here(path); });
+  std::thread maker([&] { made = create_on_this_thread(path); });
   maker.join();
   if (!made) unlink(path.c_str());
   return made;
 }
 
-Status unmake(const std::string& path) {
+Status destroy(const std::string& path) {
   for (int i = 0; i < kStackedMountsMax; ++i) {
     if (umount2(path.c_str(), MNT_DETACH) == 0) continue;
     if (errno == EINVAL || errno == ENOENT) break;
@@ -167,7 +167,7 @@ boost::asio::awaitable<Status> NetworkNamespaces::create(std::string name) {
 }
 
 boost::asio::awaitable<Status> NetworkNamespaces::remove(std::string name) {
-  std::function<Status()> work = [file = path(name)] { return unmake(file); };
+  std::function<Status()> work = [file = path(name)] { return destroy(file); };
   co_return co_await work_.run(std::move(work));
 }
 

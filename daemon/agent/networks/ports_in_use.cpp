@@ -9,7 +9,7 @@
 
 namespace skep::agent {
 
-boost::asio::awaitable<Result<bool>> PortsInUse::look(std::set<model::Port> published) {
+boost::asio::awaitable<Result<bool>> PortsInUse::scan(std::set<model::Port> published) {
   const auto listening = std::make_shared<std::set<model::Port>>();
   std::function<Status()> read = [listening, published]() -> Status {
     SKEP_TRY_ASSIGN(*listening, listening_ports(published));

@@ -17,11 +17,11 @@ namespace skep::agent {
 
 class PortsInUse {
  public:
-  static constexpr std::chrono::seconds kLookPeriod{1};
+  static constexpr std::chrono::seconds kScanPeriod{1};
   static constexpr std::chrono::seconds kKeptFor{10};
 
   // Looks for listeners on these ports. True if ports() has changed. Errors: internal.
-  boost::asio::awaitable<Result<bool>> look(std::set<model::Port> published);
+  boost::asio::awaitable<Result<bool>> scan(std::set<model::Port> published);
   // The reference is valid as long as this object.
   const std::set<model::Port>& ports() const { return ports_; }
 

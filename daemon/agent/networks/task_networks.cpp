@@ -38,7 +38,7 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
   all_known_ = !tasks.empty();
   for (const StoredTask& task : tasks) {
     if (task.endpoints.empty()) continue;
-    book(task.assigned, task.endpoints).attached = has_interfaces(task.status.state);
+    add_reservation(task.assigned, task.endpoints).attached = has_interfaces(task.status.state);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
   co_await bridge_.restore(std::move(known));
@@ -48,7 +48,7 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
 }
 
 // Before any task begins: a new one must not be given an address that is in use.
-asio::awaitable<void> TaskNetworks::take_stock(std::vector<AssignedTask> tasks) {
+asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tasks) {
   std::vector<std::string> kept;
   for (const AssignedTask& task : tasks) {
     const model::TaskId id = task.task.id;
@@ -87,10 +87,11 @@ TaskNetworks::Endpoints TaskNetworks::reserve(const AssignedTask& task) {
          .address = one.address.str(),
          .mac = mac_of(one.address.address)});
   }
-  return book(task, std::move(endpoints)).endpoints;
+  return add_reservation(task, std::move(endpoints)).endpoints;
 }
 
-TaskNetworks::Booking& TaskNetworks::book(const AssignedTask& task, Endpoints endpoints) {
+TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& task,
+                                                         Endpoints endpoints) {
   const model::TaskId id = task.task.id;
   dns::Client client{id.str(), namespace_path(id)};
   const auto stack = task.service_labels.find(endpoints::kStackLabel);
@@ -111,13 +112,13 @@ asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
 }
 
 // Tasks of different overlays must not meet on the bridge instead.
-drivers::JoinRequest TaskNetworks::bridge_join(const Booking& task) {
+drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
   return {.netns = task.client.netns, .isolated = task.endpoints.size() > 1};
 }
 
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
-  Booking& task = tasks_.at(id);
+  Reservation& task = tasks_.at(id);
   const drivers::JoinRequest join = bridge_join(task);
   SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
   SKEP_CO_TRY(co_await attach_overlays(task));
@@ -125,7 +126,7 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   co_return task.endpoints;
 }
 
-asio::awaitable<Status> TaskNetworks::attach_overlays(Booking& task) {
+asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
   if (task.endpoints.size() == 1) co_return Status();
   DataPlane& plane = cluster_.plane();
   SKEP_CO_TRY(co_await plane.prepare());
@@ -149,7 +150,7 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Booking& task) {
 asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   if (!knows(id)) co_return Status();
-  Booking& task = tasks_.at(id);
+  Reservation& task = tasks_.at(id);
   task.attached = false;
   if (!task.client.zones.empty()) cluster_.plane().resolver().detach(task.client.task);
   while (task.endpoints.size() > 1) {
@@ -199,19 +200,19 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
 }
 
 asio::awaitable<Status> TaskNetworks::attach_all_again() {
-  return each_attached([this](Booking& task) { return attach_overlays(task); });
+  return each_attached([this](Reservation& task) { return attach_overlays(task); });
 }
 
 asio::awaitable<Status> TaskNetworks::repair_bridge() {
   SKEP_CO_TRY(co_await bridge_.repair());
-  Step join = [this](Booking& task) {
+  Step join = [this](Reservation& task) {
     return bridge_.rejoin(task.endpoints.front(), bridge_join(task));
   };
   co_return co_await each_attached(std::move(join));
 }
 
 asio::awaitable<Status> TaskNetworks::rejoin(std::set<std::string> overlays) {
-  return each_attached([this, overlays](Booking& task) -> asio::awaitable<Status> {
+  return each_attached([this, overlays](Reservation& task) -> asio::awaitable<Status> {
     for (const std::string& zone : task.client.zones) {
       if (overlays.contains(zone)) co_return co_await attach_overlays(task);
     }

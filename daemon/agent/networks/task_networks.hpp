@@ -30,10 +30,10 @@ class TaskNetworks final : public Networks {
                NetworkDrivers drivers, async::CoroutineGroup& background);
 
   // Restores the drivers with the tasks of agent.db. Without any, the database may have been lost,
-  // and nothing is removed before take_stock(). Errors: the database's.
+  // and nothing is removed before adopt_existing(). Errors: the database's.
   boost::asio::awaitable<Status> start(const std::vector<StoredTask>& tasks);
   // After a start without tasks: takes over what exists of these, and has all else removed.
-  boost::asio::awaitable<void> take_stock(std::vector<AssignedTask> tasks);
+  boost::asio::awaitable<void> adopt_existing(std::vector<AssignedTask> tasks);
   void take(const NetworkNews& news);
   // Removes the namespaces and bridge endpoints that belong to no task.
   boost::asio::awaitable<void> sweep();
@@ -77,20 +77,20 @@ class TaskNetworks final : public Networks {
   ClusterNetworks& cluster() { return cluster_; }
 
  private:
-  struct Booking {
+  struct Reservation {
     Endpoints endpoints;
     dns::Client client;
     bool attached = false;  // all interfaces were put in, by this skepd or an earlier one
   };
 
-  Booking& book(const AssignedTask& task, Endpoints endpoints);
-  boost::asio::awaitable<Status> attach_overlays(Booking& task);
+  Reservation& add_reservation(const AssignedTask& task, Endpoints endpoints);
+  boost::asio::awaitable<Status> attach_overlays(Reservation& task);
   boost::asio::awaitable<Status> detach_overlay(StoredEndpoint endpoint, std::string netns);
   boost::asio::awaitable<void> keep_attached();
   boost::asio::awaitable<Status> attach_all_again();
-  using Step = std::function<boost::asio::awaitable<Status>(Booking&)>;
+  using Step = std::function<boost::asio::awaitable<Status>(Reservation&)>;
   boost::asio::awaitable<Status> each_attached(Step step);
-  static drivers::JoinRequest bridge_join(const Booking& task);
+  static drivers::JoinRequest bridge_join(const Reservation& task);
   LocalNetwork::KnownEndpoints bridge_endpoints() const;
   LocalNetwork::KnownEndpoints overlay_endpoints() const;
   void driver_started();
@@ -100,7 +100,7 @@ class TaskNetworks final : public Networks {
   NetworkNamespaces namespaces_;
   LocalNetwork bridge_;
   ClusterNetworks cluster_;
-  std::map<model::TaskId, Booking> tasks_;
+  std::map<model::TaskId, Reservation> tasks_;
   async::NameLocks locks_;  // by task: one change at a time
   bool all_known_ = false;  // tasks_ has every task that has something here
   bool attach_again_ = true;

@@ -36,17 +36,17 @@ constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted 
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
 constexpr milliseconds kAwayDeadline{2'000};  // without a majority it is never written
 constexpr milliseconds kStatusDeadline{10'000};
-constexpr milliseconds kReopenPause{100};  // before asking for the full state again
-constexpr milliseconds kStood{2'000};      // a session this long was a good one
+constexpr milliseconds kReopenPause{100};      // before asking for the full state again
+constexpr milliseconds kStableSession{2'000};  // a session this long was a good one
 // A manager that has not answered a beat by the time of the next but one is given up. It may be
 // dead and another one lead by now, which grants one lease: what is left of it must do for finding
 // that one.
 constexpr milliseconds kBeatDeadlineMin{1'000};
 constexpr uint32_t kBeatMinMs = 50;
 constexpr uint32_t kBeatMaxMs = 60'000;
-constexpr std::chrono::seconds kClockLook{30};  // a wall clock may be set meanwhile
+constexpr std::chrono::seconds kClockCheckPeriod{30};  // a wall clock may be set meanwhile
 // After a renewal that did not bring what was wanted: the managers' rows may be on their way.
-constexpr std::chrono::seconds kWantedAgain{10};
+constexpr std::chrono::seconds kRenewalRetryDelay{10};
 constexpr size_t kBatchMax = 2'000;  // reports; some hundred bytes each, well under 4 MiB
 
 std::string hours_text(model::Nanoseconds time) {
@@ -134,7 +134,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   Error explain(Error reason) const;
   Status take_session_item(const LinkPtr& link, const std::string& payload);
   Status check_generation(const LinkPtr& link, raft::Generation generation);
-  Status go_elsewhere(const LinkPtr& link, const rpc::SessionItem& item);
+  Status follow_redirect(const LinkPtr& link, const rpc::SessionItem& item);
   Status take_managers(const rpc::SessionItem& item);
   void stand(const LinkPtr& link);
   template <class Coroutine>
@@ -164,9 +164,9 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   size_t next_manager = 0;
   bool started = false;
   bool stopped = false;
-  bool hurry = false;           // the next dial is not to wait
-  bool sent_elsewhere = false;  // by the last manager, to the one that is dialled next
-  bool refused = false;         // on_refused was called and no session has stood since
+  bool hurry = false;       // the next dial is not to wait
+  bool redirected = false;  // by the last manager, to the one that is dialled next
+  bool refused = false;     // on_refused was called and no session has stood since
 };
 
 asio::awaitable<void> AgentSession::State::run() {
@@ -201,7 +201,7 @@ asio::awaitable<void> AgentSession::State::run() {
       refused = true;
       if (events.on_refused) events.on_refused(reason);
     }
-    co_await wait_before_next(stood && Clock::now() - began > kStood);
+    co_await wait_before_next(stood && Clock::now() - began > kStableSession);
   }
   current.reset();
 }
@@ -213,7 +213,7 @@ asio::awaitable<void> AgentSession::State::wait_before_next(bool good) {
   const milliseconds time(draw(random));
   pause = std::min(pause * 2, options.pause_max);
   co_await pause_wake.changed_within(time);
-  sent_elsewhere = false;
+  redirected = false;
 }
 
 asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
@@ -261,7 +261,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   rpc::SessionItem item;
   if (!item.ParseFromString(payload)) return fail(ErrorKind::invalid, "a bad session message");
   SKEP_TRY(check_generation(link, {item.generation()}));
-  if (item.elsewhere()) return go_elsewhere(link, item);
+  if (item.elsewhere()) return follow_redirect(link, item);
   if (link->session.empty() && item.session().empty()) {
     return fail(ErrorKind::invalid, "the session's first message has no session");
   }
@@ -323,7 +323,7 @@ void AgentSession::State::compare_with_wanted(milliseconds delay) {
   if (wanted_role && *wanted_role != mine.identity.role) {
     renewal.want(*wanted_role == model::NodeRole::manager ? "this node is to be a manager"
                                                           : "this node is to be a worker",
-                 options.clock() + std::min(delay, milliseconds(kWantedAgain)));
+                 options.clock() + std::min(delay, milliseconds(kRenewalRetryDelay)));
   } else if (wanted_issuer && *wanted_issuer != mine.issuer) {
     renewal.want("the cluster changes its root", options.clock() + delay);
   }
@@ -333,7 +333,8 @@ asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
   while (link->open()) {
     const model::Nanoseconds left = renewal.due() - options.clock();
     if (left.count() > 0) {
-      co_await link->renewal_wake.changed_within(std::min<model::Nanoseconds>(left, kClockLook));
+      co_await link->renewal_wake.changed_within(
+          std::min<model::Nanoseconds>(left, kClockCheckPeriod));
       continue;
     }
     const std::string why = renewal.why();
@@ -375,7 +376,7 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
   const transport::NodeCredentials& mine = options.credentials;
   if (mine.certificate_pem != before.certificate_pem) {
     renewal = identity::Renewal(mine.life, mine.draw);
-    compare_with_wanted(kWantedAgain);
+    compare_with_wanted(kRenewalRetryDelay);
   }
   if (mine.identity.role != before.identity.role) {
     reconnect("this node's role has changed");
@@ -394,14 +395,14 @@ Error AgentSession::State::explain(Error reason) const {
 
 // The first of the managers is the one to go to, and at once; with none named there is no leader
 // yet, and the pause is what is needed.
-Status AgentSession::State::go_elsewhere(const LinkPtr& link, const rpc::SessionItem& item) {
+Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::SessionItem& item) {
   SKEP_TRY(take_managers(item));
   const Error why{ErrorKind::unavailable, "the manager at " + link->address + " does not lead"};
   if (!item.managers().empty()) {
     next_manager = 0;
     // Two managers that each take the other for the leader must not be asked without a pause.
-    hurry = !sent_elsewhere;
-    sent_elsewhere = true;
+    hurry = !redirected;
+    redirected = true;
   }
   link->close(why);
   return {};
@@ -426,7 +427,7 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
 void AgentSession::State::stand(const LinkPtr& link) {
   link->first.cancel();
   refused = false;
-  sent_elsewhere = false;
+  redirected = false;
   log("session with the manager at " + link->address + " stands");
   spawn([this](LinkPtr l) { return assignments(std::move(l)); }, link);
   spawn([this](LinkPtr l) { return beats(std::move(l)); }, link);

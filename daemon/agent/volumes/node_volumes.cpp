@@ -142,7 +142,7 @@ asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
   co_return fail(ErrorKind::unavailable, not_ready + absent->second);
 }
 
-asio::awaitable<Status> NodeVolumes::all_told() {
+asio::awaitable<Status> NodeVolumes::await_inventories() {
   const auto limit = std::chrono::steady_clock::now() + kReadyWait;
   for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
     Driver* const driver = drivers_[i].get();
@@ -162,7 +162,7 @@ asio::awaitable<Status> NodeVolumes::all_told() {
 
 // --- making and removing
 
-asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeWish wish) {
+asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
   if (wish.name.empty()) {
     SKEP_CO_TRY_ASSIGN(wish.name, random_hex_id());
     wish.labels[kAnonymousVolumeLabel] = "";
@@ -180,10 +180,10 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeWish wish) {
 asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string name,
                                                                   std::string wanted) {
   while (true) {
-    if (wanted.empty() && !rows_.contains(name)) SKEP_CO_TRY(co_await all_told());
+    if (wanted.empty() && !rows_.contains(name)) SKEP_CO_TRY(co_await await_inventories());
     auto at = rows_.find(name);
-    const bool whose_it_is = wanted.empty() && at != rows_.end();
-    SKEP_CO_TRY_ASSIGN(Driver * chosen, driver(whose_it_is ? at->second.driver : wanted));
+    const bool use_stored_driver = wanted.empty() && at != rows_.end();
+    SKEP_CO_TRY_ASSIGN(Driver * chosen, driver(use_stored_driver ? at->second.driver : wanted));
     SKEP_CO_TRY(co_await ready(*chosen, name));
     at = rows_.find(name);
     // Another driver may have told meanwhile that the volume is its.
@@ -193,7 +193,7 @@ asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string na
   }
 }
 
-asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeWish wish, std::string owner) {
+asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::string owner) {
   SKEP_CO_TRY(model::validate_volume_name(wish.name));
   const std::string name = wish.name;
   SKEP_CO_TRY_ASSIGN(Driver * chosen, co_await choose(name, wish.driver));
@@ -272,13 +272,13 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
   const Status back = co_await ready(**owner, name);
   if (!back) co_return fail(back.error().within("remove " + name));
   SKEP_CO_TRY(in_use());
-  const Status gone = co_await unmake(name, **owner, force);
+  const Status gone = co_await destroy(name, **owner, force);
   if (!gone) co_return fail(gone.error().within("remove " + name));
   co_await to_disk();
   co_return Status();
 }
 
-asio::awaitable<Status> NodeVolumes::unmake(std::string name, Driver& driver, bool force) {
+asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, bool force) {
   if (!rows_.contains(name)) co_return Status();  // its making failed while it was restored
   StoredVolume row = rows_.at(name);
   const VolumeStage before = row.stage;
@@ -325,7 +325,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
                                                               model::Mount mount) {
   const std::string name = name_of(container, mount);
   const bool anonymous = mount.source.empty();
-  VolumeWish wish;
+  VolumeSpec wish;
   wish.name = name;
   if (mount.volume) {
     wish.labels = mount.volume->labels;
@@ -387,13 +387,13 @@ asio::awaitable<Status> NodeVolumes::release(std::string container) {
   Status released;
   for (const std::string& name : names) {
     const async::NameLocks::Held lock = co_await locks_.hold(name);
-    Status left = co_await let_go(name, container);
+    Status left = co_await release_hold(name, container);
     if (!left && released) released = std::move(left);
   }
   co_return released;
 }
 
-asio::awaitable<Status> NodeVolumes::let_go(std::string name, std::string container) {
+asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string container) {
   if (!rows_.contains(name)) co_return Status();
   const Result<Driver*> owner = driver(rows_.at(name).driver);
   if (!owner) {
@@ -424,7 +424,7 @@ asio::awaitable<Status> NodeVolumes::let_go(std::string name, std::string contai
   }
   if (row.owner != container || !row.holders.empty()) co_return Status();
   SKEP_CO_TRY(co_await ready(**owner, name));  // its process may have been started anew meanwhile
-  co_return co_await unmake(name, **owner, /*force=*/false);
+  co_return co_await destroy(name, **owner, /*force=*/false);
 }
 
 std::string NodeVolumes::ignored_options(const std::vector<model::Mount>& mounts) const {

@@ -78,13 +78,13 @@ class NodeVolumes final : public Volumes {
   void add_driver(NamedVolumeDriver driver);
   // Whether a driver has not told yet, since agent.db began, what it has: then nobody knows who
   // holds that, except the containers themselves.
-  bool something_unknown() const;
+  bool inventory_incomplete() const;
   // begin_restore() has to wait; those who want a volume are told why.
-  void hold_up(const std::string& why);
+  void set_wait_reason(const std::string& why);
 
   std::vector<Volume> list() const override;
   Result<Volume> find(std::string_view name) const override;
-  boost::asio::awaitable<Result<Volume>> create(VolumeWish wish) override;
+  boost::asio::awaitable<Result<Volume>> create(VolumeSpec wish) override;
   boost::asio::awaitable<Status> remove(std::string name, bool force) override;
   boost::asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override;
@@ -125,10 +125,11 @@ class NodeVolumes final : public Volumes {
         : named(std::move(which)), withheld(std::make_shared<Withheld>(loop)), changed(loop) {}
     NamedVolumeDriver named;
     std::string scope = "local";
-    bool told = false;              // once, since agent.db began: which volumes it has
-    bool ready = false;             // has had its volumes back
-    std::string trouble;            // why it isn't ready
-    std::set<std::string> strange;  // names it has and no row tells of: nobody may clear them away
+    bool told = false;    // once, since agent.db began: which volumes it has
+    bool ready = false;   // has had its volumes back
+    std::string trouble;  // why it isn't ready
+    std::set<std::string>
+        untracked;  // names it has and no row tells of: nobody may clear them away
     std::shared_ptr<Withheld> withheld;
     bool outdated = false;  // holders came or went while it was told of them
     async::Signal changed;
@@ -143,13 +144,13 @@ class NodeVolumes final : public Volumes {
   // volume is one that it could not take back yet.
   boost::asio::awaitable<Status> ready(Driver& driver, std::string name);
   // Waits a while until every driver has told once what it has. Errors: unavailable.
-  boost::asio::awaitable<Status> all_told();
+  boost::asio::awaitable<Status> await_inventories();
 
   boost::asio::awaitable<void> restore(Driver& driver);
   boost::asio::awaitable<Status> restore_first(Driver& driver);
   boost::asio::awaitable<Status> restore_again(Driver& driver);
-  boost::asio::awaitable<Status> take_up(Driver& driver);
-  Status take_up_one(Driver& driver, drivers::KnownVolume known);
+  boost::asio::awaitable<Status> adopt(Driver& driver);
+  Status adopt_one(Driver& driver, drivers::KnownVolume known);
   drivers::RestorePlan plan(const Driver& driver) const;
   VolumeHolders holders_at(const Driver& driver) const;
 
@@ -157,10 +158,10 @@ class NodeVolumes final : public Volumes {
   // The driver that is meant, ready: `wanted`, else whose the volume is, else the default one.
   boost::asio::awaitable<Result<Driver*>> choose(std::string name, std::string wanted);
   // The row, made; `owner` as in StoredVolume.
-  boost::asio::awaitable<Result<StoredVolume>> ensure(VolumeWish wish, std::string owner);
+  boost::asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
   boost::asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
-  boost::asio::awaitable<Status> unmake(std::string name, Driver& driver, bool force);
-  boost::asio::awaitable<Status> let_go(std::string name, std::string container);
+  boost::asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
+  boost::asio::awaitable<Status> release_hold(std::string name, std::string container);
   boost::asio::awaitable<Status> settle_one(std::string name);
   // The row as it is from now on, unless it can't be written: then nothing has changed.
   Status keep(StoredVolume row);

@@ -44,12 +44,12 @@ void NodeVolumes::add_driver(NamedVolumeDriver driver) {
   if (restore_begun_) background_.start(restore(*drivers_.back()));
 }
 
-bool NodeVolumes::something_unknown() const {
+bool NodeVolumes::inventory_incomplete() const {
   return std::any_of(drivers_.begin(), drivers_.end(),
                      [](const auto& driver) { return !driver->told; });
 }
 
-void NodeVolumes::hold_up(const std::string& why) {
+void NodeVolumes::set_wait_reason(const std::string& why) {
   for (const auto& driver : drivers_) {
     driver->trouble = why;
     driver->changed.notify();
@@ -90,7 +90,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
 
 asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
   SKEP_CO_TRY_ASSIGN(driver.scope, co_await driver.named.driver->scope());
-  SKEP_CO_TRY(co_await take_up(driver));
+  SKEP_CO_TRY(co_await adopt(driver));
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   co_return co_await driver.named.driver->restore_from(std::move(source));
 }
@@ -120,13 +120,13 @@ VolumeHolders NodeVolumes::holders_at(const Driver& driver) const {
 }
 
 // A row for each volume of the driver that has none.
-asio::awaitable<Status> NodeVolumes::take_up(Driver& driver) {
+asio::awaitable<Status> NodeVolumes::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
     SKEP_CO_TRY_ASSIGN(drivers::VolumePage page,
                        co_await driver.named.driver->list(kPageVolumes, token));
     for (drivers::KnownVolume& known : page.volumes) {
-      SKEP_CO_TRY(take_up_one(driver, std::move(known)));
+      SKEP_CO_TRY(adopt_one(driver, std::move(known)));
     }
     token = page.next == token ? "" : page.next;
     if (!token.empty()) continue;
@@ -139,7 +139,7 @@ asio::awaitable<Status> NodeVolumes::take_up(Driver& driver) {
   co_return fail(ErrorKind::internal, "the list of its volumes does not end");
 }
 
-Status NodeVolumes::take_up_one(Driver& driver, drivers::KnownVolume known) {
+Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
   const auto at = rows_.find(known.volume);
   if (at != rows_.end() && at->second.driver == driver.named.name) return {};
   if (at != rows_.end() || !model::validate_volume_name(known.volume)) {
@@ -147,7 +147,7 @@ Status NodeVolumes::take_up_one(Driver& driver, drivers::KnownVolume known) {
         "agent", "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
                      (at == rows_.end() ? "no volume is called so"
                                         : "driver " + at->second.driver + " has one of this name"));
-    driver.strange.insert(known.volume);
+    driver.untracked.insert(known.volume);
     return {};
   }
   base::log_info("agent",
@@ -168,7 +168,7 @@ Status NodeVolumes::take_up_one(Driver& driver, drivers::KnownVolume known) {
 
 drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
   drivers::RestorePlan plan;
-  std::vector<std::string> ids(driver.strange.begin(), driver.strange.end());
+  std::vector<std::string> ids(driver.untracked.begin(), driver.untracked.end());
   for (const auto& [name, row] : rows_) {
     if (row.driver != driver.named.name) continue;
     ids.push_back(name);
@@ -220,7 +220,7 @@ asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
   SKEP_CO_TRY_ASSIGN(Driver * owner, driver(at->second.driver));
   if (!owner->ready) co_return Status();  // its own restore comes back to this
   if (stage == VolumeStage::intended) co_return co_await make(name, *owner, Attempt::repeated);
-  co_return co_await unmake(name, *owner, /*force=*/false);
+  co_return co_await destroy(name, *owner, /*force=*/false);
 }
 
 asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
@@ -245,7 +245,7 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     // can't become its holder.
     for (const std::string& container : gone_from(at->second, existing())) {
       base::log_info("agent", "container " + container + " is gone and lets go of volume " + name);
-      const Status left = co_await let_go(name, container);
+      const Status left = co_await release_hold(name, container);
       if (!left) base::log_warning("agent", left.error().message);
     }
   }

@@ -34,7 +34,7 @@ struct Volume {
   std::set<std::string> holders;  // ids of the containers that have it
 };
 
-struct VolumeWish {
+struct VolumeSpec {
   std::string name;    // empty: one is made up, and the volume is labelled as anonymous
   std::string driver;  // as the user named it; empty: local, or whose the volume is already
   std::map<std::string, std::string> options;
@@ -52,7 +52,7 @@ class Volumes {
   virtual Result<Volume> find(std::string_view name) const = 0;
 
   // The one there is when its driver is the same, whatever its options: as Docker has it.
-  virtual boost::asio::awaitable<Result<Volume>> create(VolumeWish wish) = 0;
+  virtual boost::asio::awaitable<Result<Volume>> create(VolumeSpec wish) = 0;
   // The data are gone afterwards. `force`: also when they can't be reached, or when the driver
   // isn't there any more; never while a container has it. An unknown one is success with it.
   virtual boost::asio::awaitable<Status> remove(std::string name, bool force) = 0;

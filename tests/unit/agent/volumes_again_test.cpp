@@ -131,7 +131,7 @@ TEST_CASE("a driver that tells of a volume while another is waited for gets it")
   world.start_agent();
   std::optional<Result<Volume>> made;
   const auto ask = [&]() -> boost::asio::awaitable<void> {
-    VolumeWish wish;
+    VolumeSpec wish;
     wish.name = "data";
     made.emplace(co_await volumes(world).create(std::move(wish)));
   };

@@ -12,7 +12,7 @@ using model::TaskState;
 
 // Begins it, and leaves it hanging in its driver.
 void begin_create(World& world, const std::string& name) {
-  VolumeWish wish;
+  VolumeSpec wish;
   wish.name = name;
   boost::asio::co_spawn(world.loop, volumes(world).create(std::move(wish)), boost::asio::detached);
 }

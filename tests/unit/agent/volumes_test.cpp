@@ -129,7 +129,7 @@ TEST_CASE("two that want the same volume at once get one") {
   world.start_agent();
   int made = 0;
   const auto ask = [&](std::string name) -> boost::asio::awaitable<void> {
-    VolumeWish wish;
+    VolumeSpec wish;
     wish.name = std::move(name);
     const Result<Volume> volume = co_await volumes(world).create(std::move(wish));
     if (volume) ++made;

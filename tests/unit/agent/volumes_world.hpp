@@ -17,7 +17,7 @@ inline Volumes& volumes(World& world) {
   return world.agent->resources().volumes;
 }
 
-inline Result<Volume> create(World& world, VolumeWish wish) {
+inline Result<Volume> create(World& world, VolumeSpec wish) {
   return world.run(volumes(world).create(std::move(wish)));
 }
 

@@ -141,7 +141,7 @@ class FakeContainers final : public agent::Containers {
   asio::awaitable<Status> exec_resize(std::string, uint16_t, uint16_t) override {
     co_return fail(not_here());
   }
-  std::string runtime_trouble() const override { return ""; }
+  std::string runtime_problem() const override { return ""; }
   std::string runtime_version() const override { return ""; }
 
  private:
@@ -237,7 +237,7 @@ Result<agent::Volume> FakeVolumes::find(std::string_view name) const {
   return fail(ErrorKind::not_found, "get " + std::string(name) + ": no such volume");
 }
 
-asio::awaitable<Result<agent::Volume>> FakeVolumes::create(agent::VolumeWish wish) {
+asio::awaitable<Result<agent::Volume>> FakeVolumes::create(agent::VolumeSpec wish) {
   calls.push_back("create " + wish.name);
   wishes.push_back(wish);
   if (const auto refusal = refusals.find(calls.back()); refusal != refusals.end()) {

@@ -25,7 +25,7 @@ class FakeVolumes final : public agent::Volumes {
  public:
   std::vector<agent::Volume> list() const override;
   Result<agent::Volume> find(std::string_view name) const override;
-  asio::awaitable<Result<agent::Volume>> create(agent::VolumeWish wish) override;
+  asio::awaitable<Result<agent::Volume>> create(agent::VolumeSpec wish) override;
   asio::awaitable<Status> remove(std::string name, bool force) override;
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override { return {"local"}; }
@@ -41,7 +41,7 @@ class FakeVolumes final : public agent::Volumes {
   std::map<std::string, int64_t> bytes;   // what usage answers; 0 for what isn't here
   std::map<std::string, Error> refusals;  // of a call ("remove data"), which does nothing then
   std::vector<std::string> calls;         // "remove data", "remove data by force"
-  std::vector<agent::VolumeWish> wishes;  // that create got
+  std::vector<agent::VolumeSpec> wishes;  // that create got
 };
 
 // What the node knows of its cluster. Writes are noted and leave the store as it is.

@@ -38,7 +38,7 @@ TEST_CASE("a volume that is asked for is made as asked, and shown") {
                                   R"("Labels":{"tier":"gold"}})");
   CHECK(made.status == 201);
   REQUIRE(world.volumes.wishes.size() == 1);
-  const agent::VolumeWish& wish = world.volumes.wishes.front();
+  const agent::VolumeSpec& wish = world.volumes.wishes.front();
   CHECK(wish.name == "data");
   CHECK(wish.driver == "nfs");
   CHECK(wish.options.at("k") == "v");

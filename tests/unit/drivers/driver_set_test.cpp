@@ -348,7 +348,7 @@ TEST_CASE_METHOD(Fixture, "a driver that comes up late serves, and its calls hav
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
-  options.start_patience = std::chrono::milliseconds(100);
+  options.start_timeout = std::chrono::milliseconds(100);
   load({apart("late", "fake-keeper", keeper_config("configure", "linger", there))}, options);
   REQUIRE(set->states()[0].run.state == RunState::restarting);
   const skep::host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
@@ -373,7 +373,7 @@ TEST_CASE_METHOD(Fixture, "a refusal that comes late is a loss, told with its se
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
-  options.start_patience = std::chrono::milliseconds(100);
+  options.start_timeout = std::chrono::milliseconds(100);
   load({apart("late", "fake-keeper", keeper_config("configure", "linger", there, R"(,"size":99)"))},
        options);
   REQUIRE_FALSE(set->states()[0].refused.has_value());
@@ -386,7 +386,7 @@ TEST_CASE_METHOD(Fixture, "what needs a runtime or a network waits for it, howev
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
-  options.start_patience = std::chrono::milliseconds(1);
+  options.start_timeout = std::chrono::milliseconds(1);
   bool loaded = false;
   asio::co_spawn(loop,
                  DriverSet::load({apart("runtime", "fake-slow-runtime",

@@ -11,7 +11,7 @@ namespace {
 
 struct Clock {
   RestartPolicy policy;
-  RestartPolicy::Moment now{};
+  RestartPolicy::TimePoint now{};
 
   // The wait after a life of this length, which passes as well.
   RestartPolicy::Milliseconds lost_after(RestartPolicy::Milliseconds lived) {
@@ -37,7 +37,7 @@ TEST_CASE("after a good life nothing is held against it") {
   Clock clock;
   clock.lost_after(1ms);
   CHECK(clock.lost_after(1ms) == 250ms);
-  CHECK(clock.lost_after(RestartPolicy::good_life) == 0ms);
+  CHECK(clock.lost_after(RestartPolicy::kStableUptime) == 0ms);
 }
 
 TEST_CASE("the wait has an upper bound") {
@@ -82,7 +82,7 @@ TEST_CASE("a start on trial that lives well closes the breaker for good") {
   Clock clock;
   for (int i = 0; i < 5; ++i) clock.lost_after(1ms);
   clock.policy.served();
-  CHECK(clock.lost_after(RestartPolicy::good_life) == 0ms);
+  CHECK(clock.lost_after(RestartPolicy::kStableUptime) == 0ms);
   CHECK(clock.policy.losses(clock.now) == 1);
   CHECK(clock.lost_after(1ms) == 250ms);
 }

@@ -15,16 +15,16 @@
 namespace skep::drivers {
 
 // A copy is the same group.
-class Together {
+class WaitGroup {
  public:
-  using Moment = std::chrono::steady_clock::time_point;
+  using TimePoint = std::chrono::steady_clock::time_point;
 
-  explicit Together(const boost::asio::any_io_executor& loop);
+  explicit WaitGroup(const boost::asio::any_io_executor& loop);
 
   // Begins `work` at once, or with the loop's next turn. On the loop, as all of this.
   void start(boost::asio::awaitable<void> work);
   // Until all have ended, or `until` has come.
-  boost::asio::awaitable<void> end(std::optional<Moment> until = {});
+  boost::asio::awaitable<void> end(std::optional<TimePoint> until = {});
 
  private:
   struct State;

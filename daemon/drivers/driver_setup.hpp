@@ -12,7 +12,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/volumes/path_looks.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 #include "tests/unit/agent/silent_folder.hpp"
 
 namespace skep::agent::test {
@@ -24,7 +24,7 @@ namespace {
 
 namespace fs = std::filesystem;
 constexpr std::chrono::milliseconds kShort{500};
-constexpr int kAll = PathLooks::kLooksMax;
+constexpr int kAll = PathProbes::kProbesMax;
 
 // The processes of this one that look at something, ended ones among them.
 std::set<std::string> looking_processes() {
@@ -47,7 +47,7 @@ std::set<std::string> looking_processes() {
 class Looking {
  public:
   explicit Looking(std::chrono::milliseconds limit = std::chrono::seconds(8))
-      : paths(std::make_unique<PathLooks>(loop.get_executor(), limit)) {
+      : paths(std::make_unique<PathProbes>(loop.get_executor(), limit)) {
     std::string pattern = (fs::temp_directory_path() / "skep-looks-XXXXXX").string();
     REQUIRE(mkdtemp(pattern.data()) != nullptr);
     folder = pattern;
@@ -82,7 +82,7 @@ class Looking {
   }
 
   boost::asio::io_context loop{1};
-  std::unique_ptr<PathLooks> paths;
+  std::unique_ptr<PathProbes> paths;
   std::vector<Result<bool>> answers;
   std::string folder;
 };
@@ -143,8 +143,8 @@ TEST_CASE("paths that hang use up the looks there are, and others are told so un
     world.ask(world.folder + "/silent/" + std::to_string(index));
     REQUIRE(world.until([&] { return silent.take() == index + 1; }));
   }
-  REQUIRE(world.until([&] { return world.answers.size() == PathLooks::kLooksMax; }));
-  CHECK(looking_processes().size() == PathLooks::kLooksMax);
+  REQUIRE(world.until([&] { return world.answers.size() == PathProbes::kProbesMax; }));
+  CHECK(looking_processes().size() == PathProbes::kProbesMax);
   CHECK(
       world.exists(world.folder).error() ==
       Error{ErrorKind::unavailable, "it can't be looked at, because 16 other paths do not answer"});

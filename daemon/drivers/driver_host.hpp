@@ -1,7 +1,7 @@
 // Where a driver's code runs, behind one face: in this process (in_process.hpp) or in one of its
 // own (supervisor.hpp).
 //
-// A body gets calls that are in the CallTable already, and sees to it that each of them ends there.
+// A host gets calls that are in the CallTable already, and sees to it that each of them ends there.
 // All calls: on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -50,7 +50,7 @@ struct DriverFacts {
   uint32_t flags = 0;          // SKEP_PLUGIN_*
 };
 
-class Body : public Callee {
+class DriverHost : public Callee {
  public:
   // Whether the driver has the operation. Before its library was mapped once: whether its note
   // names the interface.
@@ -61,8 +61,8 @@ class Body : public Callee {
   virtual RunReport report() const = 0;
   virtual void set_log_level(int32_t level) = 0;
 
-  // Until the first start has an outcome, or `until` has come; see Plugin::came_up().
-  virtual boost::asio::awaitable<Status> came_up(
+  // Until the first start has an outcome, or `until` has come; see Plugin::await_first_start().
+  virtual boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) = 0;
   // Registers who knows the driver's objects, and restores them now. Errors: what kept the phase
   // from being ended; the objects' own errors go to the plan's `told`.

@@ -1,6 +1,6 @@
 // clone3, a descriptor of the process, and its exit code, which is the errno of statx(2).
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/volumes/path_looks.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 
 #include <fcntl.h>
 #include <linux/sched.h>
@@ -32,7 +32,7 @@ namespace {
 // In the process that looks: a copy of one that has threads, so locks may be held for ever and
 // nothing but system calls may be used, without what the C library or a sanitizer does around them.
 // It lets go of all descriptors, so that no socket and no lock of the daemon lives on in it.
-[[noreturn]] void look_and_end(const char* path) {
+[[noreturn]] void probe_and_exit(const char* path) {
   syscall(SYS_close_range, 0U, ~0U, 0U);
   syscall(SYS_prctl, PR_SET_NAME, "skepd-look", 0L, 0L, 0L);
   syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0L, 0L, 0L);
@@ -50,7 +50,7 @@ int start_process(const char* path) {
   plan.pidfd = reinterpret_cast<uint64_t>(&descriptor);
   plan.exit_signal = SIGCHLD;
   const long pid = syscall(SYS_clone3, &plan, sizeof plan);
-  if (pid == 0) look_and_end(path);
+  if (pid == 0) probe_and_exit(path);
   return pid < 0 ? -1 : descriptor;
 }
 
@@ -59,7 +59,7 @@ void end_process(int descriptor) {
   host::reap_later(descriptor);
 }
 
-Error not_now(std::string why) {
+Error unavailable_error(std::string why) {
   return Error{ErrorKind::unavailable, std::move(why)};
 }
 
@@ -75,7 +75,7 @@ Result<bool> answer_of(int number) {
     case ENAMETOOLONG:
       return fail(ErrorKind::invalid, std::strerror(number));
     default:  // the disk's or the server's trouble, which may pass
-      return fail(not_now(std::strerror(number)));
+      return fail(unavailable_error(std::strerror(number)));
   }
 }
 
@@ -83,86 +83,88 @@ Result<bool> answer_of_process(int descriptor) {
   siginfo_t end{};
   const bool ended = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
   if (ended && end.si_code == CLD_EXITED) return answer_of(end.si_status);
-  return fail(not_now("the process that looked at it was killed"));
+  return fail(unavailable_error("the process that looked at it was killed"));
 }
 
 }  // namespace
 
 // One process that looks. It stays in the table until it has ended.
-struct PathLooks::Look {
-  explicit Look(const asio::any_io_executor& loop) : process(loop), ended(loop) {}
+struct PathProbes::Probe {
+  explicit Probe(const asio::any_io_executor& loop) : process(loop), ended(loop) {}
 
   asio::posix::stream_descriptor process;
   std::optional<Result<bool>> answer;
   async::Signal ended;
 };
 
-struct PathLooks::State {
+struct PathProbes::State {
   explicit State(asio::any_io_executor on) : loop(std::move(on)), freed(loop) {}
 
   asio::any_io_executor loop;
-  std::map<std::string, std::shared_ptr<Look>> under_way;  // by path
+  std::map<std::string, std::shared_ptr<Probe>> running;  // by path
   async::Signal freed;
 };
 
-PathLooks::PathLooks(asio::any_io_executor loop, std::chrono::milliseconds limit)
+PathProbes::PathProbes(asio::any_io_executor loop, std::chrono::milliseconds limit)
     : limit_(limit), state_(std::make_shared<State>(std::move(loop))) {}
 
-PathLooks::~PathLooks() {
+PathProbes::~PathProbes() {
   // What waits for their end is told "aborted" by the release, and doesn't touch the table.
-  for (const auto& [path, look] : state_->under_way) end_process(look->process.release());
-  state_->under_way.clear();
+  for (const auto& [path, probe] : state_->running) end_process(probe->process.release());
+  state_->running.clear();
 }
 
-Result<std::shared_ptr<PathLooks::Look>> PathLooks::begin(const std::string& path) {
+Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& path) {
   const int descriptor = start_process(path.c_str());
   if (descriptor < 0) {
-    return fail(not_now("can't start to look at it: " + std::string(std::strerror(errno))));
+    return fail(
+        unavailable_error("can't start to look at it: " + std::string(std::strerror(errno))));
   }
-  auto look = std::make_shared<Look>(state_->loop);
+  auto probe = std::make_shared<Probe>(state_->loop);
   boost::system::error_code refused;
-  look->process.assign(descriptor, refused);
+  probe->process.assign(descriptor, refused);
   if (refused) {
     end_process(descriptor);
-    return fail(not_now("can't wait for a look at it: " + refused.message()));
+    return fail(unavailable_error("can't wait for a look at it: " + refused.message()));
   }
-  state_->under_way[path] = look;
-  look->process.async_wait(asio::posix::stream_descriptor::wait_read,
-                           [state = state_, look, path](const boost::system::error_code& aborted) {
-                             if (aborted) return;
-                             look->answer = answer_of_process(look->process.native_handle());
-                             state->under_way.erase(path);
-                             look->ended.notify();
-                             state->freed.notify();
-                           });
-  return look;
+  state_->running[path] = probe;
+  probe->process.async_wait(
+      asio::posix::stream_descriptor::wait_read,
+      [state = state_, probe, path](const boost::system::error_code& aborted) {
+        if (aborted) return;
+        probe->answer = answer_of_process(probe->process.native_handle());
+        state->running.erase(path);
+        probe->ended.notify();
+        state->freed.notify();
+      });
+  return probe;
 }
 
-asio::awaitable<Result<bool>> PathLooks::exists(std::string path) {
+asio::awaitable<Result<bool>> PathProbes::exists(std::string path) {
   const auto limit = std::chrono::steady_clock::now() + limit_;
   const auto left = [limit] { return limit - std::chrono::steady_clock::now(); };
-  auto& under_way = state_->under_way;
-  while (under_way.size() >= kLooksMax && !under_way.contains(path)) {
+  auto& running = state_->running;
+  while (running.size() >= kProbesMax && !running.contains(path)) {
     if (left() <= left().zero()) {
-      co_return fail(not_now("it can't be looked at, because " + std::to_string(kLooksMax) +
-                             " other paths do not answer"));
+      co_return fail(unavailable_error("it can't be looked at, because " +
+                                       std::to_string(kProbesMax) + " other paths do not answer"));
     }
     co_await state_->freed.changed_within(left());
   }
-  std::shared_ptr<Look> look;
-  if (const auto at = under_way.find(path); at != under_way.end()) {
-    look = at->second;
+  std::shared_ptr<Probe> probe;
+  if (const auto at = running.find(path); at != running.end()) {
+    probe = at->second;
   } else {
-    Result<std::shared_ptr<Look>> begun = begin(path);
+    Result<std::shared_ptr<Probe>> begun = begin(path);
     if (!begun) co_return fail(std::move(begun).error());
-    look = std::move(*begun);
+    probe = std::move(*begun);
   }
-  while (!look->answer && left() > left().zero()) co_await look->ended.changed_within(left());
-  if (!look->answer) {
-    pidfd_send_signal(look->process.native_handle(), SIGKILL, nullptr, 0);
-    co_return fail(not_now("its file system does not answer"));
+  while (!probe->answer && left() > left().zero()) co_await probe->ended.changed_within(left());
+  if (!probe->answer) {
+    pidfd_send_signal(probe->process.native_handle(), SIGKILL, nullptr, 0);
+    co_return fail(unavailable_error("its file system does not answer"));
   }
-  co_return *look->answer;
+  co_return *probe->answer;
 }
 
 }  // namespace skep::agent

@@ -1,6 +1,6 @@
 // The socket on the loop, and the ends that a life can take.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/drivers/helper_life.hpp"
+#include "daemon/drivers/driver_process.hpp"
 
 #include <fmt/format.h>
 
@@ -15,53 +15,54 @@ namespace asio = boost::asio;
 using std::chrono::steady_clock;
 
 // Beyond its deadline, for a call that was cancelled to come back; then its process is killed.
-constexpr std::chrono::milliseconds last_patience{500};
+constexpr std::chrono::milliseconds overdue_timer{500};
 
 // For a process that was killed to be gone; then nobody waits for it any more.
-constexpr std::chrono::milliseconds death_patience{2'000};
+constexpr std::chrono::milliseconds kKillTimeout{2'000};
 
-bool may_take_any_time(const host::Operation& operation) {
+bool is_unbounded(const host::Operation& operation) {
   return operation.effect == host::Effect::waits || operation.effect == host::Effect::streams;
 }
 
 }  // namespace
 
-HelperLife::HelperLife(asio::any_io_executor loop, std::shared_ptr<CallTable> table, OnLost on_lost)
+DriverProcess::DriverProcess(asio::any_io_executor loop, std::shared_ptr<CallTable> table,
+                             OnLost on_lost)
     : loop_(loop),
       table_(std::move(table)),
       on_lost_(std::move(on_lost)),
       dying_(loop),
       changed_(loop) {}
 
-HelperLife::~HelperLife() {
+DriverProcess::~DriverProcess() {
   detach();
 }
 
-Result<std::shared_ptr<HelperLife>> HelperLife::begin(
+Result<std::shared_ptr<DriverProcess>> DriverProcess::begin(
     asio::any_io_executor loop, const host::CheckedFile& file, const host::PluginIdentity& identity,
     const host::HelperOptions& options, std::shared_ptr<CallTable> table, OnLost on_lost) {
-  const std::shared_ptr<HelperLife> life(
-      new HelperLife(std::move(loop), std::move(table), std::move(on_lost)));
+  const std::shared_ptr<DriverProcess> process(
+      new DriverProcess(std::move(loop), std::move(table), std::move(on_lost)));
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Helper> helper,
-                  host::Helper::spawn(file, identity, options, *life));
-  life->attach(std::move(helper));
-  return life;
+                  host::Helper::spawn(file, identity, options, *process));
+  process->attach(std::move(helper));
+  return process;
 }
 
-void HelperLife::attach(std::unique_ptr<host::Helper> helper) {
+void DriverProcess::attach(std::unique_ptr<host::Helper> helper) {
   helper_ = std::move(helper);
   socket_.emplace(loop_, helper_->descriptor());
   watch();
 }
 
 // The descriptor stays the helper's, so it is let go, not closed.
-void HelperLife::detach() {
+void DriverProcess::detach() {
   if (!socket_) return;
   static_cast<void>(socket_->release());
   socket_.reset();
 }
 
-void HelperLife::watch() {
+void DriverProcess::watch() {
   socket_->async_wait(asio::posix::stream_descriptor::wait_read,
                       [self = shared_from_this()](const boost::system::error_code& stopped) {
                         if (stopped || self->lost_) return;
@@ -70,26 +71,26 @@ void HelperLife::watch() {
                       });
 }
 
-asio::awaitable<void> HelperLife::change(steady_clock::time_point until) {
+asio::awaitable<void> DriverProcess::change(steady_clock::time_point until) {
   return changed_.changed_within(until - steady_clock::now());
 }
 
-asio::awaitable<Status> HelperLife::stands(std::chrono::milliseconds patience) {
-  const std::shared_ptr<HelperLife> self = shared_from_this();  // for the coroutine's life
-  const auto until = steady_clock::now() + patience;
+asio::awaitable<Status> DriverProcess::wait_until_ready(std::chrono::milliseconds timeout) {
+  const std::shared_ptr<DriverProcess> self = shared_from_this();  // for the coroutine's life
+  const auto until = steady_clock::now() + timeout;
   while (!ready_ && !refused_ && !lost_ && steady_clock::now() < until) co_await change(until);
   if (refused_) co_return fail(*refused_);
   if (ready_) co_return Status();
   if (!lost_) {
     kill(
         fmt::format("init_timed_out: {} did not come up within {} s; look for its lines in the log",
-                    table_->log.name(), patience.count() / 1000));
+                    table_->log.name(), timeout.count() / 1000));
     co_return fail(ErrorKind::plugin_lost, kill_reason_);
   }
   co_return fail(ErrorKind::plugin_lost, how_);
 }
 
-void HelperLife::start(std::shared_ptr<PendingCall> call) {
+void DriverProcess::start(std::shared_ptr<PendingCall> call) {
   if (lost_) {
     table_->finish(call->number, fail(ErrorKind::plugin_lost,
                                       "driver " + table_->log.name() + " was lost: " + how_));
@@ -103,73 +104,73 @@ void HelperLife::start(std::shared_ptr<PendingCall> call) {
   helper_->call(*call->operation, number, key, call->deadline_ms, call->request);
 }
 
-void HelperLife::give_up(uint64_t number) {
+void DriverProcess::give_up(uint64_t number) {
   const auto found = in_flight_.find(number);
   if (found == in_flight_.end() || lost_) return;
   helper_->cancel(number);
   const PendingCall& call = *found->second.call;
-  if (call.deadline_ms == no_deadline || may_take_any_time(*call.operation)) return;
+  if (call.deadline_ms == no_deadline || is_unbounded(*call.operation)) return;
   const steady_clock::time_point deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
-      loop_, std::max(deadline, steady_clock::now()) + last_patience);
+      loop_, std::max(deadline, steady_clock::now()) + overdue_timer);
   // The timer goes with the entry, so when this comes the call is still in flight.
   timer->async_wait([self = weak_from_this(), name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
-    const std::shared_ptr<HelperLife> life = self.lock();
-    if (stopped || !life || life->lost_) return;
-    life->kill(
+    const std::shared_ptr<DriverProcess> process = self.lock();
+    if (stopped || !process || process->lost_) return;
+    process->kill(
         fmt::format("killed, because it did not end {} half a second after its deadline", name));
   });
-  found->second.last_patience = std::move(timer);
+  found->second.overdue_timer = std::move(timer);
 }
 
-void HelperLife::set_log_level(int32_t level) {
+void DriverProcess::set_log_level(int32_t level) {
   if (lost_) return;
   helper_->set_log_level(level);
 }
 
-pid_t HelperLife::pid() const {
+pid_t DriverProcess::pid() const {
   return lost_ ? 0 : helper_->pid();
 }
 
-asio::awaitable<void> HelperLife::quiet(std::chrono::milliseconds patience) {
-  const std::shared_ptr<HelperLife> self = shared_from_this();
-  const auto until = steady_clock::now() + patience;
+asio::awaitable<void> DriverProcess::quiet(std::chrono::milliseconds timeout) {
+  const std::shared_ptr<DriverProcess> self = shared_from_this();
+  const auto until = steady_clock::now() + timeout;
   const auto working = [this] {
     return std::any_of(in_flight_.begin(), in_flight_.end(), [](const auto& entry) {
-      return !may_take_any_time(*entry.second.call->operation);
+      return !is_unbounded(*entry.second.call->operation);
     });
   };
   while (!lost_ && working() && steady_clock::now() < until) co_await change(until);
 }
 
-asio::awaitable<void> HelperLife::end(std::string reason, std::chrono::milliseconds patience) {
-  const std::shared_ptr<HelperLife> self = shared_from_this();
+asio::awaitable<void> DriverProcess::end(std::string reason, std::chrono::milliseconds timeout) {
+  const std::shared_ptr<DriverProcess> self = shared_from_this();
   on_lost_ = nullptr;
   if (lost_) co_return;
   end_calls(reason);
   kill_reason_ = std::move(reason);
   ending_ = true;
   helper_->end();
-  const auto until = steady_clock::now() + patience;
+  const auto until = steady_clock::now() + timeout;
   while (!lost_ && steady_clock::now() < until) co_await change(until);
   if (!lost_) kill(kill_reason_);
   while (!lost_) co_await changed_.changed();
 }
 
-void HelperLife::kill(std::string reason) {
+void DriverProcess::kill(std::string reason) {
   if (lost_) return;
   kill_reason_ = std::move(reason);
   helper_->kill();
-  dying_.expires_after(death_patience);
+  dying_.expires_after(kKillTimeout);
   dying_.async_wait([self = weak_from_this()](const boost::system::error_code& stopped) {
-    const std::shared_ptr<HelperLife> life = self.lock();
-    if (life && !stopped && !life->lost_) life->leave_behind();
+    const std::shared_ptr<DriverProcess> process = self.lock();
+    if (process && !stopped && !process->lost_) process->abandon();
   });
 }
 
 // Whoever waits is told; the process is reaped by somebody else, should it ever end.
-void HelperLife::leave_behind() {
+void DriverProcess::abandon() {
   table_->log.line(
       0, SKEP_LOG_ERROR,
       fmt::format("process {} was killed, but does not end; it is left behind", helper_->pid()));
@@ -177,7 +178,7 @@ void HelperLife::leave_behind() {
   helper_.reset();
 }
 
-void HelperLife::drop() {
+void DriverProcess::drop() {
   on_lost_ = nullptr;
   lost_ = true;
   how_ = "it was ended";
@@ -187,45 +188,45 @@ void HelperLife::drop() {
   helper_.reset();
 }
 
-void HelperLife::ready(const std::vector<const host::Operation*>& present,
-                       std::string_view config_schema, std::string_view options_schema,
-                       uint32_t flags) {
+void DriverProcess::ready(const std::vector<const host::Operation*>& present,
+                          std::string_view config_schema, std::string_view options_schema,
+                          uint32_t flags) {
   ready_ = true;
   present_ = present;
   facts_ = {true, std::string(config_schema), std::string(options_schema), flags};
   changed_.notify();
 }
 
-void HelperLife::refused(Error reason) {
+void DriverProcess::refused(Error reason) {
   refused_ = std::move(reason);
   changed_.notify();
 }
 
-void HelperLife::completed(uint64_t number, skep_status status, std::string_view reply,
-                           std::string_view error) {
+void DriverProcess::completed(uint64_t number, skep_status status, std::string_view reply,
+                              std::string_view error) {
   if (ending_) return;  // its caller was told already
   in_flight_.erase(number);
   table_->complete(number, status, reply, error);
   changed_.notify();
 }
 
-void HelperLife::emitted(uint64_t number, std::string_view item) {
+void DriverProcess::emitted(uint64_t number, std::string_view item) {
   if (!ending_) table_->emit(number, item);
 }
 
-void HelperLife::logged(uint64_t number, int32_t level, std::string_view message) {
+void DriverProcess::logged(uint64_t number, int32_t level, std::string_view message) {
   table_->log.line(number, level, message);
 }
 
-void HelperLife::printed(std::string_view line) {
+void DriverProcess::printed(std::string_view line) {
   table_->log.line(0, SKEP_LOG_WARNING, fmt::format("stderr: {}", line));
 }
 
-void HelperLife::metric(std::string_view name, int64_t value, bool set) {
+void DriverProcess::metric(std::string_view name, int64_t value, bool set) {
   table_->note_metric(name, value, set);
 }
 
-void HelperLife::end_calls(const std::string& how) {
+void DriverProcess::end_calls(const std::string& how) {
   for (const auto& [number, entry] : in_flight_) {
     table_->finish(number, fail(ErrorKind::plugin_lost,
                                 fmt::format("driver {} was lost during {}: {}", table_->log.name(),
@@ -234,7 +235,7 @@ void HelperLife::end_calls(const std::string& how) {
   in_flight_.clear();
 }
 
-void HelperLife::lost(std::string_view how) {
+void DriverProcess::lost(std::string_view how) {
   lost_ = true;
   how_ = kill_reason_.empty() ? std::string(how) : kill_reason_;
   detach();

@@ -27,40 +27,40 @@
 
 #include "core/model/result.hpp"
 #include "daemon/base/async/signal.hpp"
-#include "daemon/drivers/body.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "sdk/host/helper.hpp"
 
 namespace skep::drivers {
 
-class HelperLife final : public Callee,
-                         private host::HelperEvents,
-                         public std::enable_shared_from_this<HelperLife> {
+class DriverProcess final : public Callee,
+                            private host::HelperEvents,
+                            public std::enable_shared_from_this<DriverProcess> {
  public:
   // Told once, on the loop, never from inside a call of this class; the calls have been ended.
-  using OnLost = std::function<void(const std::shared_ptr<HelperLife>& life)>;
+  using OnLost = std::function<void(const std::shared_ptr<DriverProcess>& process)>;
 
-  static Result<std::shared_ptr<HelperLife>> begin(boost::asio::any_io_executor loop,
-                                                   const host::CheckedFile& file,
-                                                   const host::PluginIdentity& identity,
-                                                   const host::HelperOptions& options,
-                                                   std::shared_ptr<CallTable> table,
-                                                   OnLost on_lost);
-  ~HelperLife() override;
+  static Result<std::shared_ptr<DriverProcess>> begin(boost::asio::any_io_executor loop,
+                                                      const host::CheckedFile& file,
+                                                      const host::PluginIdentity& identity,
+                                                      const host::HelperOptions& options,
+                                                      std::shared_ptr<CallTable> table,
+                                                      OnLost on_lost);
+  ~DriverProcess() override;
 
   // Until the library stands. Errors: its refusal (told as the kind it came with);
   // ErrorKind::plugin_lost when the process died over it; "init_timed_out: ..." as plugin_lost too.
-  boost::asio::awaitable<Status> stands(std::chrono::milliseconds patience);
+  boost::asio::awaitable<Status> wait_until_ready(std::chrono::milliseconds timeout);
 
   void start(std::shared_ptr<PendingCall> call) override;
   void give_up(uint64_t number) override;
   const std::vector<const host::Operation*>& present() const { return present_; }
   const DriverFacts& facts() const { return facts_; }
   void set_log_level(int32_t level);
-  // Until no call that reads or changes is in flight, or `patience` is over.
-  boost::asio::awaitable<void> quiet(std::chrono::milliseconds patience);
-  // Asks it to end and waits for it; kills it when `patience` is over. Calls in flight end with
+  // Until no call that reads or changes is in flight, or `timeout` is over.
+  boost::asio::awaitable<void> quiet(std::chrono::milliseconds timeout);
+  // Asks it to end and waits for it; kills it when `timeout` is over. Calls in flight end with
   // ErrorKind::plugin_lost and `reason`. on_lost is not told.
-  boost::asio::awaitable<void> end(std::string reason, std::chrono::milliseconds patience);
+  boost::asio::awaitable<void> end(std::string reason, std::chrono::milliseconds timeout);
   // `reason` says why the calls in flight are lost.
   void kill(std::string reason);
   // Kills and reaps the process before it returns; on_lost is not told. What is in flight is the
@@ -76,15 +76,16 @@ class HelperLife final : public Callee,
  private:
   struct InFlight {
     std::shared_ptr<PendingCall> call;
-    std::unique_ptr<boost::asio::steady_timer> last_patience;  // once nobody waits
+    std::unique_ptr<boost::asio::steady_timer> overdue_timer;  // once nobody waits
   };
 
-  HelperLife(boost::asio::any_io_executor loop, std::shared_ptr<CallTable> table, OnLost on_lost);
+  DriverProcess(boost::asio::any_io_executor loop, std::shared_ptr<CallTable> table,
+                OnLost on_lost);
   void attach(std::unique_ptr<host::Helper> helper);
   void watch();
   void detach();
   void end_calls(const std::string& how);
-  void leave_behind();
+  void abandon();
   boost::asio::awaitable<void> change(std::chrono::steady_clock::time_point until);
 
   void ready(const std::vector<const host::Operation*>& present, std::string_view config_schema,

@@ -1,6 +1,6 @@
 // The documents of skep.base/1 that begin a life.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/drivers/first_steps.hpp"
+#include "daemon/drivers/driver_setup.hpp"
 
 #include <fmt/format.h>
 
@@ -62,13 +62,13 @@ using std::chrono::steady_clock;
 
 // Whether a call with the usual deadline, made then, ended with it. A driver may give the same
 // error of its own accord, when it waited in vain for something else; that is an answer.
-bool ran_out(const Error& error, steady_clock::time_point begun) {
+bool timed_out(const Error& error, steady_clock::time_point begun) {
   return error.kind == ErrorKind::deadline &&
          steady_clock::now() - begun >= std::chrono::milliseconds(call_deadline_ms_default);
 }
 
 bool is_lost(const Error& error, steady_clock::time_point begun) {
-  return error.kind == ErrorKind::plugin_lost || ran_out(error, begun);
+  return error.kind == ErrorKind::plugin_lost || timed_out(error, begun);
 }
 
 }  // namespace
@@ -122,7 +122,7 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
     co_return fail(ErrorKind::invalid, fmt::format("init_failed: {} has no {}; install it again",
                                                    config.path, SKEP_BASE_1));
   }
-  if (ran_out(reply.error(), begun)) {
+  if (timed_out(reply.error(), begun)) {
     co_return fail(
         ErrorKind::deadline,
         fmt::format("init_timed_out: {} did not take its configuration within {} s; look "

@@ -1,7 +1,7 @@
 // A counter and a Signal. Unlike async::CoroutineGroup, it may be destroyed before its coroutines
 // end, so they share the state.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/drivers/together.hpp"
+#include "daemon/drivers/wait_group.hpp"
 
 #include <boost/asio/co_spawn.hpp>
 #include <cstddef>
@@ -14,7 +14,7 @@ namespace skep::drivers {
 
 namespace asio = boost::asio;
 
-struct Together::State {
+struct WaitGroup::State {
   explicit State(const asio::any_io_executor& on) : loop(on), changed(on) {}
 
   asio::any_io_executor loop;
@@ -24,9 +24,9 @@ struct Together::State {
   std::exception_ptr thrown;
 };
 
-Together::Together(const asio::any_io_executor& loop) : state_(std::make_shared<State>(loop)) {}
+WaitGroup::WaitGroup(const asio::any_io_executor& loop) : state_(std::make_shared<State>(loop)) {}
 
-void Together::start(asio::awaitable<void> work) {
+void WaitGroup::start(asio::awaitable<void> work) {
   ++state_->running;
   asio::co_spawn(state_->loop, std::move(work), [state = state_](std::exception_ptr thrown) {
     --state->running;
@@ -36,9 +36,9 @@ void Together::start(asio::awaitable<void> work) {
   });
 }
 
-asio::awaitable<void> Together::end(std::optional<Moment> until) {
+asio::awaitable<void> WaitGroup::end(std::optional<TimePoint> until) {
   const std::shared_ptr<State> state = state_;
-  const Moment last = until.value_or(Moment::max());
+  const TimePoint last = until.value_or(TimePoint::max());
   while (state->running > 0 && std::chrono::steady_clock::now() < last) {
     co_await state->changed.changed_within(last - std::chrono::steady_clock::now());
   }

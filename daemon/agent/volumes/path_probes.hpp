@@ -7,7 +7,7 @@
 //
 // Such a process is killed after some seconds, and the question is answered with `unavailable`. One
 // that can't be killed keeps its path's place: whoever asks again joins the same look, so a path
-// costs at most one process, and there are at most kLooksMax of them. When they are used up, other
+// costs at most one process, and there are at most kProbesMax of them. When they are used up, other
 // paths are answered with `unavailable` too.
 //
 // The surprise: it is a copy of this process (a fork without exec), so it may do nothing but plain
@@ -27,18 +27,18 @@
 
 namespace skep::agent {
 
-class PathLooks {
+class PathProbes {
  public:
   // At once. Tasks ask one after the other, so more than a few mean that servers don't answer.
-  static constexpr size_t kLooksMax = 16;
+  static constexpr size_t kProbesMax = 16;
 
-  explicit PathLooks(boost::asio::any_io_executor loop,
-                     std::chrono::milliseconds limit = std::chrono::seconds(3));
+  explicit PathProbes(boost::asio::any_io_executor loop,
+                      std::chrono::milliseconds limit = std::chrono::seconds(3));
   // Kills the looks that are under way, and leaves those that can't be killed to the one who reaps
   // the daemon's processes (sdk/host/spawner.hpp). Never blocks.
-  ~PathLooks();
-  PathLooks(const PathLooks&) = delete;
-  PathLooks& operator=(const PathLooks&) = delete;
+  ~PathProbes();
+  PathProbes(const PathProbes&) = delete;
+  PathProbes& operator=(const PathProbes&) = delete;
 
   // Whether there is something, links followed. Requires: an absolute path. On the loop; may be
   // cancelled. Errors, which leave it to the caller to name the path: invalid, for one that can't
@@ -46,10 +46,10 @@ class PathLooks {
   boost::asio::awaitable<Result<bool>> exists(std::string path);
 
  private:
-  struct Look;
+  struct Probe;
   struct State;
   // Errors: unavailable.
-  Result<std::shared_ptr<Look>> begin(const std::string& path);
+  Result<std::shared_ptr<Probe>> begin(const std::string& path);
 
   std::chrono::milliseconds limit_;
   std::shared_ptr<State> state_;  // shared with what waits for the processes
