@@ -129,10 +129,4 @@ Result<std::string> filters_value(const std::vector<std::string>& filters) {
   return url_escape(compact(document));
 }
 
-std::string filters_value(std::string_view key, const std::vector<std::string>& values) {
-  Json document = Json::object();
-  for (const std::string& value : values) document[std::string(key)][value] = true;
-  return url_escape(compact(document));
-}
-
 }  // namespace skep::cli

@@ -67,7 +67,4 @@ struct Session {
 // for one without "=".
 Result<std::string> filters_value(const std::vector<std::string>& filters);
 
-// A single key with values, for the commands' own questions.
-std::string filters_value(std::string_view key, const std::vector<std::string>& values);
-
 }  // namespace skep::cli

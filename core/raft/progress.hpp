@@ -46,8 +46,6 @@ class Progress {
   bool active(Tick now) const;
   // The latest request it is known to have had.
   uint64_t round() const { return round_; }
-  size_t in_flight_messages() const { return in_flight_.size(); }
-  size_t in_flight_bytes() const { return in_flight_bytes_; }
 
   void heard(uint64_t round, Tick now);
   bool may_send_entries() const;

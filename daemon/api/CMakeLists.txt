@@ -1,4 +1,4 @@
-# The Engine API. docker_json/ is also the CLI's. Beast is in connection.cpp alone, RE2 in filters.cpp.
+# The Engine API. Beast is in connection.cpp alone, RE2 in filters.cpp.
 find_package(nlohmann_json REQUIRED)
 find_package(fmt REQUIRED)
 # Not by pkg-config: what it adds (-pthread) doesn't go with the precompiled headers.

@@ -27,10 +27,6 @@ std::string_view Request::query_value(std::string_view name) const {
   return {};
 }
 
-bool Request::has_query(std::string_view name) const {
-  return std::any_of(query.begin(), query.end(), [&](const auto& q) { return q.first == name; });
-}
-
 bool Request::query_flag(std::string_view name) const {
   constexpr std::string_view kSpace = " \t\r\n";
   std::string_view value = query_value(name);

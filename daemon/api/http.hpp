@@ -33,7 +33,6 @@ struct Request {
 
   // The first value of this name, or "".
   std::string_view query_value(std::string_view name) const;
-  bool has_query(std::string_view name) const;
   // Docker's idea of a boolean: "", 0, false, no and none are false, the rest is true.
   bool query_flag(std::string_view name) const;
   // `invalid` when it is there and not a whole number; nothing when it is absent or empty. Clients

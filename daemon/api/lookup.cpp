@@ -88,15 +88,6 @@ Result<store::Row<model::Network>> find_network(const store::View& store,
       [&](model::NetworkId from, const auto& visit) { store.walk_networks(from, visit); });
 }
 
-Result<store::Row<model::Config>> find_config(const store::View& store,
-                                              std::string_view reference) {
-  const auto id = model::ConfigId::parse(reference);
-  return choose<model::Config>(
-      "config", reference, id ? store.config(*id) : nullptr,
-      one_or_none(store.config_by_name(reference)),
-      [&](model::ConfigId from, const auto& visit) { store.walk_configs(from, visit); });
-}
-
 docker_json::TrustView trust_view(const Context& context) {
   const manager::TrustInfo trust = context.control.trust();
   return {trust.root_certificate_pem, trust.issuer_subject_der, trust.issuer_public_key_der};

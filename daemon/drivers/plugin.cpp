@@ -149,9 +149,6 @@ asio::awaitable<Status> Plugin::await_first_start(
     std::optional<std::chrono::steady_clock::time_point> until) {
   return host_->await_first_start(until);
 }
-bool Plugin::has(const host::Operation& operation) const {
-  return host_->has(operation);
-}
 bool Plugin::has(std::string_view interface) const {
   return names(host_->identity(), interface);
 }

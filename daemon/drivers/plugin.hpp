@@ -74,8 +74,6 @@ class Plugin {
                                                    std::string key, std::string request,
                                                    CallOptions options);
 
-  // Whether the driver has this operation.
-  bool has(const host::Operation& operation) const;
   // Whether it names this interface ("skep.volume/1").
   bool has(std::string_view interface) const;
 

@@ -48,8 +48,6 @@ class KeyFile {
 
   // Nothing can be sealed or opened before unlock().
   bool locked() const { return !sealed_.empty(); }
-  // An unlock key is needed at the next start.
-  bool is_protected() const { return locked() || unlock_key_.has_value(); }
   // The key that is needed at the next start; nullopt: none is. Requires: not locked.
   const std::optional<UnlockKey>& unlock_key() const { return unlock_key_; }
   // ErrorKind::conflict if it is not locked, denied if the key is wrong.

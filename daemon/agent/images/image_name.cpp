@@ -185,10 +185,6 @@ std::string familiar_image_name(std::string_view reference) {
   return name;
 }
 
-bool image_name_has_digest(std::string_view reference) {
-  return reference.find('@') != std::string_view::npos;
-}
-
 bool looks_like_image_id(std::string_view text) {
   if (valid_digest(text)) return true;
   return text.size() >= kIdPrefixMin && text.size() <= kIdDigits && all_hex(text);

@@ -25,9 +25,6 @@ Result<std::string> normalize_image_name(std::string_view reference);
 // reference comes back as it is.
 std::string familiar_image_name(std::string_view reference);
 
-// Whether the reference is pinned by digest, so that a local copy is known to be the right one.
-bool image_name_has_digest(std::string_view reference);
-
 // Whether the text is an image id: "sha256:" and 64 hex digits, or 4 to 64 hex digits.
 bool looks_like_image_id(std::string_view text);
 

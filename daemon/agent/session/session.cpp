@@ -594,10 +594,6 @@ bool AgentSession::connected() const {
   return state_->connected();
 }
 
-std::string AgentSession::manager_address() const {
-  return state_->connected() ? state_->current->address : std::string();
-}
-
 asio::awaitable<Result<std::string>> AgentSession::call(Method method, std::string payload,
                                                         milliseconds deadline) {
   const State::LinkPtr link = state_->connected() ? state_->current : nullptr;

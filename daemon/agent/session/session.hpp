@@ -110,8 +110,6 @@ class AgentSession {
   void describe(model::NodeDescription description);
 
   bool connected() const;
-  // The manager it has a session with; empty when there is none.
-  std::string manager_address() const;
 
   // Any unary call on the session's connection. Errors: unavailable when there is none.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,

@@ -1,4 +1,4 @@
-# Docker's JSON, both ways. Used by daemon/api and by the CLI, so it knows no Asio and no Beast.
+# Docker's JSON, both ways. It uses no Asio and no Beast.
 find_package(nlohmann_json REQUIRED)
 set(SKEP_HEADERS json)
 skep_library(skep_docker_json

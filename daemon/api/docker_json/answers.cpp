@@ -66,19 +66,8 @@ std::string created_to_json(std::string_view id) {
   return document_text(Json{{"ID", std::string(id)}});
 }
 
-Result<std::string> parse_created(std::string_view text) {
-  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  const Json* id = find_member(json, "ID");
-  if (id && id->is_string()) return id->get<std::string>();
-  return fail(ErrorKind::internal, "the answer holds no ID");
-}
-
 std::string text_to_json(std::string_view text) {
   return document_text(Json(std::string(text)));
-}
-
-Result<std::string> parse_text(std::string_view text) {
-  return parse_value<std::string>(text);
 }
 
 }  // namespace skep::docker_json

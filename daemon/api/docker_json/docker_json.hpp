@@ -1,11 +1,10 @@
-// The nouns of the Engine API as JSON, both ways: what the daemon prints is what the CLI parses,
-// from one field table per noun.
+// The objects of the Engine API as JSON. Requests are parsed and responses printed from one field
+// table per object.
 //
 // Parsing a *request* (parse_service_spec, parse_swarm_init ...) is strict: a wrong type is
 // `invalid` and names the path ("TaskTemplate.RestartPolicy.Delay: expected an integer, got a
 // string"); a key that Docker knows and skep doesn't do yet, set to something else than its empty
-// value, is `unimplemented` and names the field; a key nobody knows is ignored. Parsing an *answer*
-// (parse_service, parse_nodes ...) ignores whatever it doesn't know.
+// value, is `unimplemented` and names the field; a key nobody knows is ignored.
 //
 // Everything is pure: text in, value out, any thread. The JSON library stays in the .cpp files.
 // SPDX-License-Identifier: Apache-2.0
@@ -42,12 +41,9 @@ struct NodeView {
 
 std::string node_to_json(const NodeView& node);
 std::string nodes_to_json(const std::vector<NodeView>& nodes);
-Result<NodeView> parse_node(std::string_view json);
-Result<std::vector<NodeView>> parse_nodes(std::string_view json);
 
 // Role and Availability must be given: Docker refuses an update that leaves them out.
 Result<model::NodeSpec> parse_node_spec(std::string_view json);
-std::string node_spec_to_json(const model::NodeSpec& spec);
 
 // --- service
 
@@ -72,11 +68,8 @@ struct ServiceView {
 
 // The request's spec. An absent Mode or Replicas means one replica.
 Result<model::ServiceSpec> parse_service_spec(std::string_view json);
-std::string service_spec_to_json(const model::ServiceSpec& spec);
 std::string service_to_json(const ServiceView& service);
 std::string services_to_json(const std::vector<ServiceView>& services);
-Result<ServiceView> parse_service(std::string_view json);
-Result<std::vector<ServiceView>> parse_services(std::string_view json);
 
 // What `insertDefaults=true` shows: the defaults of the restart policy, update, rollback, endpoint
 // and stop grace period written out.
@@ -108,8 +101,6 @@ struct TaskView {
 
 std::string task_to_json(const TaskView& task);
 std::string tasks_to_json(const std::vector<TaskView>& tasks);
-Result<TaskView> parse_task(std::string_view json);
-Result<std::vector<TaskView>> parse_tasks(std::string_view json);
 
 // --- swarm
 
@@ -122,9 +113,7 @@ struct SwarmView {
 
 std::string swarm_to_json(const SwarmView& swarm);         // GET /swarm: with JoinTokens
 std::string cluster_info_to_json(const SwarmView& swarm);  // /info's Swarm.Cluster: without
-Result<SwarmView> parse_swarm(std::string_view json);      // either of the two
 Result<model::ClusterSpec> parse_cluster_spec(std::string_view json);
-std::string cluster_spec_to_json(const model::ClusterSpec& spec);
 
 // Body of POST /swarm/unlock, and the answer of GET /swarm/unlockkey; empty: there is no lock.
 Result<std::string> parse_unlock_key(std::string_view json);
@@ -152,7 +141,6 @@ struct SwarmInit {
   model::ClusterSpec spec;
   bool operator==(const SwarmInit&) const = default;
 };
-std::string swarm_init_to_json(const SwarmInit& request);
 Result<SwarmInit> parse_swarm_init(std::string_view json);
 
 // Body of POST /swarm/join.
@@ -165,7 +153,6 @@ struct SwarmJoin {
   model::NodeAvailability availability = model::NodeAvailability::active;
   bool operator==(const SwarmJoin&) const = default;
 };
-std::string swarm_join_to_json(const SwarmJoin& request);
 Result<SwarmJoin> parse_swarm_join(std::string_view json);
 
 // --- network
@@ -198,8 +185,6 @@ struct NetworkView {
 NetworkView cluster_network_view(const model::Network& network);
 std::string network_to_json(const NetworkView& network);
 std::string networks_to_json(const std::vector<NetworkView>& networks);
-Result<NetworkView> parse_network(std::string_view json);
-Result<std::vector<NetworkView>> parse_networks(std::string_view json);
 
 // Body of POST /networks/create. A node-local network is `unimplemented`.
 struct NetworkCreate {
@@ -225,7 +210,6 @@ struct VolumeView {
   bool operator==(const VolumeView&) const = default;
 };
 std::string volume_to_json(const VolumeView& volume);
-Result<VolumeView> parse_volume(std::string_view json);
 
 // {"Volumes": [...], "Warnings": []}
 struct VolumeList {
@@ -234,7 +218,6 @@ struct VolumeList {
   bool operator==(const VolumeList&) const = default;
 };
 std::string volumes_to_json(const VolumeList& list);
-Result<VolumeList> parse_volumes(std::string_view json);
 
 // Body of POST /volumes/create. All may be empty.
 struct VolumeCreate {
@@ -244,7 +227,6 @@ struct VolumeCreate {
   model::Labels labels;
   bool operator==(const VolumeCreate&) const = default;
 };
-std::string volume_create_to_json(const VolumeCreate& request);
 Result<VolumeCreate> parse_volume_create(std::string_view json);
 
 // Answer of POST /volumes/prune. `warnings` are ours, shown when there are any; Docker has none.
@@ -303,10 +285,7 @@ Result<RegistryLogin> parse_registry_login(std::string_view header);
 std::string error_to_json(std::string_view message);
 // {"ID": id}: the answer to a create.
 std::string created_to_json(std::string_view id);
-// The ID (or Id) of such an answer; `internal` when it has none.
-Result<std::string> parse_created(std::string_view json);
 // A bare JSON string, as /swarm/init answers.
 std::string text_to_json(std::string_view text);
-Result<std::string> parse_text(std::string_view json);
 
 }  // namespace skep::docker_json

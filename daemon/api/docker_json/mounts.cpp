@@ -174,17 +174,8 @@ Status refuse_unsupported_mounts(const Json& service_spec) {
 std::string volume_to_json(const VolumeView& volume) {
   return value_text(volume);
 }
-Result<VolumeView> parse_volume(std::string_view json) {
-  return parse_value<VolumeView>(json);
-}
 std::string volumes_to_json(const VolumeList& list) {
   return value_text(list);
-}
-Result<VolumeList> parse_volumes(std::string_view json) {
-  return parse_value<VolumeList>(json);
-}
-std::string volume_create_to_json(const VolumeCreate& request) {
-  return value_text(request);
 }
 
 Result<VolumeCreate> parse_volume_create(std::string_view text) {

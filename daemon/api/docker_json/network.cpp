@@ -165,11 +165,5 @@ std::string network_to_json(const NetworkView& network) {
 std::string networks_to_json(const std::vector<NetworkView>& networks) {
   return value_text(networks);
 }
-Result<NetworkView> parse_network(std::string_view json) {
-  return parse_value<NetworkView>(json);
-}
-Result<std::vector<NetworkView>> parse_networks(std::string_view json) {
-  return parse_value<std::vector<NetworkView>>(json);
-}
 
 }  // namespace skep::docker_json

@@ -176,12 +176,6 @@ std::string node_to_json(const NodeView& node) {
 std::string nodes_to_json(const std::vector<NodeView>& nodes) {
   return value_text(nodes);
 }
-Result<NodeView> parse_node(std::string_view json) {
-  return parse_value<NodeView>(json);
-}
-Result<std::vector<NodeView>> parse_nodes(std::string_view json) {
-  return parse_value<std::vector<NodeView>>(json);
-}
 
 Result<model::NodeSpec> parse_node_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
@@ -195,10 +189,6 @@ Result<model::NodeSpec> parse_node_spec(std::string_view text) {
   model::NodeSpec spec;
   SKEP_TRY(Codec<model::NodeSpec>::parse(json, spec, Path{}));
   return spec;
-}
-
-std::string node_spec_to_json(const model::NodeSpec& spec) {
-  return value_text(spec);
 }
 
 }  // namespace skep::docker_json

@@ -190,20 +190,11 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
   return spec;
 }
 
-std::string service_spec_to_json(const model::ServiceSpec& spec) {
-  return value_text(spec);
-}
 std::string service_to_json(const ServiceView& service) {
   return value_text(service);
 }
 std::string services_to_json(const std::vector<ServiceView>& services) {
   return value_text(services);
-}
-Result<ServiceView> parse_service(std::string_view json) {
-  return parse_value<ServiceView>(json);
-}
-Result<std::vector<ServiceView>> parse_services(std::string_view json) {
-  return parse_value<std::vector<ServiceView>>(json);
 }
 
 model::ServiceSpec with_defaults(model::ServiceSpec spec) {

@@ -169,10 +169,6 @@ std::string cluster_info_to_json(const SwarmView& swarm) {
   return document_text(json);
 }
 
-Result<SwarmView> parse_swarm(std::string_view json) {
-  return parse_value<SwarmView>(json);
-}
-
 Result<model::ClusterSpec> parse_cluster_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY(refuse_unsupported("SwarmSpec", json));
@@ -212,14 +208,6 @@ Result<SigningRoot> parse_signing_root(std::string_view text) {
   return root;
 }
 
-std::string cluster_spec_to_json(const model::ClusterSpec& spec) {
-  return value_text(spec);
-}
-
-std::string swarm_init_to_json(const SwarmInit& request) {
-  return value_text(request);
-}
-
 Result<SwarmInit> parse_swarm_init(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY(refuse_unsupported("SwarmInit", json));
@@ -228,10 +216,6 @@ Result<SwarmInit> parse_swarm_init(std::string_view text) {
   SwarmInit request;
   SKEP_TRY(Codec<SwarmInit>::parse(json, request, Path{}));
   return request;
-}
-
-std::string swarm_join_to_json(const SwarmJoin& request) {
-  return value_text(request);
 }
 
 Result<SwarmJoin> parse_swarm_join(std::string_view text) {

@@ -115,11 +115,5 @@ std::string task_to_json(const TaskView& task) {
 std::string tasks_to_json(const std::vector<TaskView>& tasks) {
   return value_text(tasks);
 }
-Result<TaskView> parse_task(std::string_view json) {
-  return parse_value<TaskView>(json);
-}
-Result<std::vector<TaskView>> parse_tasks(std::string_view json) {
-  return parse_value<std::vector<TaskView>>(json);
-}
 
 }  // namespace skep::docker_json

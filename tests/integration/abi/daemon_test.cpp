@@ -37,7 +37,10 @@ TEST_CASE("the daemon loads drivers of its own minor and of the next, and calls 
   const auto reply = run(loop, (*opened)->call(publish, "data", request, {}));
   if (!reply) FAIL(reply.error().message);
   CHECK(*reply == R"({"path":"/srv/data"})");
-  CHECK_FALSE((*opened)->has(SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, stage)));
+  const auto& stage = SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, stage);
+  const auto staged = run(loop, (*opened)->call(stage, "data", request, {}));
+  REQUIRE_FALSE(staged);
+  CHECK(staged.error().kind == skep::ErrorKind::unimplemented);
   run(loop, (*opened)->end());
 }
 

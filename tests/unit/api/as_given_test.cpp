@@ -5,19 +5,20 @@
 #include <string>
 
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
 
-using Json = nlohmann::json;
+using UnorderedJson = nlohmann::json;
 
 namespace {
 
-Json shown_after(const std::string& sent) {
+UnorderedJson shown_after(const std::string& sent) {
   const Result<model::ServiceSpec> spec = parse_service_spec(sent);
   if (!spec) FAIL(spec.error().message);
-  const std::string shown = service_spec_to_json(*spec);
+  const std::string shown = value_text(*spec);
   CHECK(parse_service_spec(shown).value() == *spec);
-  return Json::parse(shown);
+  return UnorderedJson::parse(shown);
 }
 
 TEST_CASE("a service whose every member is sent with an empty value comes back member by member") {
@@ -44,7 +45,7 @@ TEST_CASE("a service whose every member is sent with an empty value comes back m
       "RollbackConfig":{"Parallelism":0,"Delay":0,"FailureAction":"pause","Monitor":0,
         "MaxFailureRatio":0,"Order":"stop-first"},
       "EndpointSpec":{"Mode":"vip"}})";
-  CHECK(shown_after(sent) == Json::parse(sent));
+  CHECK(shown_after(sent) == UnorderedJson::parse(sent));
 }
 
 TEST_CASE("mounts that are put into another order keep what was said of them") {
@@ -68,13 +69,13 @@ TEST_CASE("what a service was sent without it is shown without") {
       "Mode":{"Replicated":{"Replicas":1}},
       "UpdateConfig":{"Parallelism":2,"FailureAction":"pause","MaxFailureRatio":0,
         "Order":"start-first"}})";
-  CHECK(shown_after(sent) == Json::parse(sent));
+  CHECK(shown_after(sent) == UnorderedJson::parse(sent));
   CHECK(shown_after(R"({"TaskTemplate":{"Resources":{}}})")["TaskTemplate"]["Resources"] ==
-        Json::object());
+        UnorderedJson::object());
 }
 
 TEST_CASE("an empty member is shown under Docker's name, however it was spelled") {
-  const Json shown = shown_after(R"({"tasktemplate":{"restartpolicy":{"window":0}}})");
+  const UnorderedJson shown = shown_after(R"({"tasktemplate":{"restartpolicy":{"window":0}}})");
   CHECK(shown["TaskTemplate"]["RestartPolicy"]["Window"] == 0);
 }
 
@@ -86,14 +87,15 @@ TEST_CASE("an update without Parallelism changes all tasks at once, as with Dock
 
 TEST_CASE("defaults that are asked for are shown where the client gave none") {
   const auto spec = parse_service_spec(R"({"UpdateConfig":{},"RollbackConfig":{"Monitor":0}})");
-  const Json shown = Json::parse(service_spec_to_json(with_defaults(spec.value())));
+  const UnorderedJson shown = UnorderedJson::parse(value_text(with_defaults(spec.value())));
   CHECK(shown["UpdateConfig"]["Monitor"] == 5'000'000'000);
   CHECK(shown["RollbackConfig"]["Monitor"] == 5'000'000'000);
 }
 
 TEST_CASE("a label without a value is shown, and its coming and going is a difference") {
   const char* with = R"({"TaskTemplate":{"ContainerSpec":{"Labels":{"edge":""}}}})";
-  CHECK(shown_after(with)["TaskTemplate"]["ContainerSpec"]["Labels"] == Json{{"edge", ""}});
+  CHECK(shown_after(with)["TaskTemplate"]["ContainerSpec"]["Labels"] ==
+        UnorderedJson{{"edge", ""}});
   const model::TaskSpec labelled = parse_service_spec(with)->task;
   const model::TaskSpec plain = parse_service_spec("{}")->task;
   const std::string path = "TaskTemplate.ContainerSpec.Labels";

@@ -7,12 +7,13 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/docker_json/base64.hpp"
+#include "daemon/api/docker_json/tables.hpp"
 #include "daemon/api/docker_json/time_text.hpp"
 
 namespace skep::docker_json {
 namespace {
 
-using Json = nlohmann::json;
+using UnorderedJson = nlohmann::json;
 
 // As `docker service create --name web --replicas 2 --constraint ... --limit-memory 64M` sends it.
 constexpr const char* kCreate =
@@ -59,9 +60,9 @@ TEST_CASE("a service as the stock client sends it is understood field by field")
 
 TEST_CASE("a spec that is printed and parsed again is the same spec") {
   const model::ServiceSpec spec = parsed(kCreate);
-  CHECK(parsed(service_spec_to_json(spec)) == spec);
+  CHECK(parsed(value_text(spec)) == spec);
   const model::ServiceSpec full = with_defaults(spec);
-  CHECK(parsed(service_spec_to_json(full)) == full);
+  CHECK(parsed(value_text(full)) == full);
 }
 
 TEST_CASE("an absent mode or replica count means one") {
@@ -70,9 +71,9 @@ TEST_CASE("an absent mode or replica count means one") {
   CHECK(parsed(R"({"Mode":{},)" + rest).replicas == 1);
   CHECK(parsed(R"({"Mode":{"Replicated":{}},)" + rest).replicas == 1);
   CHECK(parsed(R"({"Mode":{"Replicated":{"Replicas":0}},)" + rest).replicas == 0);
-  const Json printed = Json::parse(service_spec_to_json(parsed("{" + rest)));
+  const UnorderedJson printed = UnorderedJson::parse(value_text(parsed("{" + rest)));
   CHECK(printed["Mode"]["Replicated"]["Replicas"] == 1);
-  CHECK(printed["Labels"] == Json::object());
+  CHECK(printed["Labels"] == UnorderedJson::object());
 }
 
 TEST_CASE("a wrong type names its path") {
@@ -135,7 +136,7 @@ TEST_CASE("the swarm's lock is read from the spec and from the body of init, and
   REQUIRE(init);
   CHECK_FALSE(init->auto_lock_managers);
   CHECK(init->spec.auto_lock_managers);
-  const Json shown = Json::parse(cluster_spec_to_json(init->spec));
+  const UnorderedJson shown = UnorderedJson::parse(value_text(init->spec));
   CHECK(shown["EncryptionConfig"]["AutoLockManagers"] == true);
   CHECK_FALSE(parse_cluster_spec("{}")->auto_lock_managers);
   CHECK(parse_cluster_spec(R"({"EncryptionConfig":{"AutoLockManagers":1}})")
@@ -227,7 +228,7 @@ TEST_CASE("templates differ by meaning, and the first field is named") {
 }
 
 TEST_CASE("insertDefaults writes out the documented defaults") {
-  const Json json = Json::parse(service_spec_to_json(with_defaults(model::ServiceSpec{})));
+  const UnorderedJson json = UnorderedJson::parse(value_text(with_defaults(model::ServiceSpec{})));
   CHECK(json["UpdateConfig"]["Parallelism"] == 1);
   CHECK(json["UpdateConfig"]["FailureAction"] == "pause");
   CHECK(json["UpdateConfig"]["Monitor"] == 5'000'000'000);
@@ -265,7 +266,8 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   ServiceView service{*model::ServiceId::parse(id('s')), meta, parsed(kCreate), {}, {}};
   service.previous = service.spec;
   service.counts = ServiceCounts{1, 2, 0};
-  CHECK(parse_services(services_to_json({service})).value().front() == service);
+  CHECK(parse_value<std::vector<ServiceView>>(services_to_json({service})).value().front() ==
+        service);
 
   NodeView node;
   node.node.id = *model::NodeId::parse(id('n'));
@@ -278,7 +280,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   node.node.manager = model::ManagerStatus{0, "10.0.0.1:2377"};
   node.leader = node.reachable = true;
   node.trust = TrustView{"PEM", std::string("\0\xff", 2), "key"};
-  CHECK(parse_node(node_to_json(node)).value() == node);
+  CHECK(parse_value<NodeView>(node_to_json(node)).value() == node);
 
   TaskView task;
   task.task.id = *model::TaskId::parse(id('t'));
@@ -293,14 +295,14 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
                       "non-zero exit (1)",
                       model::ContainerStatus{std::string(64, 'c'), 12, 1}};
   task.spec = service.spec.task;
-  CHECK(parse_tasks(tasks_to_json({task})).value().front() == task);
+  CHECK(parse_value<std::vector<TaskView>>(tasks_to_json({task})).value().front() == task);
 
   SwarmView swarm;
   swarm.cluster.id = *model::ClusterId::parse(id('c'));
   swarm.cluster.meta = meta;
   swarm.cluster.worker_token = "W";
   swarm.cluster.manager_token = "M";
-  CHECK(parse_swarm(swarm_to_json(swarm)).value() == swarm);
+  CHECK(parse_value<SwarmView>(swarm_to_json(swarm)).value() == swarm);
   CHECK(cluster_info_to_json(swarm).find("JoinTokens") == std::string::npos);
   swarm.cluster.ca_key_pem = "very secret";
   CHECK(swarm_to_json(swarm).find("very secret") == std::string::npos);
@@ -312,7 +314,8 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   network.subnet = "172.17.0.0/16";
   network.gateway = "172.17.0.1";
   network.containers["c"] = {"web.1.x", "e", "02:42", "172.17.0.2/16"};
-  CHECK(parse_networks(networks_to_json({network})).value().front() == network);
+  CHECK(parse_value<std::vector<NetworkView>>(networks_to_json({network})).value().front() ==
+        network);
 }
 
 TEST_CASE("the bodies of init and join survive a round trip, zero meaning the default") {
@@ -320,14 +323,14 @@ TEST_CASE("the bodies of init and join survive a round trip, zero meaning the de
   init.listen_address = "0.0.0.0:2377";
   init.advertise_address = "eth0";
   init.availability = model::NodeAvailability::drain;
-  CHECK(parse_swarm_init(swarm_init_to_json(init)).value() == init);
+  CHECK(parse_swarm_init(value_text(init)).value() == init);
   CHECK(parse_cluster_spec(R"({"Raft":{"SnapshotInterval":0},"Dispatcher":{"HeartbeatPeriod":0},
       "Orchestration":{},"CAConfig":{}})")
             .value() == model::ClusterSpec{});
   SwarmJoin join;
   join.remote_addresses = {"10.0.0.1:2377"};
   join.token = "SWMTKN-1-a-b";
-  CHECK(parse_swarm_join(swarm_join_to_json(join)).value() == join);
+  CHECK(parse_swarm_join(value_text(join)).value() == join);
 }
 
 TEST_CASE("a node spec without role or availability is refused") {

@@ -83,5 +83,4 @@ TEST_CASE("what nothing is called is not found") {
   CHECK(found(api::find_task(store, "web.4." + id<model::TaskId>("d1").str()))
             .ends_with("not found"));
   CHECK(found(api::find_network(store, "ingress")) == "network ingress not found");
-  CHECK(found(api::find_config(store, "a")) == "config a not found");
 }

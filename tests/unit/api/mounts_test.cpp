@@ -7,6 +7,7 @@
 
 #include "core/model/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/docker_json/tables.hpp"
 
 namespace skep {
 namespace {
@@ -141,7 +142,7 @@ TEST_CASE("mounts go through Docker's JSON and back") {
   CHECK(spec->task.container.mounts[0].volume->driver->options.at("type") == "tmpfs");
   CHECK(spec->task.container.mounts[2].tmpfs->mode == 0700);
   CHECK(model::validate_service_spec(*spec));
-  const OrderedJson shown = OrderedJson::parse(docker_json::service_spec_to_json(*spec));
+  const OrderedJson shown = OrderedJson::parse(docker_json::value_text(*spec));
   CHECK(shown["TaskTemplate"]["ContainerSpec"]["Mounts"] == OrderedJson::parse(mounts));
   const auto again = parse_service_spec(shown.dump());
   REQUIRE(again);
@@ -232,10 +233,11 @@ TEST_CASE("a volume is shown, listed and asked for as with Docker") {
   const OrderedJson shown = OrderedJson::parse(docker_json::volume_to_json(view));
   CHECK(shown["Name"] == "data");
   CHECK(shown["Options"] == OrderedJson::object());
-  CHECK(docker_json::parse_volume(shown.dump()) == view);
+  CHECK(docker_json::parse_value<docker_json::VolumeView>(shown.dump()) == view);
   docker_json::VolumeList list;
   list.volumes = {view};
-  CHECK(docker_json::parse_volumes(docker_json::volumes_to_json(list)) == list);
+  CHECK(docker_json::parse_value<docker_json::VolumeList>(docker_json::volumes_to_json(list)) ==
+        list);
   CHECK(docker_json::volumes_to_json({}) == R"({"Volumes":[],"Warnings":[]})");
   CHECK(docker_json::pruned_volumes_to_json({"a"}, 7) ==
         R"({"VolumesDeleted":["a"],"SpaceReclaimed":7})");
@@ -244,7 +246,7 @@ TEST_CASE("a volume is shown, listed and asked for as with Docker") {
       R"({"Name":"data","Driver":"nfs","DriverOpts":{"k":"v"},"Labels":null})");
   REQUIRE(asked);
   CHECK(asked->options.at("k") == "v");
-  CHECK(docker_json::parse_volume_create(docker_json::volume_create_to_json(*asked)) == *asked);
+  CHECK(docker_json::parse_volume_create(docker_json::value_text(*asked)) == *asked);
   CHECK(docker_json::parse_volume_create("{}"));
   CHECK(docker_json::parse_volume_create(R"({"Name":7})").error().kind == ErrorKind::invalid);
   const auto cluster = docker_json::parse_volume_create(R"({"ClusterVolumeSpec":{}})");

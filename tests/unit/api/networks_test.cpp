@@ -5,6 +5,7 @@
 
 #include "core/store/draft.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/docker_json/tables.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {
@@ -202,7 +203,7 @@ TEST_CASE("pruning takes the networks that no service uses and that the filters 
 TEST_CASE("a spec's networks and ports come back as they were sent") {
   const auto echoed = [](const Json& sent) {
     return Json::parse(
-        docker_json::service_spec_to_json(docker_json::parse_service_spec(sent.dump()).value()));
+        docker_json::value_text(docker_json::parse_service_spec(sent.dump()).value()));
   };
   Json sent = Json::parse(R"({"TaskTemplate":{"Networks":[{"Target":"b","Aliases":["x"]},
       {"Target":"a","Aliases":[],"DriverOpts":{}}]},"EndpointSpec":{"Mode":"vip","Ports":[
