@@ -139,8 +139,7 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   if (!published && task.addresses.empty()) return {};
   const NodeEntry node{task.node, live_address(view_.node(task.node))};
   if (!node.address) return {};
-  const bool serves =
-      task.status.state == model::TaskState::running && task.desired <= model::TaskState::running;
+  const bool serves = task.status.state == model::TaskState::running && task.wanted();
   Entries entries;
   const auto add = [&](Topic topic, model::Ipv4 address, bool active) {
     entries[topic] = TaskEntry{task.id, task.service, task_name(task), node, address, active};

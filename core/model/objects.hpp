@@ -516,6 +516,8 @@ struct Task {
   std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;
 
+  // Whether the managers want it to run, now or later. It may have ended all the same.
+  bool wanted() const { return desired <= TaskState::running; }
   bool ended() const { return status.state > TaskState::running; }
 };
 

@@ -23,13 +23,9 @@ std::map<uint64_t, Slot> slots_of(const store::Draft& draft, model::ServiceId id
   return slots;
 }
 
-bool wanted(const Task& task) {
-  return task.desired <= TaskState::running;
-}
-
 // True when the slot holds its place: something in it is to run, or it ended for good.
 bool present(const store::Draft& draft, const Slot& slot, model::WallTime now) {
-  if (std::any_of(slot.begin(), slot.end(), [](const auto& t) { return wanted(*t); })) return true;
+  if (std::any_of(slot.begin(), slot.end(), [](const auto& t) { return t->wanted(); })) return true;
   return !may_restart(draft, newest(slot), now);
 }
 
@@ -48,7 +44,7 @@ std::vector<uint64_t> slots_to_drop(const std::map<uint64_t, Slot>& slots, size_
     Rank rank{number};
     size_t live = 0;
     for (const store::Row<Task>& task : slot) {
-      if (!wanted(*task)) continue;
+      if (!task->wanted()) continue;
       ++live;
       rank.node = task->node;
       rank.running = rank.running || task->status.state == TaskState::running;

@@ -54,7 +54,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
 bool has_successor(const store::View& view, const Task& task) {
   const std::vector<store::Row<Task>> tasks = tasks_of_slot(view, task.service, task.slot);
   return std::any_of(tasks.begin(), tasks.end(), [&](const store::Row<Task>& other) {
-    return other->id != task.id && other->desired <= TaskState::running && !other->ended() &&
+    return other->id != task.id && other->wanted() && !other->ended() &&
            other->spec_version > task.spec_version;
   });
 }
@@ -176,7 +176,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   const store::Row<Task> before = task.start_after ? draft.task(task.start_after) : nullptr;
   if (before && !surely_over(draft, *before)) {
     // Still wanted itself: a rolling update will say when it has to make room.
-    if (before->desired <= TaskState::running) return Wait{std::nullopt, before->id};
+    if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
     if (now < latest) return Wait{latest, before->id};
   }
@@ -194,7 +194,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) 
   std::vector<store::Row<Task>> over;
   uint64_t wanted_version = 0;
   for (const store::Row<Task>& task : tasks_of_slot(draft, service, slot)) {
-    if (task->desired <= TaskState::running) {
+    if (task->wanted()) {
       wanted_version = std::max(wanted_version, task->spec_version);
     } else if (surely_over(draft, *task)) {
       over.push_back(task);

@@ -16,7 +16,7 @@ using model::Task;
 using model::TaskState;
 
 bool needs_addresses(const store::View& view, const Task& task) {
-  if (task.node || task.ended() || task.desired > TaskState::running) return false;
+  if (task.node || task.ended() || !task.wanted()) return false;
   return !model::has_addresses_for(task, view.spec_of(task)->task);
 }
 

@@ -64,7 +64,7 @@ void Evictions::evict(store::Draft& draft, model::NodeId node, RestartCause caus
       orchestrator::remove_task(draft, *task);
       continue;
     }
-    if (task->desired <= TaskState::running && !task->ended()) {
+    if (task->wanted() && !task->ended()) {
       orchestrator::restart(draft, *task, cause, now, ids_);
     }
     if (!removed) continue;

@@ -50,8 +50,8 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   if (!service.update_status) return false;
   bool used = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    const bool wanted = task->desired <= model::TaskState::running && !task->ended();
-    used = used || (wanted && model::address_on(task->addresses, id) != nullptr);
+    const bool live = task->wanted() && !task->ended();
+    used = used || (live && model::address_on(task->addresses, id) != nullptr);
   });
   return used;
 }

@@ -18,15 +18,13 @@ bool usable(const store::Row<model::Node>& node) {
 }
 
 bool waits_for_a_node(const Task& task) {
-  return !task.node && task.status.state <= TaskState::pending &&
-         task.desired <= TaskState::running;
+  return !task.node && task.status.state <= TaskState::pending && task.wanted();
 }
 
 // Whether the task may have left room behind where it was.
 bool frees_room(const Task& before, const store::Row<Task>& after) {
   if (!before.node) return false;
-  const bool newly_unwanted =
-      after && after->desired > TaskState::running && after->desired != before.desired;
+  const bool newly_unwanted = after && !after->wanted() && after->desired != before.desired;
   return !after || after->ended() || newly_unwanted || (after->outgoing && !before.outgoing);
 }
 

@@ -36,8 +36,8 @@ void Restarts::follow_node(const store::View& view, const store::Replaced<model:
 void Restarts::follow_task(const store::Replaced<Task>& change) {
   const store::Row<Task>& before = change.before;
   const store::Row<Task>& after = change.after;
-  const bool newly_unwanted = after && after->desired > TaskState::running &&
-                              !(before && before->desired == after->desired);
+  const bool newly_unwanted =
+      after && !after->wanted() && !(before && before->desired == after->desired);
   // A task that waits for this one may start now, or when it should have stopped long ago.
   if (newly_unwanted || (before && (!after || after->ended()))) {
     waiting_.over((after ? after : before)->id);
@@ -84,7 +84,7 @@ void Restarts::release_due(store::Draft& draft, model::WallTime now) {
 }
 
 void Restarts::settle(store::Draft& draft, const Task& task, model::WallTime now) {
-  if (task.desired <= TaskState::running) {
+  if (task.wanted()) {
     if (!task.ended()) return;
     if (task.start_at > now) {
       // It failed while it was prepared, before its time had come. A successor now would fail as

@@ -35,7 +35,7 @@ void Updates::follow_task(const store::Replaced<Task>& change) {
   if (watched_.count(service) == 0 && due_.count(service) == 0) return;
   due_.insert(service);
   const bool ended_by_itself = before && after && !before->ended() && after->ended() &&
-                               after->by_update && after->desired <= TaskState::running &&
+                               after->by_update && after->wanted() &&
                                after->status.state != TaskState::orphaned;
   if (!ended_by_itself) return;
   update::Failure failure{after->id, std::nullopt};

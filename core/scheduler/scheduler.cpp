@@ -382,7 +382,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
   const model::Node& node = *held;
   std::vector<store::Row<Task>> tasks;
   draft.each_task_of_node(node_id, [&](const store::Row<Task>& task) {
-    if (task->desired <= TaskState::running && !task->ended()) tasks.push_back(task);
+    if (task->wanted() && !task->ended()) tasks.push_back(task);
   });
   std::sort(tasks.begin(), tasks.end(), [](const auto& a, const auto& b) { return a->id < b->id; });
   model::Resources left = node.description.resources;

@@ -35,10 +35,6 @@ struct Slot {
   bool tried = false;        // this update has made a task here
 };
 
-bool wanted(const Task& task) {
-  return task.desired <= TaskState::running;
-}
-
 bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
 }
@@ -142,7 +138,7 @@ void Look::add(const TaskRow& row) {
   // is paused or not: the old one may be what kept it from finding a node.
   const bool follows = nowhere && match_.judge(*task) != Match::Verdict::current;
   const bool takes_over = other_version && match_.judge(*task) == Match::Verdict::takes_over;
-  if (wanted(*task) && (follows || takes_over)) {
+  if (task->wanted() && (follows || takes_over)) {
     Task changed = *task;
     changed.spec_version = service_->spec_version;
     if (nowhere) changed.status.error.clear();  // what kept it waiting was said of the other spec
@@ -156,7 +152,7 @@ void Look::add(const TaskRow& row) {
       (!task->meta.created_at || task->meta.created_at >= status_->started_at)) {
     slot.tried = true;
   }
-  if (!wanted(*task)) return;
+  if (!task->wanted()) return;
   if (outdated) {
     slot.old.push_back(task);
   } else if (!slot.next) {
@@ -182,7 +178,7 @@ bool Look::one_more_without() {
 bool frees_room_soon(const store::View& view, const Task& next) {
   bool soon = false;
   view.each_task_of_slot(next.service, next.slot, [&](const TaskRow& task) {
-    soon = soon || (!wanted(*task) && !orchestrator::surely_over(view, *task));
+    soon = soon || (!task->wanted() && !orchestrator::surely_over(view, *task));
   });
   return soon;
 }
@@ -295,7 +291,7 @@ model::WallTime Look::free_since(const Slot& slot, const Task& task) {
   model::WallTime since = std::max(made, status_->started_at);
   for (const TaskRow& seen : slot.all) {
     const TaskRow other = draft_.task(seen->id);
-    if (!other || wanted(*other) || other->id == task.id) continue;
+    if (!other || other->wanted() || other->id == task.id) continue;
     if (task.start_after == other->id && !orchestrator::surely_over(draft_, *other)) return {};
     if (other->ended()) since = std::max(since, other->status.applied_at);
   }
@@ -315,7 +311,7 @@ void Look::count_progress() {
       if (!task || !task->by_update || match_.outdated(*task)) continue;
       // One that an earlier update made is part of this one only if it is wanted again.
       const model::WallTime made = task->meta.created_at ? task->meta.created_at : now_;
-      if (!wanted(*task) && made < status_->started_at) continue;
+      if (!task->wanted() && made < status_->started_at) continue;
       if (task->status.state >= TaskState::running) {
         const model::WallTime free_at = task->status.applied_at + config_.delay;
         last_settled_ = std::max(last_settled_, task->status.applied_at);
@@ -323,9 +319,9 @@ void Look::count_progress() {
           ++busy_;
           earliest(watch_.time, free_at);
         }
-      } else if (wanted(*task) && waits_for_a_node(slot, *task)) {
+      } else if (task->wanted() && waits_for_a_node(slot, *task)) {
         ++nowhere_;
-      } else if (wanted(*task)) {
+      } else if (task->wanted()) {
         const model::WallTime since = free_since(slot, *task);
         if (since && since + deadline_ <= now_) {
           overdue_.push_back(task->id);
@@ -430,16 +426,16 @@ void Look::begin(const Slot& slot) {
     const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this look
     const bool never_started = seen->desired == TaskState::ready;
     if (!task || never_started || orchestrator::surely_over(draft_, *task)) continue;
-    if (!runs || wanted(*task)) runs = task;
+    if (!runs || task->wanted()) runs = task;
   }
   const bool start_first = config_.order == UpdateOrder::start_first;
-  if (runs && !(wanted(*runs) && start_first)) orchestrator::wait_for(&next, *runs, now_);
+  if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, now_);
   // With start-first the two run side by side, which a limit of replicas for each node has to
   // count.
   const bool both_count =
       start_first && spec_->task.placement && spec_->task.placement->max_replicas_per_node > 0;
   // An update before this one may have had another order.
-  if (runs && wanted(*runs) && runs->outgoing == both_count) {
+  if (runs && runs->wanted() && runs->outgoing == both_count) {
     Task old = *runs;
     old.outgoing = !both_count;
     draft_.put(std::move(old));

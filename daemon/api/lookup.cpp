@@ -129,8 +129,7 @@ docker_json::ServiceCounts count_tasks(const store::View& store, const model::Se
     // A node that is down may still claim a running task: nobody can see that it runs.
     const auto node = store.node(task->node);
     const bool lost = node && node->status.state == model::NodeState::down;
-    if (task->desired <= model::TaskState::running &&
-        task->status.state == model::TaskState::running && !lost) {
+    if (task->wanted() && task->status.state == model::TaskState::running && !lost) {
       ++counts.running;
     }
     if (task->status.state == model::TaskState::complete) ++counts.completed;

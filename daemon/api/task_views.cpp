@@ -51,8 +51,7 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
       view.attachments.push_back({*network, held.address});
     }
   }
-  const bool serves =
-      task.status.state == model::TaskState::running && task.desired <= model::TaskState::running;
+  const bool serves = task.status.state == model::TaskState::running && task.wanted();
   const auto service = store_.service(task.service);
   if (!serves || !service || service->ports.empty()) return view;
   view.ports = service->ports;
