@@ -38,7 +38,7 @@ void log_plugin_line(LogLevel level, std::string_view line) {
   // A clone shares the sinks but not the level.
   const auto logger = spdlog::default_logger()->clone("plugin");
   logger->set_level(spdlog::level::trace);
-  logger->log(to_spdlog(level), "{}", line);
+  logger->log(to_spdlog(level), "{}", model::printable(line));
 }
 
 }  // namespace skep::base
