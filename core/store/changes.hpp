@@ -1,4 +1,4 @@
-// What became of the rows: the change feed's vocabulary.
+// What an applied transaction did to the rows.
 //
 // Whoever works from what changed (planner, dispatcher, event stream) is told each row before and
 // after. A null `before` is a creation, a null `after` an erasure.

@@ -1,6 +1,6 @@
 // The one list of the cluster's nouns: the kinds of rows that the store keeps.
 //
-// State, Store, Draft, the change feed and the codecs are made from `Nouns`; none of them names a
+// State, Store, Draft and the codecs are made from `Nouns`; none of them names a
 // noun unless it has an index of its own (tasks by service, slot and node; names of nodes). Adding
 // a noun takes its struct and its id (core/model), its message and codec (core/model/codec), a
 // field in `Change` and a number in `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and
@@ -45,7 +45,7 @@ enum class Kind : uint8_t {
 // What the store has to know of a noun T:
 //   kind             its table
 //   Message          its protobuf message, by which its field in a transaction is found
-//   heap_bytes(row)  size of its strings, lists and maps; bounds the feed and snapshot frames
+//   heap_bytes(row)  size of its strings, lists and maps; bounds snapshot frames
 //   name(row)        only for nouns of which two never share a name: they are found by it
 //   same_spec(a, b)  only for nouns that clients change by quoting a version: whether two states of
 //                    one row are the same to them

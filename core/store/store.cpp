@@ -37,7 +37,7 @@ std::string lower_case(std::string_view text) {
   return lower;
 }
 
-const Applied& Store::apply(uint64_t index, const Transaction& transaction) {
+Applied Store::apply(uint64_t index, const Transaction& transaction) {
   SKEP_ASSERT(index > applied_index_, "entries are applied in order, once");
   applied_index_ = index;
   Applied out{index, transaction.time, {}};
@@ -47,7 +47,7 @@ const Applied& Store::apply(uint64_t index, const Transaction& transaction) {
   }
   drop_unreferenced_specs();
   remember(transaction);
-  return feed_.add(std::move(out));
+  return out;
 }
 
 template <class T>
@@ -110,7 +110,6 @@ State Store::dump() const {
 void Store::load(uint64_t index_loaded, State state) {
   *this = Store();
   applied_index_ = index_loaded;
-  feed_.restart(index_loaded);
   specs_ = std::move(state.specs);
   each_noun([&]<class T>() {
     store::StoredRows<T>& rows = this->stored<T>();

@@ -4,7 +4,7 @@
 // version, keeps the indexes (names, tasks by service, by slot and by node), counts who refers to a
 // spec row, which goes with its last reference, and remembers which requests were answered, for as
 // long as the time in the entries says. The same entries give the same state everywhere, byte for
-// byte; dump() and load() carry all of it but the indexes and the feed.
+// byte; dump() and load() carry all of it but the indexes.
 //
 // Not thread-safe; lives on the thread that owns it. Rows handed out stay valid for ever.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,7 +16,6 @@
 #include <unordered_map>
 
 #include "core/store/changes.hpp"
-#include "core/store/feed.hpp"
 #include "core/store/state.hpp"
 #include "core/store/stored_rows.hpp"
 #include "core/store/transaction.hpp"
@@ -29,17 +28,16 @@ class Tables : public Rows... {};
 
 class Store final : public View, private OfEachNoun<Tables, StoredRows> {
  public:
-  // Puts a committed transaction in place. `index` must be greater than every index before. What is
-  // returned is the feed's newest, valid until the next change of the store.
-  const Applied& apply(uint64_t index, const Transaction& transaction);
+  // Applies a committed transaction, and returns each changed row as it was and as it is. The store
+  // keeps no history. Requires: `index` is greater than every earlier one.
+  Applied apply(uint64_t index, const Transaction& transaction);
 
   // Everything as it is now, in a moment, to be read on any thread; and back. `index` is the last
-  // applied. A load forgets what was here and what the feed held.
+  // applied. A load forgets what was here.
   State dump() const;
   void load(uint64_t index, State state);
 
   uint64_t applied_index() const { return applied_index_; }
-  const Feed& feed() const { return feed_; }
 
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
@@ -83,7 +81,6 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   uint64_t applied_index_ = 0;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs_;
   Table<uint64_t, Row<AnsweredRequest>> answered_;
-  Feed feed_;
 
   // Derived from the rows. Names are in lower case.
   std::set<std::pair<std::string, model::NodeId>> node_names_;

@@ -108,10 +108,9 @@ int main(int argc, char** argv) {
   std::printf("%llu tasks applied in %.0f ms\n", static_cast<unsigned long long>(tasks),
               ms_since(start));
   const size_t filled = resident_bytes();
-  std::printf("resident: %zu MiB, %.0f bytes per task (a row alone: %zu; the feed holds %zu MiB)\n",
-              (filled - before) >> 20,
-              static_cast<double>(filled - before) / static_cast<double>(tasks),
-              sizeof(model::Task), store.feed().bytes() >> 20);
+  std::printf(
+      "resident: %zu MiB, %.0f bytes per task (a row alone: %zu)\n", (filled - before) >> 20,
+      static_cast<double>(filled - before) / static_cast<double>(tasks), sizeof(model::Task));
 
   std::printf("a hundred writes before a snapshot: at worst %.2f ms\n", worst_write(store, tasks));
   start = std::chrono::steady_clock::now();
