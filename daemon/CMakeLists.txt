@@ -1,6 +1,6 @@
 # skepd: everything that touches the machine. One target per room.
 set(SKEP_HEADERS daemon)
-foreach(room base storage transport drivers dns agent netcheck manager api)
+foreach(room base storage transport drivers dns agent netcheck manager membership api)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/CMakeLists.txt)
     add_subdirectory(${room})
   endif()

@@ -28,11 +28,13 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/node.hpp"
+#include "daemon/membership/node.hpp"
 #include "daemon/version.hpp"
 
 namespace skep {
 namespace {
+
+namespace asio = boost::asio;
 
 struct Arguments {
   std::string config_path;
@@ -92,11 +94,11 @@ api::Options api_options(const base::Config& config, const std::string& hostname
 // The whole life of the daemon as one coroutine.
 asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
   asio::signal_set signals(loop, SIGTERM, SIGINT);
-  Node node(loop, config);
+  membership::Node node(loop, config);
   SKEP_CO_TRY(co_await node.start());
   Status served;
   {
-    api::ApiServer server(loop, node, node.resources(), node.driver_set(),
+    api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
     served = server.listen();
     if (served) {

@@ -237,6 +237,8 @@ LOOP_LINES = 8
 
 def check_sleeps(path):
     """A pause between two looks at a state is fine; a sleep for a guessed time hides a race."""
+    if str(path) == "daemon/base/async/sleep.hpp":  # defines sleep_for; its callers are checked
+        return
     lines = code_only(path).split("\n")
     for number, line in enumerate(lines, 1):
         if SLEEP.search(line) and not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):

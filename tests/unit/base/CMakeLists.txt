@@ -1,6 +1,4 @@
-add_executable(base_test config_test.cpp error_kind_test.cpp membership_file_test.cpp
-  node_name_test.cpp printable_test.cpp ${CMAKE_SOURCE_DIR}/daemon/membership_file.cpp
-  ${CMAKE_SOURCE_DIR}/daemon/node_name.cpp)
+add_executable(base_test config_test.cpp error_kind_test.cpp printable_test.cpp)
 target_link_libraries(base_test PRIVATE skep_base skep_storage skep_model skep::sdk skep_test_main)
 skep_warnings(base_test)
 add_test(NAME unit.base COMMAND base_test)

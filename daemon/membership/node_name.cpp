@@ -1,12 +1,12 @@
 // One line in one file.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/node_name.hpp"
+#include "daemon/membership/node_name.hpp"
 
 #include <fstream>
 
 #include "daemon/storage/file_system.hpp"
 
-namespace skep {
+namespace skep::membership {
 
 Result<std::string> lasting_name(const std::string& file, const std::string& hostname) {
   std::string kept;
@@ -16,4 +16,4 @@ Result<std::string> lasting_name(const std::string& file, const std::string& hos
   return hostname;
 }
 
-}  // namespace skep
+}  // namespace skep::membership

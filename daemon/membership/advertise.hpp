@@ -6,11 +6,11 @@
 
 #include "core/model/result.hpp"
 
-namespace skep {
+namespace skep::membership {
 
 // `asked` is an address, address:port, an interface name, or empty. Empty takes the machine's only
 // global address; none or several of them is an error with Docker's words, which its client knows:
 // "could not choose an IP address to advertise ...". Returns the bare address.
 Result<std::string> choose_advertise_address(const std::string& asked);
 
-}  // namespace skep
+}  // namespace skep::membership

@@ -13,7 +13,7 @@
 #include "core/model/result.hpp"
 #include "daemon/agent/session/session.hpp"
 
-namespace skep {
+namespace skep::membership {
 
 struct MembershipFile {
   std::string listen_address;     // host:port; managers
@@ -26,4 +26,4 @@ Status save_membership(const std::filesystem::path& file, const MembershipFile& 
 // nullopt: there is none.
 Result<std::optional<MembershipFile>> load_membership(const std::filesystem::path& file);
 
-}  // namespace skep
+}  // namespace skep::membership

@@ -1,45 +1,51 @@
-// What a node does when the managers' quorum is lost for good, and against the loss of them all.
-//
-// Forced: the manager is stopped, its log is changed in one transaction
-// (daemon/manager/recovery.hpp), and a manager starts on it again; all of that within one turn of
-// the loop, so that nobody finds it half done. The agent, its containers and its session know
-// nothing of it: the session finds the port closed and dials again. Should the daemon die at any
-// moment, the log says whether it was done.
-//
-// Restored: a log is made of the archive, and the certificate that makes this node a member is kept
-// last, as in an init. Reading and writing archives is a thread's, not the loop's.
+// The order of the steps. The changes to the log itself are in daemon/manager/recovery.hpp.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/recovery.hpp"
+
+#include <functional>
+#include <memory>
+#include <utility>
+
 #include "core/raft/forced_group.hpp"
 #include "core/store/state_codec.hpp"
-#include "daemon/advertise.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/recovery.hpp"
-#include "daemon/node.hpp"
+#include "daemon/membership/advertise.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 #include "daemon/transport/address.hpp"
-#include "daemon/transport/pki_store.hpp"
 
-namespace skep {
+namespace skep::membership {
 namespace {
 
 constexpr std::chrono::seconds kOwnSessionWait{20};
-constexpr std::chrono::milliseconds kAnewLook{50};
+constexpr std::chrono::milliseconds kOwnSessionPoll{50};
 
 }  // namespace
 
-asio::awaitable<Result<model::NodeId>> Node::force_new_cluster(manager::InitRequest request) {
-  SKEP_CO_TRY(need_manager());
-  if (leaving_ || entering_) {
+Recovery::Recovery(std::string data_dir, State& state, AddressBook& addresses, Keyring& keyring,
+                   ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle)
+    : data_dir_(std::move(data_dir)),
+      state_(state),
+      addresses_(addresses),
+      keyring_(keyring),
+      manager_(manager),
+      session_(session),
+      lifecycle_(lifecycle) {}
+
+asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::InitRequest request) {
+  SKEP_CO_TRY(manager_.require());
+  if (state_.leaving() || state_.entering()) {
     co_return fail(ErrorKind::precondition, "This node is entering or leaving a swarm.");
   }
-  if (store() == nullptr) {
+  if (manager_.store() == nullptr) {
     co_return fail(ErrorKind::precondition,
                    "This manager was never taken into the group: it knows nothing that a cluster "
                    "could be begun anew with.");
   }
-  MembershipFile addresses = addresses_;
+  MembershipFile addresses = addresses_.get();
   if (!request.advertise_address.empty()) {
     SKEP_CO_TRY_ASSIGN(const std::string host, choose_advertise_address(request.advertise_address));
     SKEP_CO_TRY_ASSIGN(const transport::HostPort listen,
@@ -48,59 +54,38 @@ asio::awaitable<Result<model::NodeId>> Node::force_new_cluster(manager::InitRequ
   }
   SKEP_CO_TRY(force_group_of_one(addresses));
   // Which says that it leads, too. Somebody may leave meanwhile, and take the manager along.
-  SKEP_CO_TRY(co_await own_session_stands(kOwnSessionWait));
-  co_return credentials_->identity.node;
+  SKEP_CO_TRY(co_await wait_for_own_session(kOwnSessionWait));
+  co_return state_.identity().node;
 }
 
-Status Node::force_group_of_one(const MembershipFile& addresses) {
+Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   base::RandomIds ids;
-  close_manager();
+  manager_.close();
   const auto forced = [&]() -> Result<raft::Generation> {
-    SKEP_TRY(save_membership(path("membership.json"), addresses));
-    addresses_ = addresses;
-    SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(path("raft.db")));
-    SKEP_TRY(manager::open_lock(*log, lock_keys_));
-    const manager::Survivor survivor{credentials_->identity.node, addresses.advertise_address};
+    SKEP_TRY(addresses_.commit(addresses));
+    SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(manager_.log_path()));
+    SKEP_TRY(manager::open_lock(*log, keyring_.keys()));
+    const manager::Survivor survivor{state_.identity().node, addresses.advertise_address};
     return manager::force_group_of_one(*log, survivor, base::wall_now(), ids.next().low);
   };
   const Result<raft::Generation> generation = forced();
   // It goes on in either case: as the only one, or as it was. What keeps it from that is said and
-  // tried again (node_recovery.cpp).
-  const Status started = start_manager_quietly(*credentials_);
+  // tried again (log_health.hpp).
+  const Status started = manager_.start_without_events(state_.credentials());
   if (!generation) return fail(generation.error());
   SKEP_TRY(started);
-  trouble_.clear();
+  state_.clear_error();
   base::log_warning("node", "the group of managers begins anew with this one alone: generation " +
                                 raft::text(*generation));
   return {};
 }
 
-// The other side of it: this is one of those who were left out. It decides nothing any more and
-// keeps its log, which is of use to nobody else, until its row says that it is a worker.
-void Node::give_up_group(raft::Generation present) {
-  outlived_ = true;
-  close_manager();
-  trouble_ = "The group of managers was begun anew without this one (generation " +
-             raft::text(present) +
-             "). It becomes a worker once a manager of that group tells it so; if it was removed, "
-             "leave with --force and join again.";
-  base::log_error("node", trouble_);
-}
-
-// The entries of the log were told as events when they were new.
-Status Node::start_manager_quietly(const transport::NodeCredentials& credentials) {
-  quiet_ = true;
-  Status started = start_manager(credentials, nullptr);
-  quiet_ = false;
-  return started;
-}
-
-asio::awaitable<Status> Node::own_session_stands(std::chrono::seconds limit) {
+asio::awaitable<Status> Recovery::wait_for_own_session(std::chrono::seconds limit) {
   const auto end = base::mono_now() + limit;
-  while (manager_ && credentials_) {
-    if (manager_->has_session(credentials_->identity.node)) co_return Status{};
+  while (manager_.running() && state_.member()) {
+    if (manager_->has_session(state_.identity().node)) co_return Status{};
     if (base::mono_now() >= end) break;
-    co_await pause(kAnewLook);
+    co_await async::sleep_for(kOwnSessionPoll);
   }
   co_return fail(ErrorKind::deadline,
                  "The cluster was begun anew, but this node's own session with it does not stand "
@@ -109,11 +94,11 @@ asio::awaitable<Status> Node::own_session_stands(std::chrono::seconds limit) {
 
 // --- saved and restored --------------------------------------------------------------------
 
-asio::awaitable<Result<storage::NamelessFile>> Node::save_snapshot(
+asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
     std::optional<std::string> passphrase) {
-  SKEP_CO_TRY(need_manager());
+  SKEP_CO_TRY(manager_.require());
   SKEP_CO_TRY(co_await manager_->fresh());
-  SKEP_CO_TRY(need_manager());
+  SKEP_CO_TRY(manager_.require());
   const store::Store& present = manager_->queue().store();
   if (!present.cluster()) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
   const storage::ArchiveManifest manifest{
@@ -123,7 +108,7 @@ asio::awaitable<Result<storage::NamelessFile>> Node::save_snapshot(
   const auto state = std::make_shared<const store::State>(present.dump());
   const auto made = std::make_shared<std::optional<storage::NamelessFile>>();
   std::function<Status()> save = [state, manifest, passphrase, made,
-                                  folder = config_.data_dir]() -> Status {
+                                  folder = data_dir_]() -> Status {
     SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
     const auto sink = [&](std::string_view bytes) { return file.append(bytes); };
     SKEP_TRY_ASSIGN(storage::ArchiveWriter writer,
@@ -134,57 +119,49 @@ asio::awaitable<Result<storage::NamelessFile>> Node::save_snapshot(
     made->emplace(std::move(file));
     return {};
   };
-  SKEP_CO_TRY(co_await recovery_work_.run(std::move(save)));
+  SKEP_CO_TRY(co_await archive_work_.run(std::move(save)));
   co_return std::move(**made);
 }
 
-asio::awaitable<Result<model::NodeId>> Node::restore_snapshot(manager::RestoreRequest request) {
-  SKEP_CO_TRY(may_enter());
+asio::awaitable<Result<model::NodeId>> Recovery::restore_snapshot(manager::RestoreRequest request) {
+  SKEP_CO_TRY(state_.may_enter());
   SKEP_CO_TRY_ASSIGN(MembershipFile addresses,
-                     addresses_for(request.listen_address, request.advertise_address));
-  entering_ = true;
-  Result<model::NodeId> node = co_await restore(std::move(request), std::move(addresses));
-  entering_ = false;
-  if (!node) {
-    close_cluster();
-    forget_membership();
-  }
-  co_return node;
+                     first_manager_addresses(request.listen_address, request.advertise_address));
+  co_return co_await lifecycle_.bootstrap(restore(std::move(request), std::move(addresses)));
 }
 
-asio::awaitable<Result<model::NodeId>> Node::restore(manager::RestoreRequest request,
-                                                     MembershipFile addresses) {
+asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest request,
+                                                         MembershipFile addresses) {
   base::RandomIds ids;
   const manager::Survivor self{model::NodeId{ids.next()}, addresses.advertise_address};
   const auto random = ids.next().low;
-  forget_membership();  // what an init or a restoration that was cut short may have left
+  lifecycle_.erase();  // what an init or a restoration that was cut short may have left
   const auto made = std::make_shared<manager::RestoredGroup>();
   std::function<Status()> work = [request, self, random, made,
-                                  log_path = path("raft.db")]() -> Status {
+                                  log_path = manager_.log_path()]() -> Status {
     SKEP_TRY_ASSIGN(const storage::Archive archive,
                     storage::read_archive(*request.file, request.passphrase));
     SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(log_path));
     SKEP_TRY_ASSIGN(*made, manager::restore_group(*log, archive, self, base::wall_now(), random));
     return {};
   };
-  SKEP_CO_TRY(co_await recovery_work_.run(std::move(work)));
-  addresses_ = std::move(addresses);
-  addresses_.managers = {{self.node, addresses_.advertise_address}};
+  SKEP_CO_TRY(co_await archive_work_.run(std::move(work)));
+  addresses.managers = {{self.node, addresses.advertise_address}};
+  addresses_.set(std::move(addresses));
   const transport::NodeCredentials& credentials = made->credentials;
-  lock_keys_ = {made->unlock_key};
-  SKEP_CO_TRY(start_manager_quietly(credentials));
+  keyring_.set_key(made->unlock_key);
+  SKEP_CO_TRY(manager_.start_without_events(credentials));
   SKEP_CO_TRY(co_await manager_->ready());
   // Only now is there a cluster to come back to.
-  SKEP_CO_TRY(save_membership(path("membership.json"), addresses_));
-  SKEP_CO_TRY(keep_credentials(credentials));
+  SKEP_CO_TRY(lifecycle_.persist(credentials));
   base::log_warning("node", "restored cluster " + credentials.identity.cluster.str() +
                                 " from a snapshot, as node " + self.node.str() + ": generation " +
                                 raft::text(manager_->generation()));
-  start_session(credentials);
+  session_.start(credentials);
   // From here on others may have come back to it: it is not taken away any more.
-  const Status stands = co_await own_session_stands(kOwnSessionWait);
-  if (!stands) base::log_warning("node", stands.error().message);
+  const Status connected = co_await wait_for_own_session(kOwnSessionWait);
+  if (!connected) base::log_warning("node", connected.error().message);
   co_return self.node;
 }
 
-}  // namespace skep
+}  // namespace skep::membership

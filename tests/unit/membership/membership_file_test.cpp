@@ -1,6 +1,6 @@
 // The file by which a node finds its cluster again: an operator may have edited it.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership_file.hpp"
+#include "daemon/membership/membership_file.hpp"
 
 #include <unistd.h>
 
@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <fstream>
 
-namespace skep {
+namespace skep::membership {
 namespace {
 
 struct Folder {
@@ -63,4 +63,4 @@ TEST_CASE("a file with members of another type is refused with a sentence that n
 }
 
 }  // namespace
-}  // namespace skep
+}  // namespace skep::membership

@@ -1,12 +1,13 @@
 // A machine may be renamed; what its drivers have made carries the old name.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/node_name.hpp"
+#include "daemon/membership/node_name.hpp"
 
 #include <catch2/catch.hpp>
 
 #include "tests/unit/temporary_folder.hpp"
 
 using namespace skep;
+using membership::lasting_name;
 
 TEST_CASE("a node keeps the name that it had first") {
   const testing::TemporaryFolder folder;

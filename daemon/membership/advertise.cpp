@@ -1,6 +1,6 @@
 // getifaddrs, and the sentence for a machine with many addresses.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/advertise.hpp"
+#include "daemon/membership/advertise.hpp"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
@@ -15,7 +15,7 @@
 
 #include "daemon/transport/address.hpp"
 
-namespace skep {
+namespace skep::membership {
 namespace {
 
 struct InterfaceAddress {
@@ -72,4 +72,4 @@ Result<std::string> choose_advertise_address(const std::string& asked) {
   return place.host;
 }
 
-}  // namespace skep
+}  // namespace skep::membership

@@ -1,6 +1,6 @@
 // JSON on disk, atomically.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership_file.hpp"
+#include "daemon/membership/membership_file.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-namespace skep {
+namespace skep::membership {
 namespace {
 
 using json = nlohmann::json;
@@ -91,4 +91,4 @@ Result<std::optional<MembershipFile>> load_membership(const std::filesystem::pat
   }
 }
 
-}  // namespace skep
+}  // namespace skep::membership

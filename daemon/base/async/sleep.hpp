@@ -1,0 +1,19 @@
+// Suspends a coroutine for a fixed time. A wait that an event should end early uses Signal instead.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <chrono>
+
+namespace skep::async {
+
+// Throws operation_aborted if the calling coroutine is cancelled.
+inline boost::asio::awaitable<void> sleep_for(std::chrono::nanoseconds time) {
+  boost::asio::steady_timer timer(co_await boost::asio::this_coro::executor, time);
+  co_await timer.async_wait(boost::asio::use_awaitable);
+}
+
+}  // namespace skep::async

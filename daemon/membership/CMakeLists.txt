@@ -1,0 +1,5 @@
+skep_library(skep_membership SOURCES address_book.cpp advertise.cpp event_subscribers.cpp keyring.cpp
+    lifecycle.cpp log_health.cpp manager_host.cpp membership_file.cpp new_cluster.cpp node.cpp
+    node_control.cpp node_name.cpp node_session.cpp plugin_configs.cpp reconcile_loop.cpp recovery.cpp
+    role_keeper.cpp state.cpp swarm_lock.cpp task_host.cpp volume_plugin_discovery.cpp
+  LINK skep_manager skep_agent skep_dns_client skep_session skep_drivers skep_transport skep_async skep_base)

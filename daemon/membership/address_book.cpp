@@ -1,0 +1,44 @@
+// Default addresses, and the file operations.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/address_book.hpp"
+
+#include "daemon/base/log.hpp"
+#include "daemon/membership/advertise.hpp"
+#include "daemon/transport/address.hpp"
+
+namespace skep::membership {
+
+// Where this manager's own agent finds it: loopback if it listens there, else the one address it
+// does listen on.
+std::string own_address(const std::string& listen_address) {
+  auto place = transport::parse_host_port(listen_address);
+  if (!place) return "127.0.0.1:" + std::to_string(transport::kNodePort);
+  if (place->host == "0.0.0.0") place->host = "127.0.0.1";
+  if (place->host == "::") place->host = "::1";
+  return place->str();
+}
+
+Result<MembershipFile> first_manager_addresses(const std::string& listen_address,
+                                               const std::string& advertise_address) {
+  const std::string listen = listen_address.empty() ? "0.0.0.0" : listen_address;
+  SKEP_TRY_ASSIGN(const transport::HostPort listen_at, transport::parse_host_port(listen));
+  SKEP_TRY_ASSIGN(const std::string address, choose_advertise_address(advertise_address));
+  MembershipFile addresses;
+  addresses.listen_address = listen_at.str();
+  addresses.advertise_address = transport::HostPort{address, listen_at.port}.str();
+  return addresses;
+}
+
+void AddressBook::remove() const {
+  std::error_code error;
+  std::filesystem::remove(path_, error);
+  if (error) base::log_error("node", path_ + ": " + error.message());
+}
+
+Status AddressBook::commit(MembershipFile addresses) {
+  SKEP_TRY(save_membership(path_, addresses));
+  set(std::move(addresses));
+  return {};
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,77 @@
+// Seals and unseals the TLS key. The file formats are in pki_store.hpp and key_file.hpp.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/keyring.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "daemon/base/log.hpp"
+
+namespace skep::membership {
+namespace {
+
+tl::unexpected<Error> wrong_key() {
+  return fail(ErrorKind::invalid, "swarm could not be unlocked: invalid key provided");
+}
+
+}  // namespace
+
+void Keyring::add_key(const LockKey& key) {
+  if (keys_.back() != key) keys_.push_back(key);
+}
+
+Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
+  SKEP_TRY_ASSIGN(auto sealed, transport::load_sealed_credentials(pki_dir_));
+  if (sealed) return StoredCredentials(std::move(*sealed));
+  SKEP_TRY_ASSIGN(auto plain, transport::load_credentials(pki_dir_));
+  if (plain) return StoredCredentials(std::move(*plain));
+  return std::nullopt;
+}
+
+Status Keyring::save_credentials(const transport::NodeCredentials& credentials) const {
+  const bool plain = credentials.identity.role == model::NodeRole::worker ||
+                     std::count(keys_.begin(), keys_.end(), std::nullopt) != 0;
+  std::vector<std::string> sealed;
+  for (const LockKey& key : keys_) {
+    if (plain) break;
+    SKEP_TRY_ASSIGN(std::string wrapped, storage::wrap(*key, credentials.key_pem));
+    sealed.push_back(std::move(wrapped));
+  }
+  return transport::save_credentials(pki_dir_, credentials, sealed);
+}
+
+void Keyring::remove_credentials() const {
+  const Status removed = transport::remove_credentials(pki_dir_);
+  if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);
+}
+
+// A key file that can't be read is for whoever opens the log to judge (log_health.hpp).
+bool Keyring::log_is_locked() const {
+  const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
+  const auto keys = storage::KeyFile::open(*files, log_key_path_);
+  return keys && *keys && (*keys)->locked();
+}
+
+// Both locks are tried before anything is begun.
+Result<transport::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
+                                                   const storage::UnlockKey& key) const {
+  const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
+  auto keys = storage::KeyFile::open(*files, log_key_path_);
+  if (keys && *keys && (*keys)->locked()) {
+    const Status opened = (*keys)->unlock(key);
+    if (!opened && opened.error().kind == ErrorKind::denied) return wrong_key();
+    SKEP_TRY(opened);
+  }
+  if (const auto* plain = std::get_if<transport::NodeCredentials>(&stored)) return *plain;
+  const auto& sealed = std::get<transport::SealedCredentials>(stored);
+  for (const std::string& wrapped : sealed.sealed_keys) {
+    Result<std::string> key_pem = storage::unwrap(key, wrapped);
+    if (!key_pem) continue;
+    return transport::check_credentials(sealed.root_pem, sealed.certificate_pem,
+                                        std::move(*key_pem));
+  }
+  return wrong_key();
+}
+
+}  // namespace skep::membership

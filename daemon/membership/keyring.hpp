@@ -1,0 +1,54 @@
+// The node's credentials on disk, and the unlock keys that seal them.
+//
+// Unlock keys exist in memory only. There is one, except during a key change; swarm_lock.hpp
+// explains the order that makes a change crash safe. File operations block.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "daemon/membership/state.hpp"
+#include "daemon/storage/key_file.hpp"
+
+namespace skep::membership {
+
+using LockKey = std::optional<storage::UnlockKey>;  // none: nothing is sealed
+
+class Keyring {
+ public:
+  explicit Keyring(const std::filesystem::path& data_dir)
+      : pki_dir_(data_dir / "pki"), log_key_path_(data_dir / "raft.key") {}
+
+  // Never empty; the newest key is last.
+  const std::vector<LockKey>& keys() const { return keys_; }
+  bool has_only(const LockKey& key) const { return keys_.size() == 1 && keys_.front() == key; }
+  // Begins a key change. The disk follows with the next save_credentials().
+  void add_key(const LockKey& key);
+  // Replaces all keys. The disk follows with the next save_credentials().
+  void set_key(const LockKey& key) { keys_ = {key}; }
+
+  // nullopt: the node is not in a cluster.
+  Result<std::optional<StoredCredentials>> load_credentials() const;
+  // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
+  Status save_credentials(const transport::NodeCredentials& credentials) const;
+  // Logs a failure.
+  void remove_credentials() const;
+
+  // Whether raft.key exists, and whether it needs an unlock key.
+  bool has_log_key() const { return std::filesystem::exists(log_key_path_); }
+  bool log_is_locked() const;
+  // Changes nothing. Errors: invalid, unless `key` opens both the raft log and the TLS key.
+  Result<transport::NodeCredentials> unseal(const StoredCredentials& stored,
+                                            const storage::UnlockKey& key) const;
+
+ private:
+  std::string pki_dir_;
+  std::string log_key_path_;
+  // What node.pem opens with, the key of the raft log among them: one but while it changes.
+  std::vector<LockKey> keys_ = {std::nullopt};
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,273 @@
+// Requests can interleave at every suspension; State records which are under way.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/lifecycle.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "core/model/validate.hpp"
+#include "core/planner/requests.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/membership/advertise.hpp"
+#include "daemon/membership/new_cluster.hpp"
+#include "daemon/transport/address.hpp"
+#include "daemon/transport/join.hpp"
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::seconds kSessionWait{20};
+constexpr std::chrono::seconds kGroupWait{60};
+constexpr std::chrono::seconds kLeaveWait{90};
+constexpr std::chrono::seconds kLeaveGroupWait{15};
+constexpr std::chrono::milliseconds kGroupPoll{100};
+
+}  // namespace
+
+Lifecycle::Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addresses,
+                     Keyring& keyring, TaskHost& host, ManagerHost& manager, NodeSession& session)
+    : loop_(std::move(loop)),
+      state_(state),
+      addresses_(addresses),
+      keyring_(keyring),
+      host_(host),
+      manager_(manager),
+      session_(session) {}
+
+asio::awaitable<Status> Lifecycle::load() {
+  SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored, keyring_.load_credentials());
+  if (!stored) {
+    // A leave that was cut short may have left tasks that nobody owns.
+    host_.agent().assign_nothing();
+    co_return Status{};
+  }
+  auto* plain = std::get_if<transport::NodeCredentials>(&*stored);
+  if (plain && plain->identity.role == model::NodeRole::worker) {
+    // What a crash right after the demotion left, which may be sealed with a key of the managers'.
+    if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
+  }
+  if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
+  // For what is told of this node; who needs the addresses reads them again.
+  SKEP_CO_TRY_ASSIGN(auto addresses, addresses_.read());
+  if (addresses) addresses_.set(std::move(*addresses));
+  state_.become_locked(std::move(*stored));
+  base::log_warning("node", "this manager is locked: it waits for \"swarm unlock\"");
+  co_return Status{};
+}
+
+asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials) {
+  SKEP_CO_TRY_ASSIGN(auto addresses, addresses_.read());
+  if (!addresses) {
+    co_return fail(ErrorKind::internal, addresses_.path() +
+                                            " is missing: this node has a "
+                                            "certificate but does not know where its cluster is");
+  }
+  addresses_.set(std::move(*addresses));
+  const bool is_manager = credentials.identity.role == model::NodeRole::manager;
+  if (!is_manager && addresses_.get().managers.empty()) {
+    co_return fail(ErrorKind::internal, addresses_.path() + " names no manager");
+  }
+  const bool knows_others =
+      std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),
+                  [&](const auto& known) { return known.node != credentials.identity.node; });
+  // A log that is gone is for the other managers to judge, if there are any.
+  if (is_manager && (manager_.has_log() || !knows_others)) {
+    // A log that can't be taken up is no reason to leave the containers alone.
+    const Status started = manager_.start(credentials);
+    if (!started && !manager_.log_health().failed()) co_return started;
+    // A lone manager serves nobody before the end of the log is applied: what was acknowledged
+    // before the restart would seem to be gone. In a group every read asks how far the group is.
+    if (manager_.running() && manager_->alone()) {
+      const Status ready = co_await manager_->ready();
+      if (!ready && !manager_.log_health().failed()) co_return ready;
+    }
+  }
+  session_.start(std::move(credentials));
+  co_return Status{};
+}
+
+// --- into a cluster
+
+asio::awaitable<Result<model::NodeId>> Lifecycle::init(manager::InitRequest request) {
+  SKEP_CO_TRY(state_.may_enter());
+  SKEP_CO_TRY(model::validate_cluster_spec(request.spec));
+  SKEP_CO_TRY_ASSIGN(MembershipFile addresses,
+                     first_manager_addresses(request.listen_address, request.advertise_address));
+  co_return co_await bootstrap(create_cluster(std::move(request), std::move(addresses)));
+}
+
+asio::awaitable<Result<model::NodeId>> Lifecycle::bootstrap(
+    asio::awaitable<Result<model::NodeId>> steps) {
+  state_.begin_entering();
+  Result<model::NodeId> node = co_await std::move(steps);
+  state_.end_entering();
+  if (!node) {
+    close();
+    erase();
+  }
+  co_return node;
+}
+
+asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRequest request,
+                                                                 MembershipFile addresses) {
+  SKEP_CO_TRY_ASSIGN(NewCluster made,
+                     make_cluster(std::move(request), addresses.advertise_address));
+  erase();  // what an init that was cut short may have left
+  if (made.cluster.spec.auto_lock_managers) {
+    SKEP_CO_TRY_ASSIGN(const storage::UnlockKey key, storage::UnlockKey::random());
+    made.cluster.unlock_key = key.text();
+    keyring_.set_key(key);
+  }
+  made.node.description.routes = host_.description().routes;  // the ingress network avoids them
+  addresses.managers = {{made.node.id, addresses.advertise_address}};
+  addresses_.set(std::move(addresses));
+  const auto founding = [cluster = made.cluster, node = made.node,
+                         ingress = made.ingress](store::Draft& draft) {
+    if (!draft.cluster()) planner::found_cluster(draft, cluster, node, ingress);
+    return Status{};
+  };
+  SKEP_CO_TRY(manager_.start(made.credentials, founding));
+  SKEP_CO_TRY(co_await manager_->ready());
+  // Only now is there a cluster to come back to.
+  SKEP_CO_TRY(persist(made.credentials));
+  session_.start(std::move(made.credentials));
+  SKEP_CO_TRY(co_await session_.wait_until_connected(kSessionWait));
+  base::log_info("node",
+                 "formed cluster " + made.cluster.id.str() + " as node " + made.node.id.str());
+  co_return made.node.id;
+}
+
+asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
+  SKEP_CO_TRY(state_.may_enter());
+  if (request.remote_addresses.empty()) {
+    co_return fail(ErrorKind::invalid, "at least one remote address of a manager is needed");
+  }
+  // What is wrong with the request is told before a manager admits this node.
+  MembershipFile addresses;
+  addresses.listen_address = request.listen_address;
+  if (!request.advertise_address.empty()) {
+    SKEP_CO_TRY_ASSIGN(addresses.advertise_address,
+                       choose_advertise_address(request.advertise_address));
+  }
+  for (const std::string& remote : request.remote_addresses) {
+    SKEP_CO_TRY_ASSIGN(const transport::HostPort place, transport::parse_host_port(remote));
+    addresses.managers.push_back({model::NodeId{}, place.str()});
+  }
+  state_.begin_entering();
+  transport::JoinOrder order;
+  order.remote_addresses = request.remote_addresses;
+  order.token = request.token;
+  order.availability = request.availability;
+  auto credentials = co_await transport::obtain_certificate(loop_, std::move(order));
+  state_.end_entering();
+  if (!credentials) co_return fail(credentials.error());
+  erase();  // what an init or a restoration that was cut short may have left
+  addresses_.set(std::move(addresses));
+  const Status kept = persist(*credentials);
+  if (!kept) {
+    erase();
+    co_return kept;
+  }
+  const bool is_manager = credentials->identity.role == model::NodeRole::manager;
+  session_.start(std::move(*credentials));
+  SKEP_CO_TRY(co_await session_.wait_until_connected(kSessionWait));
+  if (is_manager) SKEP_CO_TRY(co_await wait_until_voter(kGroupWait));
+  co_return Status{};
+}
+
+Status Lifecycle::persist(const transport::NodeCredentials& credentials) {
+  SKEP_TRY(addresses_.save());
+  return keyring_.save_credentials(credentials);
+}
+
+asio::awaitable<Status> Lifecycle::wait_until_voter(std::chrono::seconds limit) {
+  const auto end = base::mono_now() + limit;
+  while (base::mono_now() < end && state_.member() && !state_.leaving()) {
+    if (manager_.running() && manager_->votes()) co_return Status{};
+    if (!state_.error().empty()) co_return fail(ErrorKind::denied, state_.error());
+    co_await async::sleep_for(kGroupPoll);
+  }
+  co_return fail(ErrorKind::deadline, kJoinTimeoutMessage);
+}
+
+// --- and out of it
+
+Status Lifecycle::may_leave(bool force) const {
+  if (state_.outside() || state_.leaving()) {
+    return fail(ErrorKind::precondition, "This node is not part of a swarm");
+  }
+  const Locked* locked = state_.locked();
+  if (locked && locked->unlocking) {
+    return fail(ErrorKind::busy, "the node is being unlocked; try again");
+  }
+  if (locked && !force) {
+    return fail(ErrorKind::precondition,
+                "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore "
+                "this message.");
+  }
+  if ((manager_.running() || manager_.log_health().failed()) && !force) {
+    return fail(ErrorKind::precondition,
+                "You are attempting to leave the swarm on a node that is participating as a "
+                "manager. " +
+                    std::string(manager_.running() && manager_->alone()
+                                    ? "Removing the last manager erases all current state of "
+                                      "the swarm. "
+                                    : "Demote it first, so that the others stay a quorum. ") +
+                    "Use `--force` to ignore this message.");
+  }
+  return {};
+}
+
+asio::awaitable<Status> Lifecycle::leave(bool force) {
+  SKEP_CO_TRY(may_leave(force));
+  state_.begin_leaving();
+  const bool last_manager = manager_.running() && manager_->alone();
+  if (manager_.running() && !last_manager) co_await leave_group();
+  if (!last_manager) co_await session_.announce_leave();
+  close();
+  // The membership goes first: should the daemon die now, it must not come back as a member.
+  erase();
+  Status removed = co_await host_.agent().remove_all(kLeaveWait);
+  state_.end_leaving();
+  co_return removed;
+}
+
+// Best effort: whoever leaves with force does not stay because the others can't be asked.
+asio::awaitable<void> Lifecycle::leave_group() {
+  const auto end = base::mono_now() + kLeaveGroupWait;
+  const model::NodeId self = state_.identity().node;
+  co_await manager_.hand_over(kLeaveGroupWait);
+  if (!manager_.running()) co_return;
+  const Result<std::string> asked = co_await manager_->write(manager::LeaveGroup{self});
+  if (!asked) {
+    base::log_warning("node", "leaving the group of managers: " + asked.error().message);
+    co_return;
+  }
+  while (manager_.running() && manager_->in_group() && base::mono_now() < end) {
+    co_await async::sleep_for(kGroupPoll);
+  }
+  // The session may be on its way to the new leader.
+  while (session_.is_open() && !session_.connected() && base::mono_now() < end) {
+    co_await async::sleep_for(kGroupPoll);
+  }
+}
+
+void Lifecycle::close() {
+  session_.close();
+  manager_.close();
+  manager_.clear_superseded();
+  state_.become_outside();
+}
+
+void Lifecycle::erase() {
+  keyring_.remove_credentials();
+  addresses_.remove();
+  manager_.remove_log();
+  keyring_.set_key(std::nullopt);
+}
+
+}  // namespace skep::membership

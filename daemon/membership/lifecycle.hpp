@@ -1,0 +1,62 @@
+// Takes the node into a cluster and out of it: init, join, leave, and resuming after a restart.
+//
+// What is durable: pki/ (being a member at all), membership.json (addresses and known managers),
+// raft.db (managers). They are written before the step they stand for is acknowledged and removed
+// when the node leaves; a daemon that dies in the middle of an init or join comes back as if it had
+// not been asked.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <chrono>
+
+#include "daemon/membership/node_session.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class Lifecycle {
+ public:
+  Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addresses, Keyring& keyring,
+            TaskHost& host, ManagerHost& manager, NodeSession& session);
+
+  // Enters the state that the disk holds. Called once, when the daemon starts.
+  asio::awaitable<Status> load();
+  // Resumes a stored membership: starts the Manager, if any, then the session. After an error the
+  // state is unchanged, but a Manager may be running.
+  asio::awaitable<Status> resume(transport::NodeCredentials credentials);
+
+  // See manager::Control. init() ignores force_new_cluster, which Recovery implements.
+  asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request);
+  asio::awaitable<Status> join(manager::JoinRequest request);
+  asio::awaitable<Status> leave(bool force);
+
+  // Runs `steps`, which make this node the only manager of a cluster, and undoes them if they fail.
+  // Requires: State::may_enter() succeeded.
+  asio::awaitable<Result<model::NodeId>> bootstrap(asio::awaitable<Result<model::NodeId>> steps);
+  // Makes the membership durable. The certificate is written last: it is the commit point.
+  Status persist(const transport::NodeCredentials& credentials);
+  // Ends the membership in memory: closes the session and the Manager.
+  void close();
+  // Ends the membership on disk, the certificate first. Logs failures.
+  void erase();
+
+ private:
+  asio::awaitable<Result<model::NodeId>> create_cluster(manager::InitRequest request,
+                                                        MembershipFile addresses);
+  asio::awaitable<Status> wait_until_voter(std::chrono::seconds limit);
+  Status may_leave(bool force) const;
+  asio::awaitable<void> leave_group();
+
+  asio::any_io_executor loop_;
+  State& state_;
+  AddressBook& addresses_;
+  Keyring& keyring_;
+  TaskHost& host_;
+  ManagerHost& manager_;
+  NodeSession& session_;
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,46 @@
+// The backoff and the messages. No I/O and no clock.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/log_health.hpp"
+
+#include <algorithm>
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::milliseconds kBackoffMin{1'000};
+constexpr std::chrono::milliseconds kBackoffMax{30'000};
+// A manager that has worked for so long begins anew with the shortest pause.
+constexpr std::chrono::seconds kStableAfter{60};
+
+}  // namespace
+
+void LogHealth::record_failure(model::NodeId node, const Error& why, std::chrono::nanoseconds now) {
+  const bool was_stable = recovered_at_ && now - *recovered_at_ > kStableAfter;
+  backoff_ =
+      backoff_.count() == 0 || was_stable ? kBackoffMin : std::min(backoff_ * 2, kBackoffMax);
+  failure_ = Failure{node, why, now + backoff_};
+}
+
+bool LogHealth::damaged() const {
+  const ErrorKind kind = failure_->why.kind;
+  return kind == ErrorKind::internal || kind == ErrorKind::unimplemented;
+}
+
+std::string LogHealth::message() const {
+  const std::string& why = failure_->why.message;
+  if (!damaged()) {
+    return why + "; this manager acknowledges nothing until it has read its log again, which it " +
+           "tries after " + std::to_string(backoff_.count() / 1000) + " s";
+  }
+  if (failure_->why.kind == ErrorKind::unimplemented) {
+    return "this skep is too old to be a manager of its cluster: install the version that the "
+           "other managers run and restart skepd; until then the node goes on as a worker (" +
+           why + ")";
+  }
+  return why +
+         "; this log is not taken up again, and the node goes on as a worker: on another manager, "
+         "demote and promote it (skep node demote " +
+         failure_->node.str() + "), or, if there is no other, restore a snapshot";
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,183 @@
+// Starting the Manager, and handling the failures that it reports.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/manager_host.hpp"
+
+#include <utility>
+
+#include "core/raft/forced_group.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::membership {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::chrono::milliseconds kHandOverPoll{5};
+
+}  // namespace
+
+ManagerHost::ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
+                         const AddressBook& addresses, const Keyring& keyring,
+                         EventSubscribers& subscribers, ReconcileLoops& loops)
+    : loop_(loop),
+      data_dir_(std::move(data_dir)),
+      state_(state),
+      addresses_(addresses),
+      keyring_(keyring),
+      subscribers_(subscribers),
+      loops_(loops) {}
+
+Status ManagerHost::require() const {
+  if (state_.locked()) return fail(ErrorKind::precondition, std::string(manager::kLockedSentence));
+  if (manager_) return {};
+  if (log_health_.failed()) return fail(ErrorKind::unavailable, log_health_.message());
+  if (state_.member()) {
+    return fail(ErrorKind::precondition,
+                "This node is not a swarm manager. Worker nodes can't be used to view or modify "
+                "cluster state. Please run this command on a manager node or promote the current "
+                "node to a manager.");
+  }
+  return fail(
+      ErrorKind::precondition,
+      "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" "
+      "to connect this node to swarm and try again.");
+}
+
+const store::View* ManagerHost::store() const {
+  if (state_.locked() || !manager_ || !manager_->queue().store().cluster()) return nullptr;
+  return &manager_->queue().store();
+}
+
+asio::awaitable<Status> ManagerHost::fresh() {
+  if (state_.locked()) co_return require();
+  if (!manager_) co_return Status{};
+  co_return co_await manager_->fresh();
+}
+
+manager::ManagerOptions ManagerHost::manager_options(
+    const transport::NodeCredentials& credentials) {
+  manager::ManagerOptions options;
+  options.log_path = log_path();
+  options.credentials = credentials;
+  options.listen_address = addresses_.get().listen_address;
+  options.advertise_address = addresses_.get().advertise_address;
+  options.own_address = own_address(addresses_.get().listen_address);
+  options.outlived = [this](raft::Generation present) { supersede(present); };
+  options.unlock_keys = keyring_.keys();
+  options.lock_changed = [this] { loops_.lock.wake(); };
+  return options;
+}
+
+Status ManagerHost::start(const transport::NodeCredentials& credentials,
+                          manager::Queue::Request founding) {
+  manager::ManagerOptions options = manager_options(credentials);
+  if (founding) SKEP_TRY(manager::Manager::found(options));
+  const model::NodeId node = credentials.identity.node;
+  // What can't be written now may be the next time, if what was written is whole. What this program
+  // can't read, it never can.
+  options.log_failed = [this, node](const Error& why) {
+    const bool too_new = why.kind == ErrorKind::unimplemented;
+    log_failed(node, {too_new ? why.kind : ErrorKind::unavailable, why.message});
+  };
+  Result<manager::OpenLog> log = manager::Manager::open_log(options);
+  if (!log) {
+    log_failed(node, log.error());
+    return fail(log.error());
+  }
+  Result<std::unique_ptr<manager::Manager>> started =
+      manager::Manager::start(loop_, std::move(options), std::move(*log), std::move(founding),
+                              [this](const manager::Control::ClusterEvent& event) {
+                                if (!events_muted_) subscribers_.publish(event);
+                              });
+  if (!started) {
+    const ErrorKind kind = started.error().kind;
+    const bool by_log = kind == ErrorKind::internal || kind == ErrorKind::unimplemented;
+    if (by_log) log_failed(node, started.error());
+    return fail(started.error());
+  }
+  manager_ = std::move(*started);
+  log_health_.clear();
+  ++starts_;
+  node_ = node;
+  loops_.lock.wake();
+  return {};
+}
+
+// The entries of the log were told as events when they were new.
+Status ManagerHost::start_without_events(const transport::NodeCredentials& credentials) {
+  events_muted_ = true;
+  Status started = start(credentials);
+  events_muted_ = false;
+  return started;
+}
+
+asio::awaitable<void> ManagerHost::hand_over(std::chrono::milliseconds limit) {
+  const auto end = base::mono_now() + limit;
+  const model::NodeId self = node_;
+  manager_->hand_over();
+  while (manager_ && manager_->leader() == self && base::mono_now() < end) {
+    co_await async::sleep_for(kHandOverPoll);
+  }
+}
+
+// The log is kept until the node is told that it is a worker; RoleKeeper removes it then.
+void ManagerHost::supersede(raft::Generation present) {
+  superseded_ = true;
+  close();
+  state_.set_error(
+      "The group of managers was begun anew without this one (generation " + raft::text(present) +
+      "). It becomes a worker once a manager of that group tells it so; if it was removed, "
+      "leave with --force and join again.");
+  base::log_error("node", state_.error());
+}
+
+Status ManagerHost::replace_log(raft::RaftId member, raft::Generation generation) {
+  close();
+  remove_log();
+  const Status made =
+      manager::Manager::prepare(manager_options(state_.credentials()), member, generation);
+  if (!made) {
+    remove_log();  // what is half there would be taken for one that lost its content
+    return made;
+  }
+  return {};
+}
+
+void ManagerHost::remove_log() {
+  log_health_.clear();
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator(data_dir_, error)) {
+    const std::string name = entry.path().filename().string();
+    if (!name.starts_with("raft.") && name != "snapshots") continue;
+    std::error_code failed;
+    fs::remove_all(entry.path(), failed);
+    if (failed) base::log_error("node", entry.path().string() + ": " + failed.message());
+  }
+  if (error) base::log_error("node", data_dir_.string() + ": " + error.message());
+}
+
+// Closes nothing: it may be the Manager who calls.
+void ManagerHost::log_failed(model::NodeId node, const Error& why) {
+  log_health_.record_failure(node, why, base::mono_now());
+  base::log_error("node", log_health_.message());
+  loops_.role.wake();
+}
+
+Status ManagerHost::recover_log() {
+  if (manager_) {
+    base::log_warning("node", "this manager steps down");
+    close();
+  }
+  if (log_health_.damaged()) return {};
+  if (!log_health_.retry_due(base::mono_now())) {
+    return fail(ErrorKind::unavailable, "waiting to read the raft log again");
+  }
+  SKEP_TRY(start(state_.credentials()));
+  log_health_.record_recovery(base::mono_now());
+  base::log_info("node", "the raft log was read again and is whole: this manager is back");
+  return {};
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,93 @@
+// Owns this node's Manager and the files of its raft log, and knows why none is running.
+//
+// It starts and closes the Manager on request; RoleKeeper, Lifecycle and Recovery decide when. Any
+// of them may do so while a coroutine is suspended. After a suspension, check running() again, and
+// compare starts() if it has to be the same Manager.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <string>
+
+#include "daemon/manager/manager.hpp"
+#include "daemon/membership/address_book.hpp"
+#include "daemon/membership/event_subscribers.hpp"
+#include "daemon/membership/keyring.hpp"
+#include "daemon/membership/log_health.hpp"
+#include "daemon/membership/reconcile_loop.hpp"
+#include "daemon/membership/state.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class ManagerHost {
+ public:
+  ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
+              const AddressBook& addresses, const Keyring& keyring, EventSubscribers& subscribers,
+              ReconcileLoops& loops);
+
+  bool running() const { return manager_ != nullptr; }
+  // Requires: running().
+  manager::Manager* operator->() const { return manager_.get(); }
+  // How many Managers have been started.
+  uint64_t starts() const { return starts_; }
+  // Succeeds if requests for the cluster can be served. The error tells the user why not.
+  Status require() const;
+  // Null unless the node is unlocked and runs a Manager whose store has the cluster.
+  const store::View* store() const;
+  // See manager::Control::fresh().
+  asio::awaitable<Status> fresh();
+
+  // Starts a Manager on the existing log, or on a new one whose first transaction is `founding`.
+  // A log that can't be read is also recorded in log_health().
+  Status start(const transport::NodeCredentials& credentials,
+               manager::Queue::Request founding = nullptr);
+  // Like start(), but publishes no events for the entries that it replays.
+  Status start_without_events(const transport::NodeCredentials& credentials);
+  // If this manager leads, another one does when this is over, or the limit is.
+  asio::awaitable<void> hand_over(std::chrono::milliseconds limit);
+  // Destroys the Manager, if there is one. The log stays.
+  void close() { manager_.reset(); }
+
+  // A new cluster of generation `present` was forced without this manager: closes it.
+  void supersede(raft::Generation present);
+  bool superseded() const { return superseded_; }
+  void clear_superseded() { superseded_ = false; }
+
+  std::string log_path() const { return data_dir_ / "raft.db"; }
+  bool has_log() const { return std::filesystem::exists(log_path()); }
+  const LogHealth& log_health() const { return log_health_; }
+  // Closes the Manager and replaces its log with an empty one. Requires: the node is a member.
+  Status replace_log(raft::RaftId member, raft::Generation generation);
+  // Removes the log, its key and its snapshots; logs a failure. Requires: not running().
+  void remove_log();
+  // Closes the Manager, and starts another when the backoff has passed. An error means "call
+  // again". Requires: the node is a member and its log has failed.
+  Status recover_log();
+
+ private:
+  manager::ManagerOptions manager_options(const transport::NodeCredentials& credentials);
+  void log_failed(model::NodeId node, const Error& why);
+
+  asio::io_context& loop_;
+  std::filesystem::path data_dir_;
+  State& state_;
+  const AddressBook& addresses_;
+  const Keyring& keyring_;
+  EventSubscribers& subscribers_;
+  ReconcileLoops& loops_;
+  LogHealth log_health_;
+  model::NodeId node_;  // that the Manager was started as
+  uint64_t starts_ = 0;
+  bool superseded_ = false;
+  bool events_muted_ = false;
+  std::unique_ptr<manager::Manager> manager_;  // last: its callbacks use the members above
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,63 @@
+// The wiring, and the order of startup and shutdown.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/node.hpp"
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::seconds kHandOverWait{1};  // an election without it takes no longer
+
+}  // namespace
+
+Node::Node(asio::io_context& loop, base::Config config)
+    : config_(std::move(config)),
+      background_(loop.get_executor()),
+      loops_{ReconcileLoop(loop.get_executor()), ReconcileLoop(loop.get_executor())},
+      addresses_(config_.data_dir),
+      keyring_(config_.data_dir),
+      host_(loop.get_executor(), config_, host_events()),
+      manager_(loop, config_.data_dir, state_, addresses_, keyring_, subscribers_, loops_),
+      session_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, loops_),
+      role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
+      lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
+      lock_(state_, keyring_, manager_, lifecycle_, loops_),
+      recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
+      control_(state_, addresses_, host_, manager_, subscribers_, lifecycle_, lock_, recovery_) {}
+
+Node::~Node() = default;
+
+TaskHost::Events Node::host_events() {
+  TaskHost::Events events;
+  events.description_changed = [this] { session_.update_description(); };
+  events.report = [this](std::vector<agent::TaskReport> reports) {
+    session_.report(std::move(reports));
+  };
+  return events;
+}
+
+asio::awaitable<Status> Node::start() {
+  SKEP_CO_TRY(co_await host_.start());
+  SKEP_CO_TRY(co_await lifecycle_.load());
+  host_.start_monitoring(background_);
+  background_.start(role_keeper_.run());
+  background_.start(lock_.run());
+  co_return Status{};
+}
+
+asio::awaitable<void> Node::stop() {
+  host_.stop_monitoring();
+  loops_.role.stop();
+  loops_.lock.stop();
+  // Before another manager leads: a new session with it would say that the node is back.
+  co_await session_.stop();
+  if (manager_.running() && !manager_->alone()) co_await manager_.hand_over(kHandOverWait);
+  co_await host_.agent().stop();
+  if (manager_.running()) manager_->stop();
+  co_await host_.driver_set().shutdown();
+}
+
+}  // namespace skep::membership

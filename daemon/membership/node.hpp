@@ -1,0 +1,75 @@
+// One machine in a cluster, or outside one. Node only assembles the classes of this folder, and
+// starts and stops them in order. Each class uses only classes listed above it:
+//
+//   State          outside, locked or member
+//   AddressBook    membership.json
+//   Keyring        pki/ and the unlock keys
+//   TaskHost       the drivers and the agent
+//   ManagerHost    the Manager and its raft log
+//   NodeSession    the session with the managers
+//   RoleKeeper     promotion and demotion
+//   Lifecycle      init, join, leave, restart
+//   SwarmLock      unlock, and changes of the unlock key
+//   Recovery       force new cluster; save and restore snapshots
+//   NodeControl    the interface that the API calls
+//
+// Everything runs on the event loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/io_context.hpp>
+#include <string>
+
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/config.hpp"
+#include "daemon/drivers/driver_set.hpp"
+#include "daemon/membership/node_control.hpp"
+#include "daemon/membership/role_keeper.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class Node {
+ public:
+  Node(asio::io_context& loop, base::Config config);
+  // Requires: the event loop has stopped, or start() failed.
+  ~Node();
+  Node(const Node&) = delete;
+  Node& operator=(const Node&) = delete;
+
+  // Loads the drivers, starts the agent, and takes up the membership that the disk holds. Errors:
+  // what keeps the daemon from being of any use (a plugin refused, a damaged database).
+  asio::awaitable<Status> start();
+  // Ends everything but the containers. The managers are told that this node will be back.
+  asio::awaitable<void> stop();
+
+  // Requires: start() succeeded.
+  agent::NodeResources resources() { return host_.agent().resources(); }
+  drivers::DriverSet& driver_set() { return host_.driver_set(); }
+  const std::string& hostname() const { return host_.hostname(); }
+  manager::Control& control() { return control_; }
+
+ private:
+  TaskHost::Events host_events();
+
+  base::Config config_;
+  // Never cancelled: a step that is under way when stop() begins is allowed to continue.
+  async::CoroutineGroup background_;
+  ReconcileLoops loops_;
+  EventSubscribers subscribers_;
+  State state_;
+  AddressBook addresses_;
+  Keyring keyring_;
+  TaskHost host_;
+  ManagerHost manager_;
+  NodeSession session_;
+  RoleKeeper role_keeper_;
+  Lifecycle lifecycle_;
+  SwarmLock lock_;
+  Recovery recovery_;
+  NodeControl control_;
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,206 @@
+// Reads, then requests about membership, then writes.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/node_control.hpp"
+
+#include <utility>
+
+#include "core/identity/rotation.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/manager/trust.hpp"
+
+namespace skep::membership {
+
+NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
+                         ManagerHost& manager, EventSubscribers& subscribers, Lifecycle& lifecycle,
+                         SwarmLock& lock, Recovery& recovery)
+    : state_(state),
+      addresses_(addresses),
+      host_(host),
+      manager_(manager),
+      subscribers_(subscribers),
+      lifecycle_(lifecycle),
+      lock_(lock),
+      recovery_(recovery) {}
+
+manager::Membership NodeControl::membership() const {
+  using manager::LocalState;
+  manager::Membership out;
+  out.error = state_.error();
+  if (state_.entering()) out.state = LocalState::pending;
+  for (const agent::ManagerAddress& known : addresses_.get().managers) {
+    if (!state_.outside()) out.managers.push_back({known.node, known.address});
+  }
+  if (state_.locked()) {
+    out.state = LocalState::locked;
+    out.error = manager::kLockedSentence;
+    out.node = state_.identity().node;
+    out.cluster = state_.identity().cluster;
+    return out;
+  }
+  if (!state_.member()) return out;
+  out.node = state_.identity().node;
+  out.cluster = state_.identity().cluster;
+  // While it is being taken in, a manager has nothing to show yet.
+  out.is_manager = store() != nullptr;
+  out.state = LocalState::active;
+  if (!state_.error().empty()) {
+    out.state = LocalState::error;
+  } else if (manager_.log_health().failed()) {
+    out.state = LocalState::error;
+    out.error = manager_.log_health().message();
+    out.log_lost = true;
+  } else if (manager_.running() && !manager_->disk_complaint().empty()) {
+    out.error = manager_->disk_complaint();
+  } else if (!manager_.running() && !state_.was_connected()) {
+    out.state = LocalState::pending;
+    out.error = "no manager of the swarm has answered yet";
+  }
+  const std::string& address = addresses_.get().advertise_address;
+  out.node_address = manager_.running() ? address.substr(0, address.rfind(':')) : address;
+  return out;
+}
+
+const store::View* NodeControl::store() const {
+  return manager_.store();
+}
+
+model::NodeId NodeControl::leader() const {
+  return manager_.running() ? manager_->leader() : model::NodeId{};
+}
+
+manager::TrustInfo NodeControl::trust() const {
+  manager::TrustInfo out;
+  const store::View* state = store();
+  if (state == nullptr || !state->cluster()) return out;
+  const model::Cluster& cluster = *state->cluster();
+  out.root_certificate_pem = cluster.ca_certificate_pem;
+  const auto issuer = transport::issuer_info(identity::wanted_root(cluster));
+  if (issuer) {
+    out.issuer_subject_der = issuer->subject_der;
+    out.issuer_public_key_der = issuer->public_key_der;
+  }
+  return out;
+}
+
+asio::awaitable<Status> NodeControl::fresh() {
+  return manager_.fresh();
+}
+
+asio::awaitable<Result<model::NodeId>> NodeControl::init(manager::InitRequest request) {
+  if (request.force_new_cluster && !state_.outside()) {
+    co_return co_await recovery_.force_new_cluster(std::move(request));
+  }
+  co_return co_await lifecycle_.init(std::move(request));
+}
+
+asio::awaitable<Status> NodeControl::join(manager::JoinRequest request) {
+  return lifecycle_.join(std::move(request));
+}
+
+asio::awaitable<Status> NodeControl::leave(bool force) {
+  return lifecycle_.leave(force);
+}
+
+asio::awaitable<Status> NodeControl::unlock(std::string key) {
+  return lock_.unlock(std::move(key));
+}
+
+asio::awaitable<Result<storage::NamelessFile>> NodeControl::save_snapshot(
+    std::optional<std::string> passphrase) {
+  return recovery_.save_snapshot(std::move(passphrase));
+}
+
+asio::awaitable<Result<model::NodeId>> NodeControl::restore_snapshot(
+    manager::RestoreRequest request) {
+  return recovery_.restore_snapshot(std::move(request));
+}
+
+asio::awaitable<Result<std::string>> NodeControl::submit(manager::Write write) {
+  SKEP_CO_TRY(manager_.require());
+  co_return co_await manager_->write(std::move(write));
+}
+
+asio::awaitable<Status> NodeControl::update_cluster(uint64_t version, model::ClusterSpec spec,
+                                                    manager::TokenRotation rotate) {
+  SKEP_CO_TRY(manager_.require());
+  const store::Row<model::Cluster> present = manager_->queue().store().cluster();
+  if (!present) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  manager::UpdateCluster write{present->id, version, spec, {}};
+  SKEP_CO_TRY_ASSIGN(write.trust,
+                     manager::prepare_trust_change(*present, spec, rotate, base::wall_now()));
+  const bool changes_lock = write.trust.unlock_key.has_value() ||
+                            present->spec.auto_lock_managers != spec.auto_lock_managers;
+  SKEP_CO_TRY(co_await submit(std::move(write)));
+  if (changes_lock) co_await lock_.wait_until_in_sync();
+  co_return Status{};
+}
+
+asio::awaitable<Status> NodeControl::update_node(model::NodeId id, uint64_t version,
+                                                 model::NodeSpec spec) {
+  manager::UpdateNode write{id, version, std::move(spec)};
+  SKEP_CO_TRY(co_await submit(std::move(write)));
+  co_return Status{};
+}
+
+asio::awaitable<Status> NodeControl::remove_node(model::NodeId id, bool force) {
+  manager::RemoveNode write{id, force};
+  SKEP_CO_TRY(co_await submit(write));
+  co_return Status{};
+}
+
+asio::awaitable<Result<model::ServiceId>> NodeControl::create_service(model::ServiceSpec spec) {
+  manager::CreateService write{std::move(spec)};
+  SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
+  const auto id = model::ServiceId::parse(made);
+  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is no service id");
+  co_return *id;
+}
+
+asio::awaitable<Status> NodeControl::update_service(model::ServiceId id, uint64_t version,
+                                                    model::ServiceSpec spec) {
+  manager::UpdateService write{id, version, std::move(spec)};
+  SKEP_CO_TRY(co_await submit(std::move(write)));
+  co_return Status{};
+}
+
+asio::awaitable<Status> NodeControl::rollback_service(model::ServiceId id, uint64_t version) {
+  manager::RollbackService write{id, version};
+  SKEP_CO_TRY(co_await submit(write));
+  co_return Status{};
+}
+
+asio::awaitable<Status> NodeControl::remove_service(model::ServiceId id) {
+  manager::RemoveService write{id};
+  SKEP_CO_TRY(co_await submit(write));
+  co_return Status{};
+}
+
+asio::awaitable<Result<model::NetworkId>> NodeControl::create_network(model::NetworkSpec spec) {
+  manager::CreateNetwork write{std::move(spec)};
+  SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
+  const auto id = model::NetworkId::parse(made);
+  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is no network id");
+  co_return *id;
+}
+
+asio::awaitable<Status> NodeControl::remove_network(model::NetworkId id) {
+  manager::RemoveNetwork write{id};
+  SKEP_CO_TRY(co_await submit(write));
+  co_return Status{};
+}
+
+asio::awaitable<Result<netcheck::Reports>> NodeControl::check_networks(netcheck::NodeChoice nodes) {
+  if (manager_.running()) co_return co_await manager_->check_networks(std::move(nodes));
+  netcheck::NodeReport own = co_await host_.agent().check_networks();
+  co_return netcheck::Reports{std::move(own)};
+}
+
+uint64_t NodeControl::subscribe(std::function<void(const ClusterEvent&)> sink) {
+  return subscribers_.subscribe(std::move(sink));
+}
+
+void NodeControl::unsubscribe(uint64_t subscription) {
+  subscribers_.unsubscribe(subscription);
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,70 @@
+// Implements manager::Control, the API's view of the cluster. It has no state of its own.
+//
+// Requests about membership go to Lifecycle, SwarmLock or Recovery. Requests about the cluster's
+// objects become writes for the local Manager, which forwards them to the leader.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "daemon/manager/control.hpp"
+#include "daemon/membership/lifecycle.hpp"
+#include "daemon/membership/recovery.hpp"
+#include "daemon/membership/swarm_lock.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class NodeControl final : public manager::Control {
+ public:
+  NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
+              ManagerHost& manager, EventSubscribers& subscribers, Lifecycle& lifecycle,
+              SwarmLock& lock, Recovery& recovery);
+
+  manager::Membership membership() const override;
+  const store::View* store() const override;
+  model::NodeId leader() const override;
+  manager::TrustInfo trust() const override;
+  asio::awaitable<Status> fresh() override;
+  asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request) override;
+  asio::awaitable<Status> join(manager::JoinRequest request) override;
+  asio::awaitable<Status> leave(bool force) override;
+  asio::awaitable<Result<storage::NamelessFile>> save_snapshot(
+      std::optional<std::string> passphrase) override;
+  asio::awaitable<Result<model::NodeId>> restore_snapshot(manager::RestoreRequest request) override;
+  asio::awaitable<Status> unlock(std::string key) override;
+  asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
+                                         manager::TokenRotation rotate) override;
+  asio::awaitable<Status> update_node(model::NodeId id, uint64_t version,
+                                      model::NodeSpec spec) override;
+  asio::awaitable<Status> remove_node(model::NodeId id, bool force) override;
+  asio::awaitable<Result<model::ServiceId>> create_service(model::ServiceSpec spec) override;
+  asio::awaitable<Status> update_service(model::ServiceId id, uint64_t version,
+                                         model::ServiceSpec spec) override;
+  asio::awaitable<Status> rollback_service(model::ServiceId id, uint64_t version) override;
+  asio::awaitable<Status> remove_service(model::ServiceId id) override;
+  asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override;
+  asio::awaitable<Status> remove_network(model::NetworkId id) override;
+  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) override;
+  uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
+  void unsubscribe(uint64_t subscription) override;
+
+ private:
+  asio::awaitable<Result<std::string>> submit(manager::Write write);
+
+  const State& state_;
+  const AddressBook& addresses_;
+  TaskHost& host_;
+  ManagerHost& manager_;
+  EventSubscribers& subscribers_;
+  Lifecycle& lifecycle_;
+  SwarmLock& lock_;
+  Recovery& recovery_;
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,168 @@
+// Opening and ending the session, then the handlers of its events.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/node_session.hpp"
+
+#include <string>
+#include <utility>
+
+#include "core/raft/forced_group.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/base/random_ids.hpp"
+
+namespace skep::membership {
+namespace {
+
+// How long a node that stops in good order is counted as alive: enough for an upgrade of skepd,
+// short enough that a machine that is being shut down is missed.
+constexpr uint32_t kAwayMs = 30'000;
+
+}  // namespace
+
+NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& addresses,
+                         const Keyring& keyring, TaskHost& host, ManagerHost& manager,
+                         ReconcileLoops& loops)
+    : loop_(std::move(loop)),
+      state_(state),
+      addresses_(addresses),
+      keyring_(keyring),
+      host_(host),
+      manager_(manager),
+      loops_(loops),
+      answered_(loop_) {}
+
+void NodeSession::start(transport::NodeCredentials credentials) {
+  state_.become_member(credentials);
+  loops_.lock.wake();
+  agent::SessionOptions options;
+  options.credentials = std::move(credentials);
+  options.managers = addresses_.get().managers;
+  options.generation = addresses_.get().generation;
+  // A manager reaches itself over loopback, whatever happens to its link.
+  if (manager_.running()) {
+    std::erase_if(options.managers,
+                  [&](const auto& known) { return known.node == state_.identity().node; });
+    options.managers.insert(options.managers.begin(),
+                            {state_.identity().node, own_address(addresses_.get().listen_address)});
+  }
+  options.description = host_.description();
+  base::RandomIds ids;
+  options.seed = ids.next().low;
+  session_ = std::make_unique<agent::AgentSession>(loop_, std::move(options), session_events());
+  session_->start();
+}
+
+asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds limit) {
+  const auto end = base::mono_now() + limit;
+  while (!state_.was_connected() && state_.error().empty()) {
+    const auto now = base::mono_now();
+    if (now >= end) co_return fail(ErrorKind::deadline, kJoinTimeoutMessage);
+    co_await answered_.changed_within(end - now);
+  }
+  if (!state_.error().empty()) co_return fail(ErrorKind::denied, state_.error());
+  co_return Status{};
+}
+
+void NodeSession::report(std::vector<agent::TaskReport> reports) {
+  if (session_) session_->report(std::move(reports));
+}
+
+// The session tells the managers only if something has changed.
+void NodeSession::update_description() {
+  if (session_) session_->describe(host_.description());
+}
+
+asio::awaitable<void> NodeSession::announce_leave() {
+  if (!connected()) co_return;
+  const Status told = co_await session_->leave();
+  if (!told) {
+    base::log_warning("node", "telling the managers of the leave: " + told.error().message);
+  }
+}
+
+asio::awaitable<void> NodeSession::stop() {
+  if (connected()) {
+    const Status told = co_await session_->away(kAwayMs);
+    if (!told) {
+      base::log_warning("node", "telling the managers of the stop: " + told.error().message);
+    }
+  }
+  if (session_) session_->stop();
+}
+
+agent::SessionEvents NodeSession::session_events() {
+  agent::SessionEvents events;
+  events.on_assignments = [this](const agent::AssignmentSet& wanted) {
+    host_.agent().assign(wanted);
+  };
+  events.on_networks = [this](const agent::NetworkNews& news) { host_.agent().take(news); };
+  events.check_networks = [this] { return host_.agent().check_networks(); };
+  events.on_node = [this](const model::Node& row) {
+    state_.member()->row = row;
+    loops_.role.wake();
+  };
+  events.on_managers = [this](std::vector<agent::ManagerAddress> managers) {
+    managers_changed(std::move(managers));
+  };
+  events.on_generation = [this](raft::Generation generation) {
+    return generation_changed(generation);
+  };
+  events.on_refused = [this](const Error& why) {
+    state_.set_error(why.message);
+    base::log_error("node", "the cluster refuses this node: " + why.message);
+    answered_.notify();
+  };
+  events.certificate_changed = [this](const transport::NodeCredentials& fresh) {
+    return certificate_changed(fresh);
+  };
+  events.warn = [](std::string_view line) { base::log_warning("session", line); };
+  events.on_connected = [this](bool connected, const std::string& why) {
+    if (!connected) {
+      base::log_info("node", "no session with a manager: " + why);
+      return;
+    }
+    state_.member()->was_connected = true;
+    state_.clear_error();
+    answered_.notify();
+    session_->report(host_.agent().reports());
+  };
+  events.log = [](std::string_view line) { base::log_debug("session", line); };
+  return events;
+}
+
+void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) {
+  for (agent::ManagerAddress& known : managers) {
+    // Loopback is no address to come back by from elsewhere, nor to be shown.
+    if (known.node == state_.identity().node) known.address = addresses_.get().advertise_address;
+  }
+  if (managers == addresses_.get().managers) return;
+  addresses_.set_managers(std::move(managers));
+  const Status saved = addresses_.save();
+  if (!saved) {
+    base::log_warning("node", "keeping the managers' addresses: " + saved.error().message);
+  }
+}
+
+Status NodeSession::generation_changed(raft::Generation generation) {
+  // Nobody of the group has told this manager: it may be that nobody knows its address.
+  if (manager_.running() && raft::ordinal(manager_->generation()) < raft::ordinal(generation)) {
+    manager_.supersede(generation);
+  }
+  MembershipFile updated = addresses_.get();
+  updated.generation = generation;
+  return addresses_.commit(std::move(updated));
+}
+
+// On disk first: what the managers are told of is what this node is after a crash.
+Status NodeSession::certificate_changed(const transport::NodeCredentials& fresh) {
+  SKEP_TRY(keyring_.save_credentials(fresh));
+  if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));
+  const bool renewed = state_.credentials().certificate_pem != fresh.certificate_pem;
+  base::log_info("node", renewed ? "this node has a new certificate"
+                                 : "this node trusts other roots from now on");
+  state_.member()->credentials = fresh;
+  loops_.role.wake();
+  return {};
+}
+
+}  // namespace skep::membership

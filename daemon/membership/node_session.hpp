@@ -1,0 +1,70 @@
+// Connects the session with the managers to the rest of the node.
+//
+// Assignments go to the agent; manager addresses, the generation and renewed certificates go to
+// disk; the node's own row goes to State. The session is open exactly while the node is a Member,
+// so its callbacks can rely on that state. Reconnecting is AgentSession's job.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <chrono>
+#include <memory>
+#include <vector>
+
+#include "daemon/agent/session/session.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/membership/manager_host.hpp"
+#include "daemon/membership/task_host.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+// Docker's message for a join that has not finished in time.
+inline constexpr char kJoinTimeoutMessage[] =
+    "Timeout was reached before node joined. The attempt to join the swarm will "
+    "continue in the background. Use the \"docker info\" command to see the current "
+    "swarm status of your node.";
+
+class NodeSession {
+ public:
+  NodeSession(asio::any_io_executor loop, State& state, AddressBook& addresses,
+              const Keyring& keyring, TaskHost& host, ManagerHost& manager, ReconcileLoops& loops);
+
+  // Makes the node a Member and begins to connect.
+  void start(transport::NodeCredentials credentials);
+  // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
+  asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
+  bool is_open() const { return session_ != nullptr; }
+  bool connected() const { return session_ && session_->connected(); }
+
+  // These do nothing without an open session.
+  void report(std::vector<agent::TaskReport> reports);
+  void update_description();
+
+  // Tells the managers that the node leaves the cluster. Best effort.
+  asio::awaitable<void> announce_leave();
+  // Tells the managers that the daemon will be back, best effort, and disconnects.
+  asio::awaitable<void> stop();
+  // No callback runs after this.
+  void close() { session_.reset(); }
+
+ private:
+  agent::SessionEvents session_events();
+  void managers_changed(std::vector<agent::ManagerAddress> managers);
+  Status generation_changed(raft::Generation generation);
+  Status certificate_changed(const transport::NodeCredentials& fresh);
+
+  asio::any_io_executor loop_;
+  State& state_;
+  AddressBook& addresses_;
+  const Keyring& keyring_;
+  TaskHost& host_;
+  ManagerHost& manager_;
+  ReconcileLoops& loops_;
+  async::Signal answered_;  // a manager accepted or rejected the node
+  std::unique_ptr<agent::AgentSession> session_;
+};
+
+}  // namespace skep::membership

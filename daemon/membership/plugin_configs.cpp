@@ -1,0 +1,63 @@
+// Paths are resolved from /proc/self/exe.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/plugin_configs.hpp"
+
+#include <filesystem>
+
+#include "daemon/drivers/docker_plugins.hpp"
+
+namespace skep::membership {
+namespace {
+
+namespace fs = std::filesystem;
+
+fs::path own_program() {
+  std::error_code error;
+  return fs::read_symlink("/proc/self/exe", error);
+}
+
+// The folder of the shipped plugins, seen from the running program: bin/../lib/skep/plugins.
+fs::path shipped_plugins() {
+  std::error_code error;
+  const fs::path beside = own_program().parent_path().parent_path();
+  const fs::path installed = beside / "lib" / "skep" / "plugins";
+  return fs::exists(installed, error) ? installed : beside / "plugins";
+}
+
+}  // namespace
+
+// skep-plugin-host and skep-dns are installed beside skepd.
+std::string sibling_program(const char* name) {
+  return (own_program().parent_path() / name).string();
+}
+
+drivers::PluginConfig plugin_config(const base::PluginSection& section) {
+  drivers::PluginConfig plugin;
+  plugin.name = section.name;
+  const fs::path shipped = shipped_plugins();
+  const fs::path path =
+      fs::path(section.path).is_absolute() ? fs::path(section.path) : shipped / section.path;
+  plugin.path = path.string();
+  std::error_code error;
+  plugin.shipped = fs::equivalent(path.parent_path(), shipped, error);
+  if (!section.sha256.empty()) plugin.sha256 = section.sha256;
+  plugin.config = section.config_json;
+  if (section.isolation == "process") plugin.isolation = drivers::Isolation::process;
+  if (section.isolation == "in-process") plugin.isolation = drivers::Isolation::in_process;
+  plugin.debug = section.debug;
+  plugin.limits.address_space_bytes = section.address_space_bytes;
+  plugin.limits.open_files = section.open_files;
+  return plugin;
+}
+
+drivers::PluginConfig docker_plugin_config(const std::string& name, const base::Config& config) {
+  const auto own = config.volume_drivers.find(name);
+  base::PluginSection section;
+  section.name = name;
+  section.path = std::string(drivers::docker_volume_bridge) + ".so";
+  section.config_json = drivers::bridge_config(
+      name, config.volume_driver_dirs, own == config.volume_drivers.end() ? "{}" : own->second);
+  return plugin_config(section);
+}
+
+}  // namespace skep::membership

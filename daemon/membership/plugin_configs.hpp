@@ -1,0 +1,22 @@
+// Turns sections of skepd.toml into driver configurations. Shipped plugins and programs are found
+// relative to the running skepd, so a build tree works like an installation.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "daemon/base/config.hpp"
+#include "daemon/drivers/driver_set.hpp"
+
+namespace skep::membership {
+
+// The path of a program in skepd's own directory.
+std::string sibling_program(const char* name);
+
+// A relative path in `section` names a shipped plugin.
+drivers::PluginConfig plugin_config(const base::PluginSection& section);
+
+// The driver for the Docker volume plugin `name`.
+drivers::PluginConfig docker_plugin_config(const std::string& name, const base::Config& config);
+
+}  // namespace skep::membership

@@ -1,0 +1,46 @@
+// Runs a reconciliation step whenever its inputs may have changed, and retries it while it fails.
+//
+// A wake-up that arrives during a step is not remembered, so a step must check its inputs again
+// after its last suspension. Stopping doesn't cancel a running step: it may be between two writes.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "core/model/result.hpp"
+#include "daemon/base/async/signal.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class ReconcileLoop {
+ public:
+  using Step = std::function<asio::awaitable<Status>()>;
+  using Report = std::function<void(const std::string& message)>;
+
+  explicit ReconcileLoop(asio::any_io_executor loop) : woken_(std::move(loop)) {}
+
+  // Runs until stop(). Calls `report` for each failure that differs from the previous result.
+  asio::awaitable<void> run(Step step, Report report);
+  // The step runs in a later turn of the event loop, never inside this call.
+  void wake() { woken_.notify(); }
+  void stop();
+  bool stopped() const { return stopped_; }
+
+ private:
+  async::Signal woken_;
+  bool stopped_ = false;
+};
+
+// Lets a class wake RoleKeeper and SwarmLock without depending on them.
+struct ReconcileLoops {
+  ReconcileLoop role;
+  ReconcileLoop lock;
+};
+
+}  // namespace skep::membership

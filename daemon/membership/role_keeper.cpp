@@ -1,0 +1,175 @@
+// Only the JoinRaft call suspends. Its answer is dropped if the node has changed in the meantime.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/role_keeper.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "daemon/base/log.hpp"
+#include "daemon/membership/advertise.hpp"
+#include "daemon/transport/address.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+#include "daemon/transport/rpc_client.hpp"
+
+namespace skep::membership {
+namespace {
+
+using model::NodeRole;
+
+constexpr std::chrono::milliseconds kJoinDeadline{10'000};
+constexpr std::chrono::milliseconds kConnectTimeout{2'000};
+
+}  // namespace
+
+RoleKeeper::RoleKeeper(asio::any_io_executor loop, State& state, AddressBook& addresses,
+                       Keyring& keyring, ManagerHost& manager, ReconcileLoop& reconciler)
+    : loop_(std::move(loop)),
+      state_(state),
+      addresses_(addresses),
+      keyring_(keyring),
+      manager_(manager),
+      reconciler_(reconciler) {}
+
+asio::awaitable<void> RoleKeeper::run() {
+  const auto report = [this](const std::string& message) {
+    if (!manager_.log_health().failed()) {
+      base::log_info("node", "the role of this node: " + message);
+    }
+  };
+  return reconciler_.run([this] { return reconcile(); }, report);
+}
+
+asio::awaitable<Status> RoleKeeper::reconcile() {
+  if (!state_.member() || state_.entering() || state_.leaving()) co_return Status{};
+  // The certificate follows the row by itself (agent/session.hpp); everything else follows it.
+  if (state_.identity().role == NodeRole::worker) {
+    if (manager_.running() || manager_.log_health().failed() || manager_.superseded()) {
+      base::log_info("node", "this node is a worker now");
+      manager_.close();
+      manager_.remove_log();
+      if (manager_.superseded()) state_.clear_error();
+      manager_.clear_superseded();
+      keyring_.set_key(std::nullopt);  // workers are never locked
+    }
+    co_return Status{};
+  }
+  if (manager_.superseded()) co_return Status{};
+  if (manager_.running() && !manager_.log_health().failed() && manager_->votes()) {
+    if (state_.was_connected()) state_.clear_error();
+    co_return Status{};
+  }
+  const std::optional<model::Node>& row = state_.member()->row;
+  if (row && row->spec.role == NodeRole::worker) co_return Status{};  // on its way out
+  if (manager_.log_health().failed()) co_return manager_.recover_log();
+  co_return co_await join_group();
+}
+
+// The managers dial this node at the address they see it come from, unless it was told another one.
+Status RoleKeeper::choose_group_address() {
+  const std::string listen =
+      addresses_.get().listen_address.empty() ? "0.0.0.0" : addresses_.get().listen_address;
+  SKEP_TRY_ASSIGN(const transport::HostPort listen_at, transport::parse_host_port(listen));
+  std::string host = addresses_.get().advertise_address;
+  if (host.empty() && state_.member()->row) host = state_.member()->row->status.address;
+  if (host.empty()) {
+    SKEP_TRY_ASSIGN(host, choose_advertise_address(""));
+  }
+  SKEP_TRY_ASSIGN(const transport::HostPort place,
+                  transport::parse_host_port(host, listen_at.port));
+  MembershipFile updated = addresses_.get();
+  updated.listen_address = listen_at.str();
+  updated.advertise_address = place.str();
+  if (updated.listen_address == addresses_.get().listen_address &&
+      updated.advertise_address == addresses_.get().advertise_address) {
+    return {};
+  }
+  return addresses_.commit(std::move(updated));
+}
+
+asio::awaitable<Status> RoleKeeper::join_group() {
+  SKEP_CO_TRY(choose_group_address());
+  if (!manager_.running() && manager_.has_log()) SKEP_CO_TRY(manager_.start(state_.credentials()));
+  const raft::RaftId own = manager_.running() ? manager_->member() : raft::RaftId{};
+  const uint64_t starts = manager_.starts();
+  const bool had_manager = manager_.running();
+  const Result<Admission> given = co_await ask_to_join(own);
+  if (!state_.member() || state_.leaving() || reconciler_.stopped() || manager_.superseded()) {
+    co_return Status{};
+  }
+  if (manager_.running() && manager_->votes()) {
+    co_return Status{};  // forced meanwhile: the answer is void
+  }
+  if (manager_.starts() != starts || had_manager != manager_.running()) {
+    co_return fail(ErrorKind::unavailable, "this manager was begun anew meanwhile");
+  }
+  if (!given) {
+    if (given.error().kind == ErrorKind::precondition) state_.set_error(given.error().message);
+    co_return fail(given.error());
+  }
+  if (given->member != own) SKEP_CO_TRY(start_on_new_log(*given));
+  if (manager_->votes()) co_return Status{};
+  co_return fail(ErrorKind::unavailable, "waiting to be taken into the group of managers");
+}
+
+// In a locked swarm the new log is sealed before anything is in it.
+Status RoleKeeper::start_on_new_log(const Admission& admission) {
+  keyring_.add_key(admission.unlock_key);
+  SKEP_TRY(keyring_.save_credentials(state_.credentials()));
+  SKEP_TRY(manager_.replace_log(admission.member, admission.generation));
+  keyring_.set_key(admission.unlock_key);
+  SKEP_TRY(keyring_.save_credentials(state_.credentials()));
+  SKEP_TRY(manager_.start(state_.credentials()));
+  base::log_info("node",
+                 "joining the managers as raft member " + std::to_string(admission.member.value));
+  return {};
+}
+
+// Any other manager will do: it has the leader decide.
+asio::awaitable<Result<RoleKeeper::Admission>> RoleKeeper::ask_to_join(raft::RaftId own) {
+  rpc::JoinRaftRequest request;
+  request.set_address(addresses_.get().advertise_address);
+  request.set_raft_id(own.value);
+  request.set_feature_level(static_cast<uint32_t>(model::kNewestFeatureLevel));
+  Error last{ErrorKind::unavailable, "no other manager of the swarm is known"};
+  const std::vector<agent::ManagerAddress> managers = addresses_.get().managers;
+  for (const agent::ManagerAddress& known : managers) {
+    if (!state_.member() || known.node == state_.identity().node) continue;
+    transport::ClientOptions options;
+    options.root_pem = state_.credentials().root_pem;
+    options.credentials = state_.credentials();
+    options.cluster = state_.identity().cluster;
+    options.connect_timeout = kConnectTimeout;
+    Result<std::unique_ptr<transport::RpcClient>> client =
+        co_await transport::RpcClient::connect(loop_, known.address, std::move(options));
+    if (!client) {
+      last = client.error();
+      continue;
+    }
+    std::string payload = request.SerializeAsString();
+    const Result<std::string> answer =
+        co_await (*client)->call(transport::Method::join_raft, std::move(payload), kJoinDeadline);
+    if (!answer) {
+      last = answer.error();
+      if (last.kind == ErrorKind::precondition || last.kind == ErrorKind::denied) break;
+      continue;
+    }
+    rpc::JoinRaftReply reply;
+    if (!reply.ParseFromString(*answer) || reply.raft_id() == 0) {
+      co_return fail(ErrorKind::internal, "a manager's answer can't be read");
+    }
+    Admission admission;
+    admission.member = {reply.raft_id()};
+    admission.generation = {reply.generation()};
+    if (!reply.unlock_key().empty()) {
+      SKEP_CO_TRY_ASSIGN(admission.unlock_key, storage::UnlockKey::parse(reply.unlock_key()));
+    }
+    co_return admission;
+  }
+  co_return fail(last);
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,83 @@
+// The node's membership, in memory: outside any cluster, a locked manager, or a member.
+//
+//   Outside --init, join, restore--> Member --leave--> Outside
+//   Locked  --unlock-->              Member
+//   Locked  --leave-->               Outside
+//
+// The daemon starts in whichever state pki/ holds. Entering and leaving are not states, because
+// each spans a transition and the two can overlap: an init still waits for its session as a Member,
+// and a leave still removes tasks when it is Outside.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "core/model/objects.hpp"
+#include "daemon/transport/pki_store.hpp"
+
+namespace skep::membership {
+
+// What pki/ holds. The TLS key is sealed if the swarm is locked.
+using StoredCredentials = std::variant<transport::NodeCredentials, transport::SealedCredentials>;
+
+struct Outside {};
+
+// A manager that needs the unlock key to open its raft log or its TLS key.
+struct Locked {
+  StoredCredentials credentials;
+  bool unlocking = false;  // the key was accepted and the manager is starting
+};
+
+struct Member {
+  transport::NodeCredentials credentials;
+  std::optional<model::Node> row;  // of this node, as its managers last told it
+  bool was_connected = false;      // a session has stood since the membership was taken up
+};
+
+class State {
+ public:
+  // Transitions. Each clears the error.
+  void become_outside();
+  void become_locked(StoredCredentials credentials);
+  void become_member(transport::NodeCredentials credentials);
+
+  bool outside() const { return std::holds_alternative<Outside>(current_); }
+  // Null in any other state. Don't keep the pointer across a suspension.
+  Locked* locked() { return std::get_if<Locked>(&current_); }
+  const Locked* locked() const { return std::get_if<Locked>(&current_); }
+  Member* member() { return std::get_if<Member>(&current_); }
+  const Member* member() const { return std::get_if<Member>(&current_); }
+
+  // Requires: member().
+  const transport::NodeCredentials& credentials() const;
+  // Requires: not outside().
+  const transport::PeerIdentity& identity() const;
+  bool was_connected() const { return member() && member()->was_connected; }
+
+  // Whether an init, join or restore may begin. Errors: precondition.
+  Status may_enter() const;
+  bool entering() const { return entering_; }
+  void begin_entering() { entering_ = true; }
+  void end_entering() { entering_ = false; }
+
+  // True until the tasks of the last membership are removed.
+  bool leaving() const { return leaving_; }
+  void begin_leaving() { leaving_ = true; }
+  void end_leaving() { leaving_ = false; }
+
+  // Why the cluster rejects this node, as `info` shows it. Empty if it doesn't.
+  const std::string& error() const { return error_; }
+  void set_error(std::string message) { error_ = std::move(message); }
+  void clear_error() { error_.clear(); }
+
+ private:
+  std::variant<Outside, Locked, Member> current_;
+  std::string error_;
+  bool entering_ = false;
+  bool leaving_ = false;
+};
+
+}  // namespace skep::membership

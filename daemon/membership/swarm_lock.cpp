@@ -1,0 +1,120 @@
+// Unlocking, then the reconciliation of the key. Keyring does the sealing.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/swarm_lock.hpp"
+
+#include <chrono>
+#include <utility>
+
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::milliseconds kLockPoll{10};
+// An answer does not wait longer than this for the own disk; the change itself goes on.
+constexpr std::chrono::seconds kLockWait{5};
+
+}  // namespace
+
+SwarmLock::SwarmLock(State& state, Keyring& keyring, ManagerHost& manager, Lifecycle& lifecycle,
+                     ReconcileLoops& loops)
+    : state_(state), keyring_(keyring), manager_(manager), lifecycle_(lifecycle), loops_(loops) {}
+
+asio::awaitable<Status> SwarmLock::unlock(std::string text) {
+  if (!state_.locked()) {
+    SKEP_CO_TRY(manager_.require());
+    co_return fail(ErrorKind::conflict, "swarm is not locked");
+  }
+  if (state_.locked()->unlocking || state_.leaving()) {
+    co_return fail(ErrorKind::busy, "the node is busy; try again");
+  }
+  SKEP_CO_TRY_ASSIGN(const storage::UnlockKey key, storage::UnlockKey::parse(text));
+  SKEP_CO_TRY_ASSIGN(transport::NodeCredentials credentials,
+                     keyring_.unseal(state_.locked()->credentials, key));
+  state_.locked()->unlocking = true;
+  keyring_.set_key(key);
+  const Status resumed = co_await lifecycle_.resume(std::move(credentials));
+  if (!resumed) {
+    // The state is still Locked: a leave is rejected during an unlock.
+    StoredCredentials stored = std::move(state_.locked()->credentials);
+    lifecycle_.close();
+    state_.become_locked(std::move(stored));
+    keyring_.set_key(std::nullopt);
+    co_return resumed;
+  }
+  base::log_info("node", "this manager is unlocked");
+  loops_.role.wake();
+  loops_.lock.wake();
+  co_return Status{};
+}
+
+asio::awaitable<void> SwarmLock::run() {
+  const auto report = [](const std::string& message) {
+    base::log_warning("node", "the lock of this manager: " + message);
+  };
+  return loops_.lock.run([this] { return reconcile(); }, report);
+}
+
+asio::awaitable<Status> SwarmLock::reconcile() {
+  while (!loops_.lock.stopped() && !state_.leaving() && !in_sync()) {
+    SKEP_CO_TRY_ASSIGN(LockKey wanted, wanted_key());
+    SKEP_CO_TRY(co_await change_key(std::move(wanted)));
+  }
+  co_return Status{};
+}
+
+// Requires: a manager whose store has the cluster.
+Result<LockKey> SwarmLock::wanted_key() const {
+  const std::string text = manager_->queue().store().cluster()->unlock_key;
+  if (text.empty()) return LockKey();
+  SKEP_TRY_ASSIGN(storage::UnlockKey key, storage::UnlockKey::parse(text));
+  return LockKey(std::move(key));
+}
+
+// Also when there is nothing to follow.
+bool SwarmLock::in_sync() const {
+  if (!manager_.running() || !state_.member() ||
+      state_.identity().role != model::NodeRole::manager) {
+    return true;
+  }
+  if (!manager_->queue().store().cluster()) return true;
+  const Result<LockKey> wanted = wanted_key();
+  return synced_start_ == manager_.starts() && wanted && keyring_.has_only(*wanted);
+}
+
+asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
+  const bool changes = !keyring_.has_only(wanted);
+  if (changes) {
+    keyring_.add_key(wanted);
+    SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
+  }
+  const uint64_t start = manager_.starts();
+  const Status sealed = co_await manager_->set_unlock_key(wanted);
+  // Demoted or gone meanwhile: whoever did that saw to the files.
+  if (!manager_.running() || manager_.starts() != start || !state_.member()) co_return Status{};
+  SKEP_CO_TRY(sealed);
+  keyring_.set_key(wanted);
+  // Also when nothing changed: a crash may have come between the two files.
+  if (changes || wanted) SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
+  synced_start_ = start;
+  if (changes) {
+    base::log_info("node", wanted ? "this manager's disk is sealed with the swarm's unlock key"
+                                  : "this manager's disk needs no unlock key any more");
+  }
+  co_return Status{};
+}
+
+asio::awaitable<void> SwarmLock::wait_until_in_sync() {
+  const auto end = base::mono_now() + kLockWait;
+  // A follower applies its own write only after the leader has answered it.
+  const Status seen = co_await manager_.fresh();
+  while (seen && base::mono_now() < end && !loops_.lock.stopped()) {
+    if (in_sync()) co_return;
+    co_await async::sleep_for(kLockPoll);
+  }
+  base::log_warning("node", "the lock has changed, but this manager's disk does not follow yet");
+}
+
+}  // namespace skep::membership

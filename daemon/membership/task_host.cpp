@@ -1,0 +1,223 @@
+// Volume plugins are discovered before the agent starts, so that it can restore their volumes.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/task_host.hpp"
+
+#include <unistd.h>
+
+#include <array>
+#include <boost/asio/post.hpp>
+#include <chrono>
+#include <filesystem>
+#include <utility>
+
+#include "core/model/mounts.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/drivers/docker_plugins.hpp"
+#include "daemon/drivers/plugin_log.hpp"
+#include "daemon/membership/node_name.hpp"
+#include "daemon/membership/plugin_configs.hpp"
+
+namespace skep::membership {
+namespace {
+
+std::string machine_hostname() {
+  std::array<char, 256> name{};
+  if (gethostname(name.data(), name.size() - 1) != 0) return "localhost";
+  return name.data();
+}
+
+}  // namespace
+
+TaskHost::TaskHost(asio::any_io_executor loop, const base::Config& config, Events events)
+    : loop_(std::move(loop)),
+      config_(config),
+      events_(std::move(events)),
+      hostname_(config_.hostname.empty() ? machine_hostname() : config_.hostname),
+      drivers_changed_(loop_),
+      discovery_(
+          config_,
+          [this](drivers::PluginConfig plugin) {
+            return drivers_->add_volume_driver(std::move(plugin));
+          },
+          std::bind_front(&TaskHost::volume_driver_added, this)) {}
+
+asio::awaitable<Status> TaskHost::start() {
+  const std::string name_file = std::filesystem::path(config_.data_dir) / "node-name";
+  SKEP_CO_TRY_ASSIGN(name_, lasting_name(name_file, hostname_));
+  SKEP_CO_TRY(co_await start_drivers());
+  co_await discovery_.scan();
+  co_return co_await start_agent();
+}
+
+asio::awaitable<Status> TaskHost::start_drivers() {
+  std::vector<drivers::PluginConfig> configs;
+  for (const auto& [name, section] : config_.plugins) configs.push_back(plugin_config(section));
+  drivers::PluginPlace place;
+  place.run_dir = config_.run_dir;
+  place.data_dir = config_.data_dir;
+  place.node = name_;
+  place.helper = sibling_program("skep-plugin-host");
+  SKEP_CO_TRY_ASSIGN(place.log_level, drivers::log_level_of(config_.log_level));
+  drivers::DriverSetOptions options;
+  options.lb = config_.balancers;
+  options.fresh_lb = [this] {
+    return base::load_config(config_.path).map([](const auto& now) { return now.balancers; });
+  };
+  options.swap_lb = [this]() -> asio::awaitable<Status> {
+    const Status swapped = co_await agent_->swap_balancer();
+    notify_description_changed();
+    co_return swapped;
+  };
+  // Later, because whoever tells is in the middle of it.
+  options.changed = [this] {
+    asio::post(loop_, [this] {
+      notify_description_changed();
+      drivers_changed_.notify();
+    });
+  };
+  options.fresh_config = [this](const std::string& name) { return fresh_config(name); };
+  drivers_ =
+      co_await drivers::DriverSet::load(std::move(configs), std::move(place), std::move(options));
+  // A driver that the operator named and that does not load is a mistake to be told, not worked
+  // around. One whose process dies is unhealthy, and comes back.
+  for (const drivers::DriverState& state : drivers_->states()) {
+    if (state.refused) co_return fail(*state.refused);
+  }
+  co_return Status{};
+}
+
+Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) const {
+  SKEP_TRY_ASSIGN(const base::Config now, base::load_config(config_.path));
+  const auto section = now.plugins.find(name);
+  if (section != now.plugins.end()) return plugin_config(section->second);
+  if (discovery_.has_found(name)) return docker_plugin_config(name, now);
+  return fail(ErrorKind::conflict, "plugin " + name + " is not in " +
+                                       (now.path.empty() ? "the configuration" : now.path) +
+                                       " any more: taking it away needs a restart of skepd");
+}
+
+// The first local driver serves the bridge, and the first global one the overlays.
+asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
+  drivers::NetworkDriver* local = nullptr;
+  drivers::NetworkDriver* overlay = nullptr;
+  for (const std::string& id : drivers_->network_ids()) {
+    SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(id));
+    const Result<bool> global = co_await driver->is_global();
+    if (!global) {
+      base::log_warning("node",
+                        "network driver " + id +
+                            " counts as local until skepd is restarted: " + global.error().message);
+    }
+    if (!global.value_or(false)) {
+      if (!local) local = driver;
+    } else if (!overlay) {
+      overlay = driver;
+      overlay_driver_ = id;
+      resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
+    }
+  }
+  if (!local) {
+    co_return fail(ErrorKind::precondition,
+                   "no network driver is configured for the node's bridge; name one, e.g. "
+                   "[plugins.net-bridge]");
+  }
+  co_return agent::NetworkDrivers{*local, overlay, resolver_.get(),
+                                  [this] { return drivers_->lb(); }, drivers_->balancers()};
+}
+
+asio::awaitable<Status> TaskHost::start_agent() {
+  SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
+  SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, co_await network_drivers());
+  agent::AgentOptions options;
+  options.data_dir = config_.data_dir;
+  options.run_dir = config_.run_dir;
+  options.node_name = name_;
+  options.hostname = hostname_;
+  options.clock = base::wall_now;
+  options.description_changed = [this] { notify_description_changed(); };
+  std::vector<agent::NamedVolumeDriver> volumes;
+  for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
+    const std::string& name = member.id == drivers::docker_volume_bridge ? member.name : member.id;
+    volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
+  }
+  agent_ = std::make_unique<agent::Agent>(loop_, *runtime, networks, std::move(volumes), options,
+                                          events_.report);
+  co_return co_await agent_->start();
+}
+
+void TaskHost::start_monitoring(async::CoroutineGroup& group) {
+  group.start(probe_periodically());
+  group.start(discovery_.run());
+}
+
+void TaskHost::stop_monitoring() {
+  stopping_ = true;
+  discovery_.stop();
+  drivers_changed_.notify();
+}
+
+asio::awaitable<void> TaskHost::probe_periodically() {
+  while (!stopping_) {
+    const std::chrono::milliseconds pause = drivers_->probe_pause();
+    const auto due = base::mono_now() + pause;
+    // A change of a driver's state restarts the wait, because the pause depends on it.
+    co_await drivers_changed_.changed_within(pause);
+    if (base::mono_now() >= due && !stopping_) co_await drivers_->probe();
+    notify_description_changed();  // a balancer may have become ready, and routes change
+  }
+}
+
+void TaskHost::volume_driver_added(const std::string& name, drivers::VolumeDriver* driver) {
+  if (agent_) agent_->add_volume_driver({name, name, driver});
+  drivers_changed_.notify();
+  notify_description_changed();
+}
+
+void TaskHost::notify_description_changed() {
+  if (!stopping_) events_.description_changed();
+}
+
+// An unhealthy driver is left out, so that nothing is placed here that needs it; without a runtime
+// nothing is placed here at all. What runs goes on.
+model::NodeDescription TaskHost::description() const {
+  std::vector<model::EnginePlugin> plugins;
+  std::string trouble;
+  bool has_runtime = false;
+  bool has_overlay = false;
+  std::string balancer;
+  for (const drivers::DriverState& state : drivers_->states()) {
+    if (state.unhealthy()) {
+      trouble += (trouble.empty() ? "" : "; ") + state.run.reason;
+      continue;
+    }
+    if (state.id == overlay_driver_) has_overlay = true;
+    if (state.name == drivers_->lb_choice().name) balancer = state.id;
+    for (const std::string& interface : state.interfaces) {
+      if (interface == "skep.runtime/1") has_runtime = true;
+      if (interface.starts_with("skep.network/")) plugins.push_back({"Network", state.id});
+      if (!interface.starts_with("skep.volume/")) continue;
+      if (state.id == drivers::docker_volume_bridge) {
+        if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
+        continue;
+      }
+      // A user may name it either way.
+      plugins.push_back({"Volume", model::volume_driver_name(state.id)});
+      if (state.name != state.id) plugins.push_back({"Volume", state.name});
+    }
+  }
+  // Overlays and published ports each need both drivers.
+  if (has_overlay && !balancer.empty()) {
+    plugins.push_back({"Network", "overlay"});
+    plugins.push_back({"Balancer", balancer});
+  } else if (has_overlay && !drivers_->lb()) {
+    trouble += (trouble.empty() ? "" : "; ") + drivers_->lb().error().message;
+  }
+  model::NodeDescription description = agent_->description(std::move(plugins));
+  description.trouble = std::move(trouble);
+  description.takes_no_tasks = !has_runtime;
+  for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;
+  return description;
+}
+
+}  // namespace skep::membership

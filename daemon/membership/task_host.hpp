@@ -1,0 +1,74 @@
+// What a node needs to run tasks: the drivers, the resolver and the agent.
+//
+// They live as long as the daemon, in a cluster or not. This class assembles them, probes the
+// drivers, and derives the node's description from their health. It knows nothing of membership.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/agent.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/base/config.hpp"
+#include "daemon/dns/resolver.hpp"
+#include "daemon/drivers/driver_set.hpp"
+#include "daemon/membership/volume_plugin_discovery.hpp"
+
+namespace skep::membership {
+
+namespace asio = boost::asio;
+
+class TaskHost {
+ public:
+  struct Events {
+    // description() may return something new.
+    std::function<void()> description_changed;
+    // The status of these tasks has changed.
+    std::function<void(std::vector<agent::TaskReport>)> report;
+  };
+
+  TaskHost(asio::any_io_executor loop, const base::Config& config, Events events);
+
+  // Loads the drivers and starts the agent. Everything below requires that this succeeded.
+  asio::awaitable<Status> start();
+  // Probes the drivers and discovers volume plugins, in `group`, until stop_monitoring().
+  void start_monitoring(async::CoroutineGroup& group);
+  // Also ends the description_changed events. The agent and the drivers keep running.
+  void stop_monitoring();
+
+  agent::Agent& agent() { return *agent_; }
+  drivers::DriverSet& driver_set() { return *drivers_; }
+  const std::string& hostname() const { return hostname_; }
+  // What the scheduler is told about this node.
+  model::NodeDescription description() const;
+
+ private:
+  asio::awaitable<Status> start_drivers();
+  Result<drivers::PluginConfig> fresh_config(const std::string& name) const;
+  asio::awaitable<Result<agent::NetworkDrivers>> network_drivers();
+  asio::awaitable<Status> start_agent();
+  asio::awaitable<void> probe_periodically();
+  void volume_driver_added(const std::string& name, drivers::VolumeDriver* driver);
+  void notify_description_changed();
+
+  asio::any_io_executor loop_;
+  const base::Config& config_;
+  Events events_;
+  std::string hostname_;  // as people see it now
+  std::string name_;      // by which drivers know this node, see node_name.hpp
+  bool stopping_ = false;
+  async::Signal drivers_changed_;
+  VolumePluginDiscovery discovery_;
+  std::unique_ptr<drivers::DriverSet> drivers_;
+  std::unique_ptr<dns::Resolver> resolver_;  // null without an overlay driver
+  std::string overlay_driver_;               // its plugin's id
+  std::unique_ptr<agent::Agent> agent_;
+};
+
+}  // namespace skep::membership
