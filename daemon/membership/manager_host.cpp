@@ -127,8 +127,8 @@ void ManagerHost::supersede(raft::Generation present) {
   superseded_ = true;
   close();
   state_.set_error(
-      "The group of managers was begun anew without this one (generation " + raft::text(present) +
-      "). It becomes a worker once a manager of that group tells it so; if it was removed, "
+      "A new cluster was forced without this manager (generation " + raft::text(present) +
+      "). It becomes a worker once a manager of that cluster tells it so; if it was removed, "
       "leave with --force and join again.");
   base::log_error("node", state_.error());
 }

@@ -41,9 +41,9 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
     co_return fail(ErrorKind::precondition, "This node is entering or leaving a swarm.");
   }
   if (manager_.store() == nullptr) {
-    co_return fail(ErrorKind::precondition,
-                   "This manager was never taken into the group: it knows nothing that a cluster "
-                   "could be begun anew with.");
+    co_return fail(
+        ErrorKind::precondition,
+        "This manager never finished joining, so it has no state to force a new cluster from.");
   }
   MembershipFile addresses = addresses_.get();
   if (!request.advertise_address.empty()) {
@@ -75,7 +75,7 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   if (!generation) return fail(generation.error());
   SKEP_TRY(started);
   state_.clear_error();
-  base::log_warning("node", "the group of managers begins anew with this one alone: generation " +
+  base::log_warning("node", "forced a new cluster with this manager alone: generation " +
                                 raft::text(*generation));
   return {};
 }
@@ -88,8 +88,8 @@ asio::awaitable<Status> Recovery::wait_for_own_session(std::chrono::seconds limi
     co_await async::sleep_for(kOwnSessionPoll);
   }
   co_return fail(ErrorKind::deadline,
-                 "The cluster was begun anew, but this node's own session with it does not stand "
-                 "yet. The attempt will continue in the background.");
+                 "The cluster was recovered, but this node has no session with it yet. The attempt "
+                 "will continue in the background.");
 }
 
 // --- saved and restored --------------------------------------------------------------------

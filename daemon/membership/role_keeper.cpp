@@ -104,7 +104,7 @@ asio::awaitable<Status> RoleKeeper::join_group() {
     co_return Status{};  // forced meanwhile: the answer is void
   }
   if (manager_.starts() != starts || had_manager != manager_.running()) {
-    co_return fail(ErrorKind::unavailable, "this manager was begun anew meanwhile");
+    co_return fail(ErrorKind::unavailable, "this manager was stopped or restarted while joining");
   }
   if (!given) {
     if (given.error().kind == ErrorKind::precondition) state_.set_error(given.error().message);
