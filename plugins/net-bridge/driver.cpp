@@ -21,7 +21,6 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <set>
 
@@ -47,7 +46,6 @@ constexpr int handle_version = 1;
 constexpr uint32_t mtu_min = 576;  // every IPv4 host takes that
 constexpr uint32_t mtu_max = 65535;
 constexpr size_t interface_name_max = 15;  // bytes; IFNAMSIZ less the end
-constexpr const char* forward_switch = "/proc/sys/net/ipv4/ip_forward";
 
 constexpr const char* config_schema = R"({
   "type": "object",
@@ -67,6 +65,7 @@ struct Config {
   std::string bridge;
   uint32_t mtu = 0;
   std::string plugin;  // the name that the plugin has on this node
+  std::string run_dir;
   bool operator==(const Config&) const = default;
 };
 
@@ -161,21 +160,6 @@ uint32_t checked_address(const std::string& text, const char* member) {
   return *address;
 }
 
-bool forwarding() {
-  std::ifstream file(forward_switch);
-  int value = 0;
-  return file >> value && value != 0;
-}
-
-void switch_forwarding_on() {
-  if (forwarding()) return;
-  std::ofstream file(forward_switch);
-  file << "1" << std::flush;
-  if (!file || !forwarding()) {
-    throw Failure(SKEP_E_DENIED, std::string(forward_switch) + " can't be set to 1");
-  }
-}
-
 }  // namespace
 
 class BridgeDriver : public sdk::Driver {
@@ -214,7 +198,8 @@ class BridgeDriver : public sdk::Driver {
     explicit Node(const Config& settings)
         : config(settings),
           netlink(link_group(settings.plugin)),
-          firewall("skep_bridge_" + std::to_string(link_group(settings.plugin).number)) {}
+          firewall("skep_bridge_" + std::to_string(link_group(settings.plugin).number),
+                   Forwarding(settings.run_dir)) {}
     Config config;
     Netlink netlink;
     Firewall firewall;
@@ -263,6 +248,8 @@ json BridgeDriver::configure(const json& request) {
   check_interface_name(config.bridge, "bridge");
   config.mtu = checked_mtu(settings.value("mtu", int64_t{1500}));
   config.plugin = std::filesystem::path(text_of(request, "data_dir")).filename();
+  config.run_dir = text_of(request, "run_dir");
+  if (!config.run_dir.starts_with('/')) throw Failure(SKEP_E_INVALID, "run_dir: not absolute");
   if (node_) {
     if (node_->config == config) return json::object();
     throw Failure(SKEP_E_EXISTS, "net-bridge is configured already, and otherwise");
@@ -304,7 +291,6 @@ void BridgeDriver::raise(const NetworkEntry& network) {
   Netlink& netlink = node().netlink;
   netlink.make_bridge(network.device, mac_of(network.gateway), alias_of(network.id));
   net::correct_link(netlink, bridge_spec(network));
-  switch_forwarding_on();
   apply_firewall();
 }
 
@@ -473,7 +459,7 @@ json BridgeDriver::check(const json& request) {
     links.compare(bridge_spec(network), "bridge " + network.device, found);
     for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
   });
-  if (!forwarding()) drift.push_back(std::string(forward_switch) + " is 0");
+  if (!Forwarding::enabled()) drift.push_back(std::string(kForwardingSwitch) + " is 0");
   if (!node().firewall.intact())
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
   return {{"drift", drift}};
@@ -500,7 +486,7 @@ json BridgeDriver::list(const json&) {
 json BridgeDriver::dump(const json& request) {
   json all = list(request);
   all["firewall"] = node().firewall.dump();
-  all["forwarding"] = forwarding();
+  all["forwarding"] = Forwarding::enabled();
   return all;
 }
 

@@ -4,23 +4,60 @@
 
 #include <utility>
 
-namespace skep::net_bridge {
+#include "sdk/net/netlink.hpp"
 
-Firewall::Firewall(std::string table) : table_("table ip " + std::move(table)) {}
+namespace skep::net_bridge {
+namespace {
+
+std::string masquerade_chain(const std::vector<Firewall::Rule>& rules) {
+  std::string chain = "chain postrouting {\n type nat hook postrouting priority 100\n";
+  for (const Firewall::Rule& rule : rules) {
+    chain += "ip saddr " + rule.subnet + " oifname != \"" + rule.bridge + "\" masquerade\n";
+  }
+  return chain + "}\n";
+}
+
+// `policy` decides on traffic that has nothing to do with containers.
+std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
+  std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
+  // Nearly all packets end at the first rule, and masquerading has had them tracked anyway.
+  chain += ";\n ct state established,related accept\n";
+  // A port that lb-ipvs or the administrator has published.
+  chain += "ct status dnat accept\n";
+  // Containers on another bridge are outsiders too.
+  for (const Firewall::Rule& rule : rules) {
+    chain += "oifname \"" + rule.bridge + "\" iifname != \"" + rule.bridge +
+             "\" meta iifkind \"bridge\" drop\n";
+  }
+  // The links of skep's drivers: bridges, the tunnel of published ports, the veth of lb-ipvs.
+  chain += "iifgroup & " + std::to_string(net::group_family_mask) +
+           " == " + std::to_string(net::group_family) + " accept\n";
+  // lb-ebpf bypasses this hook, except for oversized replies, which it passes through loopback.
+  chain += "iif lo accept\n";
+  for (const Firewall::Rule& rule : rules) {
+    // A bridge that the administrator created isn't in the drivers' group.
+    chain += "iifname \"" + rule.bridge + "\" accept\n";
+    chain += "oifname \"" + rule.bridge + "\" drop\n";
+  }
+  return chain + "}\n";
+}
+
+}  // namespace
+
+Firewall::Firewall(std::string table, Forwarding forwarding)
+    : table_("table ip " + std::move(table)), forwarding_(std::move(forwarding)) {}
 
 void Firewall::apply(const std::vector<Rule>& rules) {
   // Adding before deleting makes the deletion succeed whether or not the table was there.
-  std::string commands = "add " + table_ + "\ndelete " + table_ + "\n";
-  if (!rules.empty()) {
-    commands += table_ +
-                " {\n chain postrouting {\n"
-                "  type nat hook postrouting priority 100; policy accept;\n";
-    for (const Rule& rule : rules) {
-      commands += "  ip saddr " + rule.subnet + " oifname != \"" + rule.bridge + "\" masquerade\n";
-    }
-    commands += " }\n}\n";
+  const std::string removal = "add " + table_ + "\ndelete " + table_ + "\n";
+  if (rules.empty()) {
+    forwarding_.release();
+    nftables_.run(removal);
+  } else {
+    const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
+    nftables_.run(removal + table_ + " {\n" + masquerade_chain(rules) + forward + "}\n");
+    forwarding_.enable();
   }
-  nftables_.run(commands);
   applied_ = dump();
 }
 

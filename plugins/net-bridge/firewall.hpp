@@ -1,5 +1,6 @@
 // The way out: packets of our subnets that leave by another link than their bridge take the node's
-// address.
+// address. Inbound, the bridges are closed except for replies and published ports. A node that
+// didn't forward before the driver came forwards no other traffic either (forwarding.hpp).
 //
 // One table for each plugin of this driver, replaced as a whole in one transaction whenever the set
 // of networks changes; nothing else in the rule set is touched. Existing flows do not notice,
@@ -11,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarding.hpp"
 #include "sdk/net/nftables.hpp"
 
 namespace skep::net_bridge {
@@ -23,9 +25,10 @@ class Firewall {
   };
 
   // In the namespace of the calling thread. `table` is the table's name, a word for nftables.
-  explicit Firewall(std::string table);
+  Firewall(std::string table, Forwarding forwarding);
 
   // Makes the table hold exactly these; without any, the table goes.
+  // Also switches forwarding: on after the rules are in place, off before they are removed.
   void apply(const std::vector<Rule>& rules);
   // The table as the kernel has it; empty when there is none.
   std::string dump();
@@ -36,6 +39,7 @@ class Firewall {
 
  private:
   const std::string table_;
+  Forwarding forwarding_;
   net::Nftables nftables_;
   std::string applied_;  // as the kernel lists it
 };

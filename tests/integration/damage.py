@@ -97,7 +97,7 @@ for place in "" overlay task; do
   $place ip link show up
 done
 overlay bridge fdb | grep -E 'dst|static'
-nft list ruleset
+nft list ruleset | sed '/hook forward/s/policy.*//'  # drop, once skep has had to switch forwarding on
 cat /proc/sys/net/ipv4/ip_forward
 """
 

@@ -109,6 +109,7 @@ class Node(Namespace):
     def __init__(self, switch, address, balancer="lb-ebpf"):
         super().__init__()
         self.plug(switch, address)
+        self.run("echo 0 > /proc/sys/net/ipv4/ip_forward")  # a new namespace inherits the machine's setting
         self.bridge, self.vxlan, self.balancer = (Driver(self, name) for name in ("net-bridge", "net-vxlan", balancer))
         self.create_networks()
 

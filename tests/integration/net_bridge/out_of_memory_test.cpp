@@ -17,6 +17,7 @@
 
 #include "skep/network.h"
 #include "tests/integration/net_bridge/namespaces.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace {
 
@@ -76,6 +77,7 @@ class Bare {
     base = static_cast<const skep_base_1*>(table(SKEP_BASE_1));
     network = static_cast<const skep_network_1*>(table(SKEP_NETWORK_1));
     const json config{{"config", {{"subnet", "172.31.5.0/29"}, {"bridge", "skep0"}}},
+                      {"run_dir", run_dir_.path()},
                       {"data_dir", "/var/empty/net-bridge"}};
     REQUIRE(call(base->configure, config).status == SKEP_OK);
   }
@@ -116,6 +118,7 @@ class Bare {
 
  private:
   const void* table(const char* id) { return instance_->get_interface(instance_->self, id); }
+  skep::testing::TemporaryFolder run_dir_;
   skep_host host_{};
   const skep_instance* instance_ = nullptr;
 };

@@ -1,0 +1,83 @@
+"""A node routes for its containers, not for its neighbours. Issue 14: a route to a node led to any container's port.
+
+The client is a neighbour that uses the node as its gateway. The server is behind the node's second interface.
+SPDX-License-Identifier: Apache-2.0
+"""
+import select
+import socket
+import unittest
+
+from cluster import CLIENT, Cluster, Driver, Namespace, Task, isolate
+
+SERVER = "192.168.60.2"
+SWITCH = "/proc/sys/net/ipv4/ip_forward"
+SILENCE_S = 0.2  # a veth delivers within the sending call
+
+
+class Forwarding(unittest.TestCase):
+    def setUp(self):
+        cluster = Cluster(1)
+        self.client, self.node, self.task, self.server = cluster.client, cluster.nodes[0], cluster.tasks[0], Namespace()
+        self.task.address, self.server.address = self.task.place("bridge")["address"], SERVER
+        self.node.run(f"""ip link add eth1 up type veth peer name eth0 netns {self.server.name}
+            ip address add 192.168.60.1/24 dev eth1""")
+        self.server.run(f"""ip address add {SERVER}/24 dev eth0; ip link set eth0 up
+            ip route add {CLIENT} via 192.168.60.1""")
+        self.client.run(f"ip route add default via {self.node.address}")
+
+    def assert_connects(self, source, target):
+        with target.new_socket(port=80) as listener:
+            listener.listen()
+            source.connect(target.address, 80).close()
+
+    def assert_dropped(self, source, target):
+        with target.new_socket(socket.SOCK_DGRAM, 80) as receiver:
+            source.connect(target.address, 80, socket.SOCK_DGRAM).send(b"x")
+            self.assertFalse(select.select([receiver], [], [], SILENCE_S)[0], "the datagram arrived")
+
+    def remove_network(self):
+        self.node.bridge("endpoint_remove", network="bridge", endpoint=self.task.name)
+        self.node.bridge("remove", network="bridge")
+
+    def test_a_container_connects_out_but_a_neighbour_does_not_get_in(self):
+        self.assert_connects(self.task, self.client)
+        self.assert_connects(self.node, self.task)
+        self.assert_dropped(self.client, self.task)
+
+    def test_a_container_of_another_bridge_does_not_get_in(self):
+        other = Namespace()
+        self.node.bridge("create", network="other", name="other", subnet="172.29.0.0/24")
+        self.node.bridge("endpoint_create", network="other", endpoint=other.name)
+        self.node.bridge("join", network="other", endpoint=other.name, netns=other.path)
+        self.assert_connects(other, self.server)
+        self.assert_dropped(other, self.task)
+
+    def test_nothing_else_is_forwarded_even_after_a_restart_with_flushed_rules(self):
+        self.assert_connects(self.task, self.server)
+        self.assert_dropped(self.client, self.server)
+        self.node.bridge.process.kill()
+        self.node.run("nft flush ruleset")
+        self.node.bridge = Driver(self.node, "net-bridge")
+        self.node.create_networks()
+        self.assert_dropped(self.client, self.server)
+
+    def test_forwarding_is_switched_off_with_the_last_network(self):
+        self.remove_network()
+        self.assertEqual(self.node.run(f"cat {SWITCH}"), "0\n")
+
+    def test_a_router_stays_a_router_but_not_into_containers(self):
+        self.remove_network()
+        self.node.run(f"echo 1 > {SWITCH}")
+        self.node.create_networks()
+        self.task = Task(self.node)
+        self.task.address = self.task.place("bridge")["address"]
+        self.assert_connects(self.client, self.server)
+        self.assert_connects(self.task, self.server)
+        self.assert_dropped(self.client, self.task)
+        self.remove_network()
+        self.assert_connects(self.client, self.server)
+
+
+if __name__ == "__main__":
+    isolate()
+    unittest.main(warnings="ignore")
