@@ -56,7 +56,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
   void configure(const sdk::Members& config, const sdk::Place& place) override {
     const fs::path root = config.text("root", place.data_dir + "/volumes");
     if (!root.is_absolute()) throw Failure(SKEP_E_INVALID, "\"config.root\" must be absolute");
-    if (fs::create_directories(root)) fs::permissions(root, fs::perms(0701));
+    fs::create_directories(root);
+    Folders(fs::canonical(root)).make_private();
     folders_.emplace(fs::canonical(root));
     quota_.emplace(folders_->root());
   }

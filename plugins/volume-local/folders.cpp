@@ -23,6 +23,7 @@ using sdk::json;
 constexpr int record_version = 1;
 constexpr const char* unfinished_prefix = ".new-";
 constexpr const char* old_prefix = ".old-";
+constexpr mode_t kFormerRootMode = 0701;  // of a root that skep 0.3 or older created
 
 [[noreturn]] void fail(const std::string& path) {
   throw std::system_error(errno, std::generic_category(), path);
@@ -59,6 +60,29 @@ void write_record(const std::string& path, const Record& record) {
 }
 
 }  // namespace
+
+void Folders::make_private() const {
+  struct stat status = {};
+  if (stat(root_.c_str(), &status) != 0) fail(root_);
+  if (status.st_uid != geteuid()) {
+    throw Failure(SKEP_E_INVALID, "config.root: " + root_ + " belongs to another user");
+  }
+  const mode_t mode = status.st_mode & ACCESSPERMS;
+  if (mode == S_IRWXU) return;
+  bool shared = (status.st_mode & S_ISVTX) != 0;
+  for (const fs::directory_entry& entry : fs::directory_iterator(root_)) {
+    const std::string name = entry.path().filename();
+    shared |= !has(name) && !name.starts_with(unfinished_prefix) && !name.starts_with(old_prefix) &&
+              name != "lost+found";
+  }
+  if (shared && mode != kFormerRootMode) {
+    throw Failure(
+        SKEP_E_INVALID,
+        "config.root: " + root_ +
+            " is not used for volumes only; choose another folder or set its mode to 0700");
+  }
+  if (chmod(root_.c_str(), S_IRWXU) != 0) fail(root_);
+}
 
 std::vector<std::string> Folders::names() const {
   std::vector<std::string> names;

@@ -33,6 +33,11 @@ class Folders {
   std::string folder(const std::string& volume) const { return root_ + "/" + volume; }
   std::string data(const std::string& volume) const { return folder(volume) + "/_data"; }
 
+  // Sets the root's mode to 0700: containers can leave set-user-ID programs and device nodes in
+  // volumes. Throws Failure(SKEP_E_INVALID) for another user's folder, or one like /srv that isn't
+  // ours to close.
+  void make_private() const;
+
   std::vector<std::string> names() const;
   bool has(const std::string& volume) const;
   // nullopt when there is no such volume; throws Failure(SKEP_E_INTERNAL) when it can't be read.

@@ -117,6 +117,27 @@ TextMap bind(const Ground& ground, const std::string& flags = "bind") {
 
 }  // namespace
 
+TEST_CASE("the root of the volumes is closed to other users, also if it existed before") {
+  const Ground ground;
+  const std::string root = ground.data() + "/volumes";
+  REQUIRE(Volumes(ground).create({}).status == SKEP_OK);
+  CHECK(fs::status(root).permissions() == fs::perms::owner_all);
+  fs::permissions(root, fs::perms(0755));
+  const Volumes restarted(ground);
+  CHECK(fs::status(root).permissions() == fs::perms::owner_all);
+}
+
+TEST_CASE("a root that holds other files or belongs to another user is refused") {
+  const Ground ground;
+  fs::permissions(ground.device(), fs::perms(0755));
+  REQUIRE(chown(ground.data().c_str(), 1, 1) == 0);
+  for (const std::string& root : {ground.device(), ground.data()}) {
+    FakeHost host(plugin().create);
+    CHECK(host.configure({{"root", root}}, ground.path).status == SKEP_E_INVALID);
+  }
+  CHECK(fs::status(ground.device()).permissions() == fs::perms(0755));
+}
+
 TEST_CASE("a tmpfs is mounted for the first holder, once, and unmounted after the last") {
   const Ground ground;
   Volumes host(ground);
