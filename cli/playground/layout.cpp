@@ -2,9 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/layout.hpp"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <charconv>
+#include <cstring>
 #include <fstream>
 #include <nlohmann/json.hpp>
 #include <sstream>
@@ -111,6 +115,30 @@ Status check(const Settings& settings) {
   return {};
 }
 
+// From the top down: once a folder has passed, only root can replace it.
+Status require_root_only(const fs::path& dir, IfMissing if_missing) {
+  fs::path path;
+  const auto refuse = [&](const std::string& reason) {
+    return fail(ErrorKind::denied,
+                "--dir must be a folder that only root can change: " + path.string() + reason);
+  };
+  for (const fs::path& name : dir) {
+    path /= name;
+    struct stat status = {};
+    if ((if_missing == IfMissing::create && mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) ||
+        lstat(path.c_str(), &status) != 0) {
+      return fail(ErrorKind::internal, path.string() + ": " + std::strerror(errno));
+    }
+    if (!S_ISDIR(status.st_mode)) return refuse(" is a symbolic link or a file");
+    if (status.st_uid != 0) return refuse(" belongs to another user");
+    const bool sticky_parent = path != dir && (status.st_mode & S_ISVTX) != 0;
+    if ((status.st_mode & (S_IWGRP | S_IWOTH)) != 0 && !sticky_parent) {
+      return refuse(" is writable by other users");
+    }
+  }
+  return {};
+}
+
 Result<std::string> read_file(const fs::path& path) {
   std::ifstream in(path, std::ios::binary);
   std::ostringstream text;
@@ -142,6 +170,7 @@ Result<Layout> load_layout(const fs::path& dir) {
     return fail(ErrorKind::not_found,
                 "no playground in " + dir.string() + "; make one with `skep playground up`");
   }
+  SKEP_TRY(require_root_only(dir, IfMissing::refuse));
   const nlohmann::json json = nlohmann::json::parse(*text, nullptr, false);
   try {
     layout.settings.net = json.at("net").get<std::string>();

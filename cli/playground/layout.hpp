@@ -76,6 +76,12 @@ struct Layout {
 // one so long that a socket in it would be over 107 bytes, a bad address or prefix, too many nodes.
 Status check(const Settings& settings);
 
+enum class IfMissing { refuse, create };
+
+// Refuses a folder that another user could write to or replace, because root runs the programs in
+// it. Parents may be sticky, like /var/tmp.
+Status require_root_only(const std::filesystem::path& dir, IfMissing if_missing);
+
 // Reads DIR/playground.json; `not_found` when no playground is there.
 Result<Layout> load_layout(const std::filesystem::path& dir);
 Status save_layout(const Layout& layout);

@@ -88,6 +88,7 @@ Status claim(const Layout& layout) {
                     "namespaces have the same names); end it with `skep playground down --dir " +
                     other + "`");
   }
+  SKEP_TRY(require_root_only(dir, IfMissing::create));
   const Result<Layout> old = load_layout(layout.settings.dir);
   if (old) {
     const Settings& was = old->settings;
@@ -106,8 +107,6 @@ Status claim(const Layout& layout) {
   } else if (fs::exists(dir, error) && !fs::is_empty(dir, error)) {
     return fail(ErrorKind::conflict, dir + " is not empty and not a playground");
   }
-  fs::create_directories(dir, error);
-  if (error) return fail(ErrorKind::internal, dir + ": " + error.message());
   SKEP_TRY(save_layout(layout));
   return write_file(kOwnerFile, dir + "\n");
 }
@@ -183,6 +182,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   SKEP_TRY(lock.take());
   const Layout layout{settings};
   if (settings.shared_volumes) SKEP_TRY(check_shared_volumes());
+  umask(umask(0) | S_IWGRP | S_IWOTH);  // the content must not be writable by others either
   SKEP_TRY(claim(layout));
   SKEP_TRY(install_programs(layout, options.with_skepd));
   SKEP_TRY(ensure_bridge(layout));
