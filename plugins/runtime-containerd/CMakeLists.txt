@@ -49,9 +49,10 @@ set_target_properties(skep_containerd_messages PROPERTIES CXX_VISIBILITY_PRESET 
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
+  apparmor.cpp cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
-  populate_common.cpp populate_record.cpp populate_view.cpp record.cpp rpc.cpp strays.cpp sweep.cpp text.cpp user.cpp)
+  populate_common.cpp populate_record.cpp populate_view.cpp record.cpp rpc.cpp seccomp.cpp seccomp_default.cpp
+  strays.cpp sweep.cpp text.cpp user.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC

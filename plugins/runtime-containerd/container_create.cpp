@@ -206,6 +206,9 @@ void Containers::create_record(Draft& draft) {
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
   draft.spec = container_spec(draft.request, image, user);
+  if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {
+    draft.spec["process"]["apparmorProfile"] = profile;
+  }
   containers::CreateContainerRequest request;
   ContainerRecord& record = *request.mutable_container();
   record.set_id(draft.id);

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime-containerd/apparmor.hpp"
 #include "runtime-containerd/config.hpp"
 #include "runtime-containerd/image_store.hpp"
 #include "runtime-containerd/leases.hpp"
@@ -90,6 +91,7 @@ class Containers {
   Leases& leases_;
   ImageStore& images_;
   Monitor& monitor_;
+  AppArmor apparmor_{config_.data_dir};
   std::mutex mutex_;
   std::set<std::string> creating_;  // guarded by mutex_
 };

@@ -83,7 +83,8 @@ class ContainerdDriver final : public sdk::Driver {
   const void* interface(std::string_view id) noexcept override;
 
   json capabilities(const json&) {
-    return {{"exec", true}, {"images", true}, {"tty", true}, {"stats", true}, {"init", false}};
+    return {{"exec", true},  {"images", true}, {"tty", true},
+            {"stats", true}, {"init", false},  {"confinement", true}};
   }
   json configure(const json& request);
   json probe(const json&);
@@ -183,6 +184,9 @@ json ContainerdDriver::configure(const json& request) {
   if (session_) {
     if (session_->config == config) return json::object();
     throw Failure(SKEP_E_EXISTS, "the driver is configured already, and otherwise");
+  }
+  if (apparmor_lacks_parser()) {
+    log(SKEP_LOG_WARNING, "containers run without AppArmor: apparmor_parser is not installed");
   }
   session_ = std::make_unique<Session>(std::move(config),
                                        [this](int level, std::string text) { log(level, text); });

@@ -1,10 +1,11 @@
 // Docker's defaults as data, and the few rules that combine them with the request. cgroup v1 hosts
-// get the host's cgroup namespace and v2 hosts a private one, as with Docker; seccomp is not set.
+// get the host's cgroup namespace and v2 hosts a private one, as with Docker.
 // What is deliberately absent: nothing here looks at the network, the host's namespace path is
 // taken as it is.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/oci_spec.hpp"
 
+#include <glob.h>
 #include <sys/resource.h>
 
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include <sstream>
 
 #include "runtime-containerd/cgroup.hpp"
+#include "runtime-containerd/seccomp.hpp"
 
 namespace skep::containerd {
 
@@ -211,7 +213,7 @@ json process_member(const json& request, const json& image, const User& user) {
                   {"cwd", directory},
                   {"capabilities", capability_sets(capabilities(request), user.uid)},
                   {"rlimits", limits(request)},
-                  {"noNewPrivileges", false}};
+                  {"noNewPrivileges", request.value("no_new_privileges", false)}};
   if (request.contains("oom_score_adj")) process["oomScoreAdj"] = request.at("oom_score_adj");
   return process;
 }
@@ -323,6 +325,20 @@ json resources(const json& request) {
   return out;
 }
 
+// Interrupt, power and throttling counters are side channels to other containers.
+json masked_paths() {
+  json paths = {"/proc/acpi",        "/proc/asound",  "/proc/interrupts",
+                "/proc/kcore",       "/proc/keys",    "/proc/latency_stats",
+                "/proc/sched_debug", "/proc/scsi",    "/proc/timer_list",
+                "/proc/timer_stats", "/sys/firmware", "/sys/devices/virtual/powercap"};
+  glob_t found{};
+  if (glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle", 0, nullptr, &found) == 0) {
+    for (size_t i = 0; i < found.gl_pathc; ++i) paths.push_back(found.gl_pathv[i]);
+  }
+  globfree(&found);
+  return paths;
+}
+
 json linux_member(const json& request) {
   json namespaces = {{{"type", "pid"}}, {{"type", "ipc"}}, {{"type", "uts"}}, {{"type", "mount"}}};
   json network = {{"type", "network"}};
@@ -343,12 +359,12 @@ json linux_member(const json& request) {
                  {"cgroupsPath", request.value("cgroup_parent", std::string("/skep")) + "/" +
                                      request.at("id").get<std::string>()}};
   if (!request.value("privileged", false)) {
-    member["maskedPaths"] = {"/proc/asound",      "/proc/acpi",          "/proc/kcore",
-                             "/proc/keys",        "/proc/latency_stats", "/proc/timer_list",
-                             "/proc/timer_stats", "/proc/sched_debug",   "/proc/scsi",
-                             "/sys/firmware"};
+    member["maskedPaths"] = masked_paths();
     member["readonlyPaths"] = {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",
                                "/proc/sysrq-trigger"};
+  }
+  if (json filter = requested_seccomp_filter(request, capabilities(request)); !filter.is_null()) {
+    member["seccomp"] = std::move(filter);
   }
   return member;
 }

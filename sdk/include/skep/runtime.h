@@ -7,7 +7,8 @@
  *
  * Times are RFC 3339 text in UTC with nanoseconds. Members marked ? may be absent.
  *
- * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL}, each false
+ * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL,
+ * "confinement"?: BOOL (honours "no_new_privileges" and "seccomp_profile" of create)}, each false
  * where it is absent.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_RUNTIME_H
@@ -31,6 +32,8 @@ typedef struct skep_runtime_1 {
    *  "args"?: [..] (replaces the image's cmd), "env"?: ["K=V"..] (over the image's), "working_dir"?,
    *  "user"? ("uid[:gid]" or names), "groups"?: [..], "hostname"?, "tty"?: BOOL, "stdin_open"?: BOOL,
    *  "read_only"?: BOOL, "init"?: BOOL, "privileged"?: BOOL, "cap_add"?: [..], "cap_drop"?: [..],
+   *  "no_new_privileges"?: BOOL, "no_seccomp"?: BOOL, "no_apparmor"?: BOOL (without the driver's default
+   *    profile), "seccomp_profile"?: TEXT (JSON in Docker's format); these four also apply to exec,
    *  "sysctls"?: {K: V}, "ulimits"?: [{"name","soft","hard"}], "oom_score_adj"?: INT,
    *  "netns": PATH, "cgroup_parent": "/skep/NODE" (cgroupfs; the container's is PARENT/ID),
    *  "resources"?: {"nano_cpus"?, "memory_bytes"?, "pids"?},

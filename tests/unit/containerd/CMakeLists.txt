@@ -1,12 +1,14 @@
 # The containerd driver's parts that need no containerd: its calls when nobody answers, or when a
 # callback throws; and the first content of a volume. Compiled from the driver's own source, because a driver exports one symbol alone.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp strays_test.cpp
+add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp strays_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_common.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_view.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/rpc.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp_default.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/strays.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)

@@ -1,0 +1,97 @@
+// The profile allows everything but a few ways to the host's kernel. It matters most for containers
+// with added capabilities, which could otherwise undo the read-only and masked mounts. It includes
+// no files, so it doesn't depend on the distribution's /etc/apparmor.d.
+// SPDX-License-Identifier: Apache-2.0
+#include "runtime-containerd/apparmor.hpp"
+
+#include <fcntl.h>
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <fstream>
+
+namespace skep::containerd {
+namespace {
+
+constexpr const char* kParser = "/sbin/apparmor_parser";
+constexpr const char* kParserTimeout = "30s";  // half of a create's deadline
+constexpr const char* kLoadedProfiles = "/sys/kernel/security/apparmor/profiles";
+constexpr const char* kProfileName = "skep-default";
+
+constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_deleted) {
+  # Namespaces and the capability sets limit these.
+  capability, file, network, unix, signal, umount,
+
+  ptrace (readby, tracedby),
+  ptrace (read, trace) peer=@{profile_name},
+  deny mount,
+
+  # In /proc only the folders of processes are writable, and in /sys only fs/cgroup.
+  deny /proc/[^0-9]** w,
+  deny /sys/{[^f],f[^s],fs/[^c],fs/c[^g]}** wlk,
+
+  deny /proc/{kcore,sysrq-trigger} rwlkx,
+  deny /sys/{firmware,kernel/security,devices/virtual/powercap}/** rwlkx,
+}
+)";
+
+// The list exists only while AppArmor is enabled, and is hidden if skepd itself is in a container.
+bool kernel_has_apparmor() {
+  return std::ifstream(kLoadedProfiles).is_open();
+}
+
+bool kernel_has_profile() {
+  std::ifstream profiles(kLoadedProfiles);
+  for (std::string line; std::getline(profiles, line);) {
+    if (line.starts_with(std::string(kProfileName) + " (")) return true;
+  }
+  return false;
+}
+
+// Whether the parser ran and succeeded.
+bool run_parser(const std::filesystem::path& source, const std::filesystem::path& output) {
+  const char* const argv[] = {"timeout",      kParserTimeout, kParser, "--replace",
+                              "--skip-cache", source.c_str(), nullptr};
+  posix_spawn_file_actions_t actions;
+  if (posix_spawn_file_actions_init(&actions) != 0) return false;
+  pid_t child = 0;
+  const bool started =
+      posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, output.c_str(),
+                                       O_WRONLY | O_CREAT | O_TRUNC, 0600) == 0 &&
+      posix_spawnp(&child, argv[0], &actions, nullptr, const_cast<char**>(argv), environ) == 0;
+  posix_spawn_file_actions_destroy(&actions);
+  int status = 0;
+  return started && TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) == child && status == 0;
+}
+
+}  // namespace
+
+bool apparmor_lacks_parser() {
+  return kernel_has_apparmor() && access(kParser, X_OK) != 0;
+}
+
+std::string AppArmor::profile_for(const sdk::json& request) {
+  if (request.value("no_apparmor", false) || request.value("privileged", false)) return {};
+  if (!kernel_has_apparmor() || apparmor_lacks_parser()) return {};
+  const std::lock_guard lock(mutex_);
+  // aa-remove-unknown and aa-teardown unload it while the driver runs.
+  if (!loaded_ || !kernel_has_profile()) load();
+  loaded_ = true;
+  return kProfileName;
+}
+
+void AppArmor::load() const {
+  const std::filesystem::path source = folder_ / "apparmor.profile";
+  const std::filesystem::path output = folder_ / "apparmor.log";
+  if (!(std::ofstream(source) << "profile " << kProfileName << kProfileBody << std::flush)) {
+    throw sdk::Failure(SKEP_E_PRECONDITION, "can't write " + source.string());
+  }
+  if (!run_parser(source, output)) {
+    throw sdk::Failure(SKEP_E_PRECONDITION,
+                       "can't load the AppArmor profile; see " + output.string());
+  }
+}
+
+}  // namespace skep::containerd
