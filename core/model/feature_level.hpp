@@ -22,10 +22,11 @@ enum class FeatureLevel : uint32_t {
   base = 0,             // everything released before there were levels
   rolling_updates = 1,  // template changes of services, and the update's status in a service's row
   networks = 2,         // overlay networks, published ports, and what is allocated for them
+  privileges = 3,       // seccomp, AppArmor and no-new-privileges in a container's spec
 };
 
 // What this program reads, and what a new cluster begins with.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::networks;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::privileges;
 
 struct FeatureLevelInfo {
   std::string_view what;   // "WHAT needs all managers to run ..."
@@ -40,6 +41,8 @@ constexpr FeatureLevelInfo info(FeatureLevel level) {
       return {"changing a service's tasks", "0.2"};
     case FeatureLevel::networks:
       return {"using networks or published ports", "0.3"};
+    case FeatureLevel::privileges:
+      return {"setting a container's privileges", "0.4"};
   }
   return {"this", "(a newer version than this one)"};
 }

@@ -280,6 +280,19 @@ struct Mount {
   bool operator==(const Mount&) const = default;
 };
 
+// `unset` acts like `builtin`; the API shows which of them was given.
+enum class SeccompMode : uint8_t { unset, builtin, unconfined, custom };
+enum class AppArmorMode : uint8_t { unset, builtin, disabled };
+
+// How a container's processes are confined. Setting any member needs FeatureLevel::privileges.
+struct Privileges {
+  SeccompMode seccomp = SeccompMode::unset;
+  std::string seccomp_profile;  // JSON in Docker's format; only with SeccompMode::custom
+  AppArmorMode apparmor = AppArmorMode::unset;
+  bool no_new_privileges = false;
+  bool operator==(const Privileges&) const = default;
+};
+
 struct ContainerSpec {
   std::string image;
   std::vector<std::string> command;  // replaces the image's entrypoint
@@ -305,6 +318,7 @@ struct ContainerSpec {
   std::string isolation;  // kept for round trips; only "" and "default" are accepted
   int64_t oom_score_adj = 0;
   std::vector<Mount> mounts;
+  Privileges privileges;
   bool operator==(const ContainerSpec&) const = default;
 };
 

@@ -119,10 +119,22 @@ Status validate_env(const ContainerSpec& container) {
   return {};
 }
 
+Status validate_privileges(const Privileges& privileges) {
+  constexpr size_t kProfileBytesMax = 64 * 1024;  // four times Docker's default profile
+  constexpr std::string_view kField = "TaskTemplate.ContainerSpec.Privileges.Seccomp.Profile";
+  const std::string& profile = privileges.seccomp_profile;
+  const bool custom = privileges.seccomp == SeccompMode::custom;
+  if (custom && profile.empty()) return refuse(kField, "is required with the mode custom");
+  if (!custom && !profile.empty()) return refuse(kField, "needs the mode custom");
+  if (profile.size() > kProfileBytesMax) return refuse(kField, "must be at most 64 KiB");
+  return {};
+}
+
 Status validate_container(const ContainerSpec& container) {
   constexpr std::string_view kField = "TaskTemplate.ContainerSpec";
   SKEP_TRY(validate_image_reference(std::string(kField) + ".Image", container.image));
   SKEP_TRY(validate_env(container));
+  SKEP_TRY(validate_privileges(container.privileges));
   SKEP_TRY(validate_labels(std::string(kField) + ".Labels", container.labels, false));
   if (!container.stop_signal.empty() && !is_signal(container.stop_signal)) {
     return refuse(std::string(kField) + ".StopSignal",

@@ -120,7 +120,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
     return fail(ErrorKind::conflict,
                 "name conflicts with an existing object: service " + spec.name + " already exists");
   }
-  SKEP_TRY(networking_is_readable(draft, spec));
+  SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
@@ -172,9 +172,16 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   return {};
 }
 
+Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec) {
+  if (spec.task.container.privileges != model::Privileges{}) {
+    SKEP_TRY(needs_level(view, model::FeatureLevel::privileges));
+  }
+  return networking_is_readable(view, spec);
+}
+
 Status update_is_readable(const store::View& view, model::ServiceId id,
                           const model::ServiceSpec& spec) {
-  SKEP_TRY(networking_is_readable(view, spec));
+  SKEP_TRY(spec_is_readable(view, spec));
   const store::Row<model::Service> service = view.service(id);
   if (!service || !update::replaces_tasks(view.spec_of(*service)->task, spec.task)) return {};
   return needs_level(view, model::FeatureLevel::rolling_updates);

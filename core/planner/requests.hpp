@@ -46,6 +46,8 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 // Whether all managers can read what becomes of that update: its own part of needs_level().
 Status update_is_readable(const store::View& view, model::ServiceId id,
                           const model::ServiceSpec& spec);
+// Whether all managers can read every field that the spec sets. Errors: those of needs_level().
+Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);
 // Swaps the present and the previous spec. Errors: those of update::roll_back().
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);
 Status remove_service(store::Draft& draft, model::ServiceId id);

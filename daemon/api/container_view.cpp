@@ -159,6 +159,21 @@ Json config_json(const Container& c) {
   return json;
 }
 
+// As `docker run --security-opt` spells them.
+std::vector<std::string> security_options(const model::Privileges& privileges) {
+  std::vector<std::string> options;
+  if (privileges.seccomp == model::SeccompMode::unconfined) {
+    options.emplace_back("seccomp=unconfined");
+  } else if (privileges.seccomp == model::SeccompMode::custom) {
+    options.push_back("seccomp=" + privileges.seccomp_profile);
+  }
+  if (privileges.apparmor == model::AppArmorMode::disabled) {
+    options.emplace_back("apparmor=unconfined");
+  }
+  if (privileges.no_new_privileges) options.emplace_back("no-new-privileges=true");
+  return options;
+}
+
 Json host_config_json(const Container& c) {
   Json json = {{"NetworkMode", network_mode(c)},
                {"RestartPolicy", Json{{"Name", "no"}, {"MaximumRetryCount", 0}}},
@@ -170,6 +185,7 @@ Json host_config_json(const Container& c) {
                {"LogConfig", Json{{"Type", "json-file"}, {"Config", Json::object()}}},
                {"CapAdd", list_or_null(c.spec.capability_add)},
                {"CapDrop", list_or_null(c.spec.capability_drop)},
+               {"SecurityOpt", list_or_null(security_options(c.spec.privileges))},
                {"OomScoreAdj", c.spec.oom_score_adj},
                {"Memory", c.limits ? c.limits->memory_bytes : 0},
                {"NanoCpus", c.limits ? c.limits->nano_cpus : 0},

@@ -126,6 +126,10 @@ json to_json(const ContainerRequest& request) {
   put(document, "privileged", request.privileged);
   put(document, "cap_add", request.cap_add);
   put(document, "cap_drop", request.cap_drop);
+  put(document, "no_new_privileges", request.no_new_privileges);
+  put(document, "no_seccomp", request.no_seccomp);
+  put(document, "seccomp_profile", request.seccomp_profile);
+  put(document, "no_apparmor", request.no_apparmor);
   put(document, "sysctls", request.sysctls);
   for (const Ulimit& ulimit : request.ulimits) document["ulimits"].push_back(ulimit_json(ulimit));
   if (request.oom_score_adj) document["oom_score_adj"] = *request.oom_score_adj;
@@ -192,6 +196,10 @@ ContainerRequest container_request(const json& document) {
   get(document, "privileged", request.privileged);
   get(document, "cap_add", request.cap_add);
   get(document, "cap_drop", request.cap_drop);
+  get(document, "no_new_privileges", request.no_new_privileges);
+  get(document, "no_seccomp", request.no_seccomp);
+  get(document, "seccomp_profile", request.seccomp_profile);
+  get(document, "no_apparmor", request.no_apparmor);
   get(document, "sysctls", request.sysctls);
   get(document, "oom_score_adj", request.oom_score_adj);
   get(document, "netns", request.netns);

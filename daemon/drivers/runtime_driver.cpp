@@ -48,6 +48,9 @@ json image_document(const std::string& reference) {
   return document;
 }
 
+bool read_confinement(const json& capabilities) {
+  return capabilities.value("confinement", false);
+}
 int64_t read_pid(const json& document) {
   return document.at("pid").get<int64_t>();
 }
@@ -90,10 +93,21 @@ asio::awaitable<Status> RuntimeDriver::events(std::function<void(RuntimeEvent)> 
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
+  // Drivers ignore members that they don't know, which here would leave the container unconfined.
+  if (request.no_new_privileges || !request.seccomp_profile.empty()) {
+    const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
+    SKEP_CO_TRY_ASSIGN(const bool confines, co_await ask(*plugin_, capabilities, std::string(),
+                                                         "{}", CallOptions(), &read_confinement));
+    if (!confines) {
+      co_return fail(ErrorKind::unimplemented,
+                     "the runtime driver supports neither NoNewPrivileges nor seccomp profiles");
+    }
+  }
   const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),
                                  [](const ContainerMount& mount) { return mount.populate; });
-  return ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(to_json(request)),
-             within_ms(fills ? host::filling_create_ms : create_deadline_ms), &created_container);
+  co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(to_json(request)),
+                         within_ms(fills ? host::filling_create_ms : create_deadline_ms),
+                         &created_container);
 }
 
 asio::awaitable<Result<StartedContainer>> RuntimeDriver::start(std::string id) {

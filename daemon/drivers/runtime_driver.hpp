@@ -65,6 +65,10 @@ struct ContainerRequest {
   bool privileged = false;
   std::vector<std::string> cap_add;
   std::vector<std::string> cap_drop;
+  bool no_new_privileges = false;
+  bool no_seccomp = false;
+  std::string seccomp_profile;  // JSON in Docker's format; empty: the driver's default
+  bool no_apparmor = false;
   std::map<std::string, std::string> sysctls;
   std::vector<Ulimit> ulimits;
   std::optional<int64_t> oom_score_adj;

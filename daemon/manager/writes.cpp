@@ -161,7 +161,7 @@ Status readable_by_all(const Write& write, const store::View& view) {
     return planner::needs_level(view, model::FeatureLevel::networks);
   }
   if (const auto* create = std::get_if<CreateService>(&write)) {
-    return planner::networking_is_readable(view, create->spec);
+    return planner::spec_is_readable(view, create->spec);
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
     return planner::update_is_readable(view, update->service, update->spec);

@@ -40,6 +40,17 @@ constexpr EnumTable<EndpointMode, proto::EndpointMode, 2> kModes = {{
     {EndpointMode::vip, proto::ENDPOINT_MODE_VIP},
     {EndpointMode::dnsrr, proto::ENDPOINT_MODE_DNSRR},
 }};
+constexpr EnumTable<model::SeccompMode, proto::SeccompMode, 4> kSeccompModes = {{
+    {model::SeccompMode::unset, proto::SECCOMP_MODE_UNSET},
+    {model::SeccompMode::builtin, proto::SECCOMP_MODE_BUILTIN},
+    {model::SeccompMode::unconfined, proto::SECCOMP_MODE_UNCONFINED},
+    {model::SeccompMode::custom, proto::SECCOMP_MODE_CUSTOM},
+}};
+constexpr EnumTable<model::AppArmorMode, proto::AppArmorMode, 3> kAppArmorModes = {{
+    {model::AppArmorMode::unset, proto::APP_ARMOR_MODE_UNSET},
+    {model::AppArmorMode::builtin, proto::APP_ARMOR_MODE_BUILTIN},
+    {model::AppArmorMode::disabled, proto::APP_ARMOR_MODE_DISABLED},
+}};
 
 void encode_mount(const model::Mount& from, proto::Mount* to) {
   to->set_type(encode_enum(kMountTypes, from.type));
@@ -93,6 +104,22 @@ Result<model::Mount> decode_mount(const proto::Mount& from) {
   return to;
 }
 
+void encode_privileges(const model::Privileges& from, proto::Privileges* to) {
+  to->set_seccomp(encode_enum(kSeccompModes, from.seccomp));
+  to->set_seccomp_profile(from.seccomp_profile);
+  to->set_apparmor(encode_enum(kAppArmorModes, from.apparmor));
+  to->set_no_new_privileges(from.no_new_privileges);
+}
+
+Result<model::Privileges> decode_privileges(const proto::Privileges& from) {
+  model::Privileges to;
+  SKEP_TRY_ASSIGN(to.seccomp, decode_enum(kSeccompModes, from.seccomp(), "container: seccomp"));
+  to.seccomp_profile = from.seccomp_profile();
+  SKEP_TRY_ASSIGN(to.apparmor, decode_enum(kAppArmorModes, from.apparmor(), "container: apparmor"));
+  to.no_new_privileges = from.no_new_privileges();
+  return to;
+}
+
 void encode_container(const model::ContainerSpec& from, proto::ContainerSpec* to) {
   to->set_image(from.image);
   encode(from.command, to->mutable_command());
@@ -127,6 +154,9 @@ void encode_container(const model::ContainerSpec& from, proto::ContainerSpec* to
   to->set_isolation(from.isolation);
   to->set_oom_score_adj(from.oom_score_adj);
   for (const model::Mount& mount : from.mounts) encode_mount(mount, to->add_mounts());
+  if (from.privileges != model::Privileges{}) {
+    encode_privileges(from.privileges, to->mutable_privileges());
+  }
 }
 
 Result<model::ContainerSpec> decode_container(const proto::ContainerSpec& from) {
@@ -162,6 +192,7 @@ Result<model::ContainerSpec> decode_container(const proto::ContainerSpec& from) 
   }
   to.isolation = from.isolation();
   to.oom_score_adj = from.oom_score_adj();
+  SKEP_TRY_ASSIGN(to.privileges, decode_privileges(from.privileges()));
   for (const proto::Mount& mount : from.mounts()) {
     SKEP_TRY_ASSIGN(model::Mount decoded, within(decode_mount(mount), "container: mount"));
     to.mounts.push_back(std::move(decoded));

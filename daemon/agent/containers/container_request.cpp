@@ -99,6 +99,10 @@ Result<drivers::ContainerRequest> container_request(const AssignedTask& assigned
   request.init = spec.init.value_or(false);
   request.cap_add = spec.capability_add;
   request.cap_drop = spec.capability_drop;
+  request.no_new_privileges = spec.privileges.no_new_privileges;
+  request.no_seccomp = spec.privileges.seccomp == model::SeccompMode::unconfined;
+  request.seccomp_profile = spec.privileges.seccomp_profile;
+  request.no_apparmor = spec.privileges.apparmor == model::AppArmorMode::disabled;
   request.sysctls = spec.sysctls;
   for (const model::Ulimit& limit : spec.ulimits) {
     request.ulimits.push_back({limit.name, limit.soft, limit.hard});

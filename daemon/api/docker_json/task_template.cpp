@@ -3,6 +3,7 @@
 // A template is printed with empty fields left out, because a client sends back what it read, and
 // what it sends back must compare equal.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -13,6 +14,23 @@ struct Words<model::RestartCondition> {
       {model::RestartCondition::none, "none"},
       {model::RestartCondition::on_failure, "on-failure"},
       {model::RestartCondition::any, "any"},
+  };
+};
+
+template <>
+struct Words<model::SeccompMode> {
+  static constexpr std::pair<model::SeccompMode, std::string_view> words[] = {
+      {model::SeccompMode::builtin, "default"},
+      {model::SeccompMode::unconfined, "unconfined"},
+      {model::SeccompMode::custom, "custom"},
+  };
+};
+
+template <>
+struct Words<model::AppArmorMode> {
+  static constexpr std::pair<model::AppArmorMode, std::string_view> words[] = {
+      {model::AppArmorMode::builtin, "default"},
+      {model::AppArmorMode::disabled, "disabled"},
   };
 };
 
@@ -102,7 +120,51 @@ std::span<const Field<model::TaskSpec>> task_resource_rows() {
   return rows;
 }
 
+// The rules are checked on the node, by the runtime.
+Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, const Path& path) {
+  std::string text;
+  SKEP_TRY(Codec<std::string>::parse(json, text, path));
+  if (text.empty()) return {};
+  const std::optional<std::string> bytes = from_base64(text);
+  if (!bytes) return wrong_value(path, "not base64");
+  const Result<Json> profile = parse_document(*bytes);
+  if (!profile || !profile->contains("defaultAction")) {
+    return wrong_value(path, "expected a JSON object with a defaultAction");
+  }
+  privileges.seccomp_profile = *bytes;
+  return {};
+}
+
+std::span<const Field<model::Privileges>> seccomp_rows() {
+  using T = model::Privileges;
+  static const Field<T> rows[] = {
+      field<T, &T::seccomp>("Mode", Show::if_not_empty),
+      {"Profile", Show::if_not_empty, &parse_seccomp_profile,
+       [](const T& privileges) -> Json { return to_base64(privileges.seccomp_profile); }},
+  };
+  return rows;
+}
+
+std::span<const Field<model::Privileges>> apparmor_rows() {
+  using T = model::Privileges;
+  static const Field<T> rows[] = {field<T, &T::apparmor>("Mode", Show::if_not_empty)};
+  return rows;
+}
+
 }  // namespace
+
+template <>
+struct Table<model::Privileges> {
+  static std::span<const Field<model::Privileges>> fields() {
+    using T = model::Privileges;
+    static const Field<T> rows[] = {
+        group<T, &seccomp_rows>("Seccomp", Show::if_not_empty),
+        group<T, &apparmor_rows>("AppArmor", Show::if_not_empty),
+        field<T, &T::no_new_privileges>("NoNewPrivileges", Show::if_not_empty),
+    };
+    return rows;
+  }
+};
 
 template <>
 struct Table<model::Placement> {
@@ -140,6 +202,7 @@ std::span<const Field<model::ContainerSpec>> Table<model::ContainerSpec>::fields
       field<T, &T::working_dir>("Dir", set),
       field<T, &T::user>("User", set),
       field<T, &T::groups>("Groups", set),
+      field<T, &T::privileges>("Privileges", set),
       field<T, &T::init>("Init", Show::if_not_null),
       field<T, &T::stop_signal>("StopSignal", set),
       field<T, &T::tty>("TTY", set),

@@ -64,11 +64,8 @@ inline model::Node node() {
   return n;
 }
 
-inline model::ServiceSpec service_spec() {
-  model::ServiceSpec s;
-  s.name = "web";
-  s.labels = {{"k", "v"}};
-  model::ContainerSpec& c = s.task.container;
+inline model::ContainerSpec container_spec() {
+  model::ContainerSpec c;
   c.image = "httpd:2.4.34";
   c.command = {"/bin/sh", "-c"};
   c.args = {"", "x y"};
@@ -89,6 +86,8 @@ inline model::ServiceSpec service_spec() {
   c.sysctls = {{"net.core.somaxconn", "1024"}};
   c.capability_add = {"CAP_NET_ADMIN"};
   c.capability_drop = {"CAP_CHOWN"};
+  c.privileges = {model::SeccompMode::custom, R"({"defaultAction":"SCMP_ACT_LOG"})",
+                  model::AppArmorMode::disabled, true};
   c.ulimits = {{"nofile", 1024, -1}};
   c.isolation = "default";
   c.oom_score_adj = -500;
@@ -106,6 +105,14 @@ inline model::ServiceSpec service_spec() {
   c.mounts[2].type = model::MountType::tmpfs;
   c.mounts[2].target = "/tmp";
   c.mounts[2].tmpfs = model::TmpfsOptions{int64_t{64} << 20, 01777};
+  return c;
+}
+
+inline model::ServiceSpec service_spec() {
+  model::ServiceSpec s;
+  s.name = "web";
+  s.labels = {{"k", "v"}};
+  s.task.container = container_spec();
   s.task.limits = model::Resources{1, 2, 3};
   s.task.reservations = model::Resources{4, 5, 0};
   s.task.restart = model::RestartPolicy{model::RestartCondition::on_failure, model::Nanoseconds(0),

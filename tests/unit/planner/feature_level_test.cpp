@@ -107,7 +107,7 @@ TEST_CASE("the level never falls, and who reads less can't become a manager") {
   CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 0.3 or newer first");
+        "write; upgrade it to 0.4 or newer first");
 }
 
 TEST_CASE("a leader that begins anew counts the managers again") {
@@ -142,4 +142,29 @@ TEST_CASE("a service's image can be changed once every manager reads what an upd
   CHECK(world.tasks(web).size() == 2);
   runs(world, 0, kNew);
   CHECK(change_image());
+}
+
+TEST_CASE("privileges are refused while a manager would drop them") {
+  World world(1);
+  begin_old(world);
+  runs(world, 0, FeatureLevel::networks);
+  model::ServiceSpec spec = World::spec("web", 1);
+  const model::ServiceId web = world.create(spec);
+  spec.task.container.privileges.no_new_privileges = true;
+  CHECK_FALSE(planner::spec_is_readable(world.store(), spec));
+  CHECK_FALSE(planner::update_is_readable(world.store(), web, spec));
+  runs(world, 0, FeatureLevel::privileges);
+  CHECK(planner::update_is_readable(world.store(), web, spec));
+}
+
+TEST_CASE("a task with privileges waits for a node that enforces them") {
+  World world(1);
+  runs(world, 0, FeatureLevel::networks);
+  model::ServiceSpec spec = World::spec("web", 1);
+  spec.task.container.privileges.no_new_privileges = true;
+  const model::ServiceId web = world.create(spec);
+  CHECK(world.tasks(web)[0]->status.error ==
+        "no suitable node (skepd too old for Privileges on 1 node)");
+  runs(world, 0, FeatureLevel::privileges);
+  CHECK(world.tasks(web)[0]->node);
 }

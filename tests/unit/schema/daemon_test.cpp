@@ -47,6 +47,7 @@ skep::drivers::ContainerRequest full_container() {
   request.tty = request.stdin_open = request.read_only = request.init = request.privileged = true;
   request.cap_add = {"ALL"};
   request.cap_drop = {"CAP_CHOWN"};
+  request.no_seccomp = request.no_apparmor = true;
   request.sysctls = {{"net.ipv4.ip_forward", "1"}};
   request.ulimits = {{"nofile", 1024, -1}};
   request.oom_score_adj = -500;
@@ -166,6 +167,20 @@ TEST_CASE("what the daemon asks a runtime driver is what the schemas say") {
   CHECK(seen.contains("skep.base/1 configure"));
   CHECK(seen.contains("skep.base/1 restore"));
   CHECK(seen.contains("skep.base/1 restore_done"));
+}
+
+TEST_CASE("a runtime driver that would ignore a restriction isn't asked to create the container") {
+  Recording driver;
+  RuntimeDriver runtime(driver.plugin());
+  skep::drivers::ContainerRequest request = small_container();
+  SECTION("no new privileges") {
+    request.no_new_privileges = true;
+  }
+  SECTION("a seccomp profile") {
+    request.seccomp_profile = "{}";
+  }
+  CHECK_FALSE(driver.outcome(runtime.create(request)).has_value());
+  CHECK(driver.requests("skep.runtime/1").empty());
 }
 
 TEST_CASE("what the daemon asks a network driver is what the schemas say") {

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Containers and their exec processes are confined as their service's Privileges say. Issue 14: they had no seccomp filter.
+# SPDX-License-Identifier: Apache-2.0
+source "$(dirname "$0")/lib.sh"
+command -v jq >/dev/null || skip "jq is not installed"
+
+# create NAME MEMBERS-OF-CONTAINER-SPEC
+create() {
+  jq -n "{Name: \"$1\", TaskTemplate: {ContainerSpec: {Image: \"httpd:2.4.34\", ${2-}}}}" |
+    curl -sS --max-time 30 --unix-socket "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1/skep.sock" --json @- \
+      http://skep/v1.41/services/create
+}
+container() { at 1 ps -q -f "name=$1" | grep .; }
+run() { expect_match '"ID"' create "$@" && wait_until 60 container "$1"; }
+inside() { at 1 exec "$(container "$1")" "${@:2}"; }
+# status NAME FIELD: of the main process and of an exec process.
+status() { inside "$1" sed -n "s/^$2:\t//p" /proc/1/status /proc/self/status | xargs; }
+custom() { echo "Seccomp: {Mode: \"custom\", Profile: ($1 | @base64)}"; }
+inherited=$(sed -n 's/^Seccomp_filters:\t//p' /proc/self/status)
+
+playground_up --nodes 1 >/dev/null
+
+run plain
+expect "$((inherited + 1)) $((inherited + 1))" status plain Seccomp_filters
+expect '0 0' status plain NoNewPrivs
+expect_match 'not permitted' inside plain unshare -U true
+expect '' inside plain cat /proc/interrupts
+expect '' inside plain linux32 chroot / true
+
+# A capability unlocks its system calls.
+run admin 'CapabilityAdd: ["CAP_SYS_ADMIN"]'
+expect '' inside admin unshare -u hostname other
+
+run open 'Privileges: {Seccomp: {Mode: "unconfined"}, AppArmor: {Mode: "disabled"}}'
+expect "$inherited $inherited" status open Seccomp_filters
+expect_match 'seccomp=unconfined' at 1 inspect "$(container open)"
+if on 1 test -x /sbin/apparmor_parser -a -e /sys/kernel/security/apparmor/profiles; then
+  expect 'skep-default (enforce)' inside plain cat /proc/self/attr/current
+  expect_match unconfined inside open cat /proc/1/attr/current
+fi
+
+strict="{NoNewPrivileges: true, $(custom '{defaultAction: "SCMP_ACT_ALLOW",
+  syscalls: [{names: ["symlink", "symlinkat"], action: "SCMP_ACT_ERRNO"}]}')}"
+run strict "Privileges: $strict"
+expect '1 1' status strict NoNewPrivs
+expect_match 'not permitted' inside strict ln -s a /b
+at 1 service inspect strict | expect true jq ".[0].Spec.TaskTemplate.ContainerSpec.Privileges == $strict"
+
+expect_match 'Profile: .*defaultAction' create bad "Privileges: {$(custom {})}"
+expect_match 'Profile.* is required' create bad 'Privileges: {Seccomp: {Mode: "custom"}}'
+expect_match 'needs the mode custom' create bad "Privileges: ($strict | del(.Seccomp.Mode))"
+expect_match 'at most 64 KiB' create bad "Privileges: {$(custom '{defaultAction: ("x" * 70000)}')}"
+expect_match 'not base64' create bad 'Privileges: {Seccomp: {Mode: "custom", Profile: "{}"}}'
+echo "confinement: ok"
