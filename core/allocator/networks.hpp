@@ -4,6 +4,8 @@
 // subnet never overlaps another network's or holds a node's address, and it avoids the nodes'
 // routes. The exception is a route that covers a whole pool, such as 10.0.0.0/8 through a VPN: if
 // no other pool has a subnet left it is ignored, or that cluster could create no network at all.
+//
+// The rules: docs/semantics.md#subnets
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

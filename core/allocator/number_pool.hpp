@@ -3,6 +3,8 @@
 // They are kept as ranges, so an empty /8 is one entry, and finding a number costs the same in a
 // nearly full pool as in an empty one. The search starts behind the number given last and wraps
 // around: with 2..6 free and 4 given last, the order is 5, 6, 2, 3, 4. So numbers are reused late.
+//
+// The rules: docs/semantics.md#network-allocation
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

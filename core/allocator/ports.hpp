@@ -3,6 +3,8 @@
 // They are given in the request that changes the spec, so a conflict is an error for the client and
 // a stored service always has its ports. A port without a number keeps the one it got as long as
 // its name, protocol and target stay. Only a change of ports reads the other services' rows.
+//
+// The rules: docs/semantics.md#published-ports
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

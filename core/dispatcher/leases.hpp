@@ -5,6 +5,8 @@
 // knows nothing of past beats and grants every live node one full lease (architecture.md, "Time").
 // The same holds for a leader that was itself held up (a paused machine, a disk that stood still):
 // beats that arrived meanwhile were not read, so their silence proves nothing.
+//
+// The rules: docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,6 +4,8 @@
 // constraints of a service must hold. A label that a node doesn't have counts as the empty text, so
 // `!=` matches there. Unlike the original, a key nobody knows is refused when the spec is set, not
 // silently never matched. node.ip takes an address or a CIDR block.
+//
+// The rules: docs/semantics.md#constraints
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -10,6 +10,8 @@
 // complete.
 //
 // Not here yet, with their places kept: secrets, references to configs, job modes.
+//
+// The rules: docs/semantics.md#task-states
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -3,6 +3,8 @@
 // These are the rules that need no look at the cluster: names, limits, enumerations, syntax. What
 // depends on other objects (a name already taken, a port in use) is the manager's. Every refusal is
 // `invalid` and begins with the field it is about, in the API's spelling. Pure; any thread.
+//
+// The rules: docs/semantics.md#services
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

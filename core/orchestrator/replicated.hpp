@@ -5,6 +5,8 @@
 // that. Missing slots are filled from the lowest free number; too many are taken away from the
 // fullest nodes first, so that what is left stays spread. Nothing is ever moved back to a returning
 // node.
+//
+// The rules: docs/semantics.md#slots
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -8,6 +8,8 @@
 //
 // How often a slot has been restarted is not kept anywhere: it is counted from the tasks that the
 // history keeps, which is why history keeps max_attempts + 1 of them (trim_history).
+//
+// The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -8,6 +8,8 @@
 // What can't be served waits in the full network's queue, and costs nothing until an address of
 // that network is free. A freed address is not given again in the same decision: a large decision
 // is committed in parts, and a new leader might inherit only the part with the new holder.
+//
+// The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,6 +4,8 @@
 // What becomes of the slot is decided by the restart rules (core/orchestrator/restart.hpp). Whether
 // the constraints of a *changed service* are still met is the business of its rolling update, which
 // replaces one task after the other; here it is the node that has changed.
+//
+// The rules: docs/semantics.md#node-availability, docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

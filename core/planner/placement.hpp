@@ -3,6 +3,8 @@
 // Tasks of one service and spec are placed as a group (core/scheduler/scheduler.hpp). Groups that
 // no node could take are tried again when a node may have room or has changed, not each time
 // another task is new: thousands that wait must cost newcomers nothing.
+//
+// The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,6 +4,8 @@
 // before it can no longer be running (core/orchestrator/restart.hpp). So this module keeps two
 // things: the tasks that have ended or are no longer wanted, and the times at which held-back tasks
 // have to be looked at.
+//
+// The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

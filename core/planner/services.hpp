@@ -1,6 +1,8 @@
 // Keeps the number of tasks of each service at what its spec says.
 //
 // Only the number: which spec the tasks have is the business of the rolling update (updates.hpp).
+//
+// The rules: docs/semantics.md#slots
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

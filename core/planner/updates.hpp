@@ -3,6 +3,8 @@
 // A service is looked at when its row changes, and while an update goes on also when one of its
 // tasks changes or a time has come: the delay between two slots, the end of the monitoring, the
 // deadline of a task that doesn't start.
+//
+// The rules: docs/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,6 +7,8 @@
 //
 // A task counts as active while it is wanted (desired <= COMPLETE) and no rolling update is about
 // to stop it. It holds its reservation until it has ended, wanted or not.
+//
+// The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

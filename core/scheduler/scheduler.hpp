@@ -6,6 +6,8 @@
 // this service, fewer tasks at all, lower id. There is no score and no
 // bin-packing: people can predict where a replica goes. Spread preferences, when there are any,
 // divide the group over the values of a label first.
+//
+// The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -6,6 +6,8 @@
 // for a registry once the image is here. Such a task takes over the new spec as it is.
 //
 // Compares each version of the spec once, however many tasks have it.
+//
+// The rules: docs/semantics.md#what-replaces-a-task
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -15,6 +15,8 @@
 // our own: a new task that doesn't run within the progress deadline counts as failed, so that no
 // update hangs for ever; and where there is no room for two, the next task is prepared on the old
 // one's node and starts when that has ended, whatever the order.
+//
+// The rules: docs/semantics.md#rolling-updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
