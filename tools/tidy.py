@@ -417,6 +417,15 @@ def check_links(path):
             report(path, text.count("\n", 0, found.start()) + 1, f"there is no {found[1]}")
 
 
+def check_citations(path):
+    """A source file that cites docs/PAGE.md#anchor must name an existing page and heading."""
+    text = read(path)
+    for found in re.finditer(r"\b(docs/[\w/-]+\.md)#([\w-]+)", text):
+        page, anchor = found.groups()
+        if not os.path.isfile(os.path.join(ROOT, page)) or anchor not in anchors(read(page)):
+            report(path, text.count("\n", 0, found.start()) + 1, f"no such heading: {found[0]}")
+
+
 def check_text(path):
     text = read(path)
     for pattern, why in ANY_TEXT:
@@ -432,6 +441,7 @@ def is_source(path):
 def check_file(path):
     check_text(path)
     if is_source(path):
+        check_citations(path)
         lines = read(path).count("\n")
         if lines > FILE_LINES_MAX:
             report(path, FILE_LINES_MAX, f"a file of {lines} lines; at most {FILE_LINES_MAX}")
