@@ -1,15 +1,13 @@
-/* lb-null-c: a load balancer in plain C that balances nothing yet, and is right about everything else.
+/* lb-null-c: a load balancer in plain C that follows the contract but carries no traffic.
  *
- * It keeps in memory what a real one puts into the kernel, so it shows the whole of skep/lb.h
- * without one: generations, full states that replace, changes that leave the rest alone, entries
- * that fail while the others are in force (a service with more than max_backends backends),
- * endpoints, release. To make a real balancer of it, put a scope's services where they act, and
- * read them back there in dump, check and stats.
+ * It keeps in memory what a real balancer puts into the kernel. It demonstrates all of skep/lb.h:
+ * generations, full and incremental updates, partial failures (a service with more than
+ * max_backends backends), endpoints and release. To make it real, write each scope's services to
+ * the data plane, and read them back in dump, check and stats.
  *
  * The state is one JSON document, SCOPE -> {"generation", "services": {ID: SERVICE}, "endpoints":
- * {ID: ..}, "pages"?: {"generation", "upsert"}}.
- * Calls for one scope never overlap, but those for two do, and reads come at any moment:
- * hence the lock.
+ * {ID: ..}, "pages"?: {"generation", "upsert"}}. It needs a lock: calls for one scope never
+ * overlap, but reads and calls for different scopes do.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <arpa/inet.h>
 #include <pthread.h>
@@ -24,7 +22,7 @@ static const char config_schema[] =
     "1024,"
     " \"description\": \"how many backends a service may have\"}}}";
 
-static const int64_t generation_max = (int64_t)1 << 53; /* what a number of cJSON holds exactly */
+static const int64_t generation_max = (int64_t)1 << 53; /* cJSON numbers are exact up to this */
 
 struct driver {
   skep_driver base;
@@ -35,8 +33,8 @@ struct driver {
 
 /* ---- requests ---- */
 
-/* One of `words`, which ends with NULL; `fallback` when the member is absent, NULL if it may not
- * be. */
+/* The member must be one of the NULL-terminated `words`. `fallback` is its default; NULL makes it
+ * required. */
 static skep_status one_of(const cJSON* object, const char* name, const char* const* words,
                           const char* fallback, skep_failure* why) {
   const char* word = fallback;
@@ -141,7 +139,7 @@ static cJSON* scope_of(struct driver* self, const char* name) {
   return cJSON_GetObjectItemCaseSensitive(self->scopes, name);
 }
 
-/* There or made; NULL when there is no memory. */
+/* Finds or creates the scope. Returns NULL when out of memory. */
 static cJSON* scope_made(struct driver* self, const char* name) {
   cJSON* scope = scope_of(self, name);
   if (scope != NULL) return scope;
@@ -187,7 +185,7 @@ static skep_status endpoint_attach(struct driver* self, const cJSON* request, cJ
       return skep_fail(why, SKEP_E_INVALID, "\"addresses\" must hold IP addresses with a prefix");
     }
   }
-  /* What makes it this endpoint; members of a later contract are not. */
+  /* Only these members identify the endpoint; those of later contract versions don't. */
   static const char* const known[] = {"netns",     "cgroup",    "mac",
                                       "interface", "addresses", "ifindex"};
   cJSON* asked = cJSON_CreateObject();
@@ -221,14 +219,14 @@ static skep_status endpoint_detach(struct driver* self, const cJSON* request, cJ
   return SKEP_OK;
 }
 
-/* Puts each service of `upsert` into `services`; what may not be is named in `failed`. */
+/* Adds each service of `upsert` to `services`, and lists rejected ones in `failed`. */
 static void upsert_services(const struct driver* self, cJSON* services, const cJSON* upsert,
                             cJSON* failed) {
   const cJSON* service;
   cJSON_ArrayForEach(service, upsert) {
     const char* id = part(service, "service")->valuestring;
     if (cJSON_GetArraySize(part(service, "backends")) <= self->max_backends) {
-      put(services, id, service); /* one that did not change keeps its flows */
+      put(services, id, service); /* an unchanged service keeps its flows */
       continue;
     }
     cJSON* entry = cJSON_CreateObject();
@@ -238,7 +236,7 @@ static void upsert_services(const struct driver* self, cJSON* services, const cJ
   }
 }
 
-/* Takes away every service that `upsert` does not name. What failed keeps its old entry. */
+/* Removes every service that `upsert` does not name. A failed service keeps its old entry. */
 static void keep_only(cJSON* services, const cJSON* upsert) {
   cJSON* next;
   for (cJSON* entry = services->child; entry != NULL; entry = next) {
@@ -292,7 +290,7 @@ static skep_status read_change(const cJSON* request, struct change* change, skep
 static skep_status apply_locked(struct driver* self, const struct change* change, cJSON* reply,
                                 skep_failure* why) {
   const int64_t present = generation_of(scope_of(self, change->scope));
-  if (change->generation <= present) { /* it is old, or there already */
+  if (change->generation <= present) { /* stale or already applied */
     cJSON_AddNumberToObject(reply, "generation", (double)present);
     return SKEP_OK;
   }
@@ -304,7 +302,7 @@ static skep_status apply_locked(struct driver* self, const struct change* change
   cJSON* services = part(scope, "services");
   cJSON* failed = cJSON_CreateArray();
   upsert_services(self, services, change->upsert, failed);
-  /* What goes, goes last: nobody sees a moment without an entry that stays. */
+  /* Remove last, so that an entry that stays is never briefly missing. */
   if (change->base == 0) keep_only(services, change->upsert);
   const cJSON* id;
   cJSON_ArrayForEach(id, change->remove) {
@@ -401,7 +399,7 @@ static skep_status check(struct driver* self, const cJSON* request, cJSON* reply
   (void)self;
   const char* scope;
   const skep_status status = skep_id(request, "scope", &scope, why);
-  /* Memory is where it acts and what was applied at once, so they can't differ. */
+  /* The applied state is the only state, so it can't drift. */
   if (status == SKEP_OK) cJSON_AddArrayToObject(reply, "drift");
   return status;
 }
@@ -441,7 +439,7 @@ static skep_status release(struct driver* self, const cJSON* request, cJSON* rep
 static skep_status capabilities(struct driver* self, const cJSON* request, cJSON* reply,
                                 skep_failure* why) {
   (void)request, (void)why;
-  /* A real one adds "ingress" or "east_west", and the kit then sends traffic through it. */
+  /* A real balancer adds "ingress" or "east_west", and the kit then sends traffic through it. */
   static const char* const yes[] = {"ipv6", "draining"};
   static const char* const protocols[] = {"tcp", "udp", "sctp"};
   for (int i = 0; i < 2; ++i) cJSON_AddTrueToObject(reply, yes[i]);
@@ -469,8 +467,7 @@ static skep_status configure(struct driver* self, const cJSON* request, cJSON* r
   return SKEP_OK;
 }
 
-/* A real one tries the kernel's feature here, and answers "broken" with the name of what is
- * missing. */
+/* A real balancer tests the kernel here, and reports "broken" with the missing feature. */
 static skep_status probe(struct driver* self, const cJSON* request, cJSON* reply,
                          skep_failure* why) {
   (void)self, (void)request, (void)why;
@@ -478,7 +475,7 @@ static skep_status probe(struct driver* self, const cJSON* request, cJSON* reply
   return SKEP_OK;
 }
 
-/* The full state follows as an apply; there is nothing to find again here. */
+/* Nothing to restore: the full state follows in an apply. */
 static skep_status restore(struct driver* self, const cJSON* request, cJSON* reply,
                            skep_failure* why) {
   (void)self, (void)reply;

@@ -1,13 +1,11 @@
-// lb-null: a load balancer that balances nothing, and is right about everything else.
+// lb-null: a load balancer that follows the contract but carries no traffic.
 //
-// It keeps in memory what a real one puts into the kernel, so it shows the whole of skep/lb.h
-// without a kernel: generations, full states that replace, changes that leave the rest alone,
-// entries that fail while the others are in force (a service with more than max_backends backends),
-// endpoints, release. To make a real balancer of it, put what stands in `Scope` where it acts, and
-// read it back there in in_force(), check() and stats().
+// It keeps in memory what a real balancer puts into the kernel. It demonstrates all of skep/lb.h:
+// generations, full and incremental updates, partial failures (a service with more than
+// max_backends backends), endpoints and release. To make it real, write the contents of `Scope` to
+// the data plane, and read them back in in_force(), check() and stats().
 //
-// Calls for one scope never overlap, but those for two do, and reads come at any moment: hence the
-// lock.
+// It needs a lock: calls for one scope never overlap, but reads and calls for different scopes do.
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <mutex>
@@ -39,13 +37,12 @@ class NullBalancer final : public BalancerDriver {
     max_backends_ = config.integer_within("max_backends", 1024, 1, 65536);
   }
 
-  // A real one tries the kernel's feature here, and says Health::broken with the name of what is
-  // missing.
+  // A real balancer tests the kernel here, and reports Health::broken with the missing feature.
   Health probe() override { return {}; }
 
   BalancerCapabilities capabilities() override {
     BalancerCapabilities has;
-    // A real one adds `ingress` or `east_west`, and the kit then sends traffic through it.
+    // A real balancer adds `ingress` or `east_west`, and the kit then sends traffic through it.
     has.ipv6 = has.draining = true;
     has.protocols = {"tcp", "udp", "sctp"};
     has.max_backends = max_backends_;
@@ -85,12 +82,12 @@ class NullBalancer final : public BalancerDriver {
       } else {
         scope.services[service.service] = service;  // a service that did not change keeps its flows
       }
-      // What failed keeps its old entry, also in a full state.
+      // A failed service keeps its old entry, even in a full update.
       if (const auto entry = scope.services.find(service.service); entry != scope.services.end()) {
         kept[service.service] = entry->second;
       }
     }
-    // What goes, goes last: nobody sees a moment without an entry that stays.
+    // Remove last, so that an entry that stays is never briefly missing.
     if (step == LbApply::Step::replace) scope.services = std::move(kept);
     for (const std::string& id : request.remove) scope.services.erase(id);
     if (!failed.empty()) throw some_services_failed(failed);
@@ -111,7 +108,7 @@ class NullBalancer final : public BalancerDriver {
     for (const auto& [id, service] : found->second.services) state.services.push_back(service);
     return state;
   }
-  // Memory is where it acts and what was applied at once, so they can't differ.
+  // The applied state is the only state, so it can't drift.
   std::vector<std::string> check(const std::string&) override { return {}; }
 
   std::vector<LbServiceStats> stats(const std::string& scope) override {

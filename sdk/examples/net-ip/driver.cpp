@@ -1,16 +1,15 @@
-// net-ip: networks of one node, each a bridge, with the `ip` command doing what touches the kernel.
+// net-ip: node-local bridge networks, configured with the `ip` command.
 //
-// Every container gets a pair of interfaces: one end is a port of the network's bridge, the other
-// is made inside the container's namespace. The bridge has the gateway's address. There is no way
-// out of the node: that wants forwarding and a firewall's rule.
+// Every container gets a veth pair: one end is a port of the network's bridge, the other is created
+// inside the container's namespace. The bridge has the gateway's address. Traffic can't leave the
+// node: that would need forwarding and a firewall rule.
 //
-// The kernel's state outlives the driver. Names of bridges and ports are made of the host's ids, so
-// what this process no longer remembers can still be found and taken away; and all of them are in a
-// group of interfaces that is the driver's own, so that nobody else's is. What it must remember
-// (addresses) comes back with the handles that the host keeps and gives to restore().
-// skep/network.h is the contract.
+// Kernel state outlives the driver. Bridge and port names are derived from the host's ids, so a
+// restarted driver can still find and remove them. They all belong to the driver's own interface
+// group, so other interfaces are never removed. Addresses are recovered from the handles that the
+// host passes to restore(). skep/network.h is the contract.
 //
-// One lock for everything keeps it simple: each operation takes some milliseconds.
+// A single lock is enough: each operation takes a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
 #include "skep/cpp/network.hpp"
 
@@ -50,19 +49,18 @@ constexpr const char* config_schema = R"({
 constexpr const char* bridge_mark = "bri";
 constexpr const char* port_mark = "prt";
 
-// The group of interfaces that are this driver's; another made from the same template has another.
+// This driver's interface group. Each driver created from this template gets a different one.
 constexpr uint32_t group_of(std::string_view driver) {
   uint32_t hash = 0x811c9dc5u;
   for (const char c : driver) hash = (hash ^ static_cast<unsigned char>(c)) * 0x1000193u;
-  return hash >> 1 | 1;  // the kernel's 0 is everybody's, and `ip` takes no more than 31 bits
+  return hash >> 1 | 1;  // 0 is the default group, and `ip` accepts at most 31 bits
 }
 const std::string group = std::to_string(group_of("net-ip"));
 
 // ---- the kernel, through `ip` ----
 
-// The `ip` command. One that a killed driver left at work would meet the next driver's in the
-// kernel, so each has a copy of the descriptor of a lock, which is free when the last of them has
-// ended.
+// Runs the `ip` command. A command left running by a killed driver could race with the next driver.
+// So each command inherits a lock's descriptor, and the lock is released when the last one exits.
 class Ip {
  public:
   Ip() = default;
@@ -73,7 +71,7 @@ class Ip {
   Ip& operator=(const Ip&) = delete;
 
   void wait_for_older(const std::string& folder) {
-    if (lock_ >= 0) return;  // waited already: configured again
+    if (lock_ >= 0) return;  // reconfigured: already waited
     const std::string path = folder + "/ip.lock";
     lock_ = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (lock_ < 0 || flock(lock_, LOCK_EX) != 0) {
@@ -81,7 +79,7 @@ class Ip {
     }
   }
 
-  // Runs `ip` with these words. Throws SKEP_E_INTERNAL with what it said when it fails.
+  // Runs `ip` with these arguments. On failure, throws SKEP_E_INTERNAL with its output.
   std::string operator()(std::vector<std::string> words) const {
     words.insert(words.begin(), "ip");
     std::vector<char*> arguments;
@@ -120,7 +118,7 @@ class Ip {
   int lock_ = -1;
 };
 
-// While it lives, this thread, and what it starts, is in another network namespace.
+// Moves this thread, and processes it starts, into another network namespace until destroyed.
 class Inside {
  public:
   explicit Inside(const std::string& netns)
@@ -135,8 +133,7 @@ class Inside {
                   "network namespace " + netns + ": " + std::strerror(number));
   }
   ~Inside() {
-    if (setns(home_, CLONE_NEWNET) != 0)
-      std::abort();  // the thread is the host's, and must be home
+    if (setns(home_, CLONE_NEWNET) != 0) std::abort();  // the host's thread must switch back
     close(home_);
   }
   Inside(const Inside&) = delete;
@@ -159,7 +156,7 @@ bool is_up(const std::string& interface) {
   return answered && (request.ifr_flags & IFF_UP) != 0;
 }
 
-// ---- what is remembered ----
+// ---- in-memory state ----
 
 struct Endpoint {
   uint32_t address = 0;
@@ -238,7 +235,7 @@ class Bridges : public NetworkDriver {
       throw Failure(SKEP_E_PRECONDITION,
                     "network " + id + " has endpoint " + found->second.endpoints.begin()->first);
     }
-    delete_link(interface_name(bridge_mark, id));  // also of one that is not remembered
+    delete_link(interface_name(bridge_mark, id));  // even if it is unknown here
     networks_.erase(id);
   }
 
@@ -294,7 +291,7 @@ class Bridges : public NetworkDriver {
       ip_({"link", "add", port, "group", group, "mtu", mtu, "type", "veth", "peer", "name",
            request.interface, "address", endpoint.mac, "mtu", mtu, "netns", request.netns});
     }
-    // Each of these may be repeated, so a join that was cut off is completed by the next one.
+    // Each step is idempotent, so a retry completes an interrupted join.
     ip_({"link", "set", port, "master", network.device(), "up"});
     if (request.isolated) ip_({"link", "set", port, "type", "bridge_slave", "isolated", "on"});
     const Inside inside(request.netns);
@@ -311,7 +308,7 @@ class Bridges : public NetworkDriver {
 
   void leave(const LeaveEndpoint& request) override {
     const std::scoped_lock lock(lock_);
-    delete_link(interface_name(port_mark, request.endpoint));  // the other end goes with it
+    delete_link(interface_name(port_mark, request.endpoint));  // also removes the peer
     auto& endpoints = needed(request.network).endpoints;
     if (endpoints.contains(request.endpoint)) endpoints.at(request.endpoint).joined = false;
   }
@@ -350,8 +347,7 @@ class Bridges : public NetworkDriver {
     return all;
   }
 
-  // A network whose bridge a reboot took is made again; an endpoint joins again when the host says
-  // so.
+  // Recreates a bridge that was lost in a reboot. An endpoint rejoins when the host asks.
   void restore(const RestoreNetworkObject& request) override {
     if (!request.handle.is_object()) throw Failure(SKEP_E_NOTFOUND, "there is no " + request.id);
     const Members handle(request.handle, "handle");
@@ -405,7 +401,7 @@ class Bridges : public NetworkDriver {
     throw Failure(SKEP_E_EXHAUSTED, "no address is left in subnet " + network.subnet.text());
   }
 
-  // The bridge, its address, and up: each may be there already. On an error nothing new stays.
+  // Creates the bridge, sets its address and brings it up. Idempotent. An error leaves nothing new.
   void raise(const Network& network) {
     const std::string device = network.device();
     const bool there = exists(device);
@@ -462,16 +458,15 @@ class Bridges : public NetworkDriver {
     try {
       ip_({"link", "delete", interface});
     } catch (const Failure&) {
-      if (exists(interface))
-        throw;  // else the kernel was quicker: it takes a pair with its namespace
+      if (exists(interface)) throw;  // else the kernel already removed the pair with its namespace
     }
   }
 
-  // The driver's interfaces of this namespace whose names begin with `mark`.
+  // The driver's interfaces in this namespace whose names begin with `mark`.
   std::set<std::string> links_with(const std::string& mark) const {
     std::set<std::string> found;
     std::istringstream lines(ip_({"-o", "link", "show", "group", group}));
-    // "5: bri0123456789ab: <UP> ...", with "@if4" behind the name of one of a pair.
+    // "5: bri0123456789ab: <UP> ...", with "@if4" after the name of a veth.
     for (std::string index, name, rest; lines >> index >> name && std::getline(lines, rest);) {
       name = name.substr(0, name.find_first_of("@:"));
       if (name.starts_with(mark)) found.insert(name);

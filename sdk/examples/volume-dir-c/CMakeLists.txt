@@ -3,13 +3,13 @@ cmake_minimum_required(VERSION 3.25)
 project(volume-dir-c VERSION 0.1.0 LANGUAGES C)
 
 if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE RelWithDebInfo) # fast, and a debugger finds its way
+  set(CMAKE_BUILD_TYPE RelWithDebInfo) # optimised, with debug info
 endif()
 if(NOT COMMAND skep_add_plugin)
   find_package(skep-sdk REQUIRED)
 endif()
 
-# JSON, as skep/c/driver.h wants it (Debian: libcjson-dev).
+# JSON, as skep/c/driver.h requires it (Debian: libcjson-dev).
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(CJSON REQUIRED IMPORTED_TARGET libcjson)
 

@@ -1,13 +1,11 @@
-/* volume-dir-c: volumes as folders, in plain C. One option: `mode`, the folder's permissions.
+/* volume-dir-c: volumes as directories, in plain C. The only option, `mode`, sets permissions.
  *
- * ROOT/NAME/options.json says how a volume was made, ROOT/NAME/data is what publish answers. A
- * volume comes into being by a rename and goes by one, so a crash at any moment leaves it whole or
- * not there; what was half done has a name with a dot in front and is swept away after the next
- * start. Everything that must outlast a restart is in those files: only who holds what is in
- * memory, and the host tells that anew.
+ * ROOT/NAME/options.json holds a volume's options, and publish returns ROOT/NAME/data. Volumes are
+ * created and removed by rename, so a crash leaves each one either complete or absent. Unfinished
+ * work has a name that starts with a dot, and is deleted after the next start. Those files hold all
+ * persistent state. Only the holders are in memory, and the host resends them.
  *
- * Each operation is a function from a request to a reply or a failure; skep/c/driver.h does the
- * rest.
+ * Each operation maps a request to a reply or a failure; skep/c/driver.h does the rest.
  * SPDX-License-Identifier: Apache-2.0 */
 #define _GNU_SOURCE /* fts */
 #include <dirent.h>
@@ -38,14 +36,14 @@ enum { options_bytes_max = 4096 };
 
 struct driver {
   skep_driver base;
-  char root[PATH_MAX - 512]; /* leaves room for what stands below it */
+  char root[PATH_MAX - 512]; /* leaves room for the paths under it */
   pthread_mutex_t lock;      /* guards holders */
-  cJSON* holders;            /* {VOLUME: [HOLDER..]}, as the host last told it */
+  cJSON* holders;            /* {VOLUME: [HOLDER..]}, as the host last sent it */
 };
 
 /* ---- requests ---- */
 
-/* What create and validate refuse alike. *options is {} or the request's own. */
+/* Checks shared by create and validate. *options is {} or points into the request. */
 static skep_status check_arguments(const cJSON* request, const cJSON** options, skep_failure* why) {
   const cJSON* sharing = skep_member(request, "sharing");
   if (sharing != NULL && !cJSON_IsString(sharing)) {
@@ -90,9 +88,8 @@ static struct path below(const struct driver* self, const char* before, const ch
   return path;
 }
 
-/* Walks over a folder: adds up what it occupies, and takes it away if `take_away`. 0 when it is
- * done, also when there was nothing. With `waited_for` it ends as soon as nobody waits for the
- * operation any more, with ECANCELED. */
+/* Walks a directory, sums its disk usage, and deletes it if `take_away`. Returns 0 on success, even
+ * if it doesn't exist. With `waited_for`, stops with ECANCELED once the operation is abandoned. */
 static int walk(const char* path, int take_away, int64_t* bytes, const struct driver* waited_for) {
   skep_failure why;
   char* roots[] = {(char*)path, NULL};
@@ -110,7 +107,7 @@ static int walk(const char* path, int take_away, int64_t* bytes, const struct dr
     } else if (entry->fts_info == FTS_D) {
       *bytes += (int64_t)entry->fts_statp->st_blocks * 512;
     } else if (entry->fts_info != FTS_DP) {
-      /* A file with several names counts at each of them with its share. */
+      /* A hard-linked file's size is divided among its links. */
       *bytes += (int64_t)entry->fts_statp->st_blocks * 512 / (int64_t)entry->fts_statp->st_nlink;
     }
     if (take_away && entry->fts_info != FTS_D && outcome == 0 && remove(entry->fts_path) != 0 &&
@@ -147,7 +144,7 @@ static int write_file(const char* path, const char* text) {
   return outcome;
 }
 
-/* How a volume was made, or NULL with errno; the caller's. */
+/* Returns a volume's options, or NULL with errno set. The caller owns the result. */
 static cJSON* read_options(const struct driver* self, const char* volume) {
   char text[options_bytes_max];
   const int file = open(below(self, "", volume, "/options.json").text, O_RDONLY | O_CLOEXEC);
@@ -160,10 +157,10 @@ static cJSON* read_options(const struct driver* self, const char* volume) {
   return options;
 }
 
-/* ---- what every operation of a kind needs ---- */
+/* ---- shared by the operations ---- */
 
 static skep_status not_found(skep_failure* why, const char* volume) {
-  /* A file that somebody put beside the volumes is none of them. */
+  /* A stray file next to the volumes is not a volume. */
   if (errno != ENOENT && errno != ENOTDIR) return skep_fail_errno(why, volume);
   return skep_fail(why, SKEP_E_NOTFOUND, "there is no volume %s", volume);
 }
@@ -211,7 +208,7 @@ static skep_status validate(struct driver* self, const cJSON* request, cJSON* re
   return check_arguments(request, &options, why);
 }
 
-/* Makes the folder under a name that is no volume's, then gives it its own. */
+/* Creates the directory under a temporary name, then renames it. */
 static skep_status make_folder(struct driver* self, const char* volume, const char* options,
                                mode_t mode, skep_failure* why) {
   const struct path unfinished = below(self, ".new-", volume, "");
@@ -223,7 +220,7 @@ static skep_status make_folder(struct driver* self, const char* volume, const ch
       rename(unfinished.text, below(self, "", volume, "").text) != 0 ||
       sync_folder(self->root) != 0) {
     const skep_status status = skep_fail_errno(why, volume);
-    take_away(unfinished.text); /* if that fails too, it goes after the next start */
+    take_away(unfinished.text); /* on failure, deleted after the next start */
     return status;
   }
   return SKEP_OK;
@@ -297,8 +294,7 @@ static int by_name(const struct dirent** a, const struct dirent** b) {
   return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* By name, and the token is the last name told: what comes and goes meanwhile moves nothing else.
- */
+/* Sorted by name. The token is the last name returned, so concurrent changes don't shift pages. */
 static skep_status list(struct driver* self, const cJSON* request, cJSON* reply,
                         skep_failure* why) {
   const cJSON* max = skep_member(request, "max");
@@ -328,7 +324,7 @@ static skep_status list(struct driver* self, const cJSON* request, cJSON* reply,
       last = entries[i]->d_name;
     } else {
       cJSON_Delete(document);
-      if (status == SKEP_E_NOTFOUND) status = SKEP_OK; /* it went meanwhile */
+      if (status == SKEP_E_NOTFOUND) status = SKEP_OK; /* removed meanwhile */
     }
   }
   for (int i = 0; i < count; ++i) free(entries[i]);
@@ -451,7 +447,7 @@ static skep_status restore(struct driver* self, const cJSON* request, cJSON* rep
   return status;
 }
 
-/* What a crash left half made or half taken away. */
+/* Deletes what a crash left partly created or partly removed. */
 static int is_unfinished(const struct dirent* entry) {
   return strncmp(entry->d_name, ".new-", 5) == 0 || strncmp(entry->d_name, ".old-", 5) == 0;
 }

@@ -3,7 +3,7 @@ cmake_minimum_required(VERSION 3.25)
 project(volume-dir VERSION 0.1.0 LANGUAGES CXX)
 
 if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE RelWithDebInfo) # fast, and a debugger finds its way
+  set(CMAKE_BUILD_TYPE RelWithDebInfo) # optimised, with debug info
 endif()
 if(NOT COMMAND skep_add_plugin)
   find_package(skep-sdk REQUIRED)

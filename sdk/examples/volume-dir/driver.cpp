@@ -1,7 +1,7 @@
-// volume-dir: volumes as folders below the driver's own, which may be kept on another disk.
+// volume-dir: volumes as subdirectories of the driver's data directory, or of one on another disk.
 //
-// A volume is DATA/NAME: what create made is what publish answers, whoever asks and however often.
-// Nothing is mounted and nothing remembered, so a restart loses nothing. skep/volume.h is the
+// A volume is the directory DATA/NAME: create makes it, and publish returns it to every holder. The
+// driver mounts nothing and keeps no state, so a restart loses nothing. skep/volume.h is the
 // contract.
 // SPDX-License-Identifier: Apache-2.0
 #include <filesystem>
