@@ -32,15 +32,15 @@ string_view system_error tuple type_traits typeinfo unordered_map unordered_set 
 version""".split())
 
 # (files, includes they may not have, why)
-FLOORS = [
-    (r"core/", r"(daemon|cli|sdk|plugins|tests|skep)/", "core knows nothing above it"),
-    (r"core/model/", r"core/(?!model/)", "core/model is the ground floor"),
-    (r"core/(raft|store)/", r"core/(?!model/|raft/|store/)", "raft and store stand on model alone"),
-    (r"core/raft/", r"core/store/", "raft carries bytes; it does not know the store"),
-    (r"core/(?!planner/)", r"core/planner/", "the planner runs the rooms, not the rooms the planner"),
-    (r"daemon/", r"(cli|plugins|tests)/", "daemon knows nothing above it"),
-    (r"daemon/(?!drivers/)", r"skep/(abi|runtime|network|lb|volume|cpp)", "daemon/drivers alone knows the ABI"),
-    (r"daemon/dns/", r"core/(?!model/)|daemon/(?!dns/|base/)", "the resolver knows only what the agent tells it"),
+LAYERS = [
+    (r"core/", r"(daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
+    (r"core/model/", r"core/(?!model/)", "core/model is the lowest layer"),
+    (r"core/(raft|store)/", r"core/(?!model/|raft/|store/)", "raft and store may depend only on model"),
+    (r"core/raft/", r"core/store/", "raft carries bytes; it must not depend on the store"),
+    (r"core/(?!planner/)", r"core/planner/", "core modules must not depend on the planner"),
+    (r"daemon/", r"(cli|plugins|tests)/", "daemon must not depend on higher layers"),
+    (r"daemon/(?!drivers/)", r"skep/(abi|runtime|network|lb|volume|cpp)", "only daemon/drivers may use the ABI"),
+    (r"daemon/dns/", r"core/(?!model/)|daemon/(?!dns/|base/)", "the resolver gets its data only from the agent"),
     (r"daemon/dns/(records|name_table|answer)\.", r"boost/|daemon/(?!dns/(records|name_table|answer)\.)",
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
@@ -56,19 +56,19 @@ FLOORS = [
      "of the agent's other folders, networks use only containers.hpp"),
     (r"daemon/agent/session/", r"daemon/drivers/|daemon/agent/(?!session/|assignments\.)",
      "the session shares only assignments.hpp with the agent"),
-    (r"cli/", r"(plugins|tests)/", "the command line knows no plugin"),
+    (r"cli/", r"(plugins|tests)/", "the command line must not depend on plugins or tests"),
     (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/",
-     "drivers stand on the contract alone"),
+     "drivers may depend only on the SDK"),
     (r"sdk/(host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
-     "hosts of drivers stand on the contract, and on how the house says that something went wrong"),
-    (r"sdk/", r"plugins/", "the contract knows no driver"),
+     "driver hosts may depend only on the SDK and the project's error type"),
+    (r"sdk/", r"plugins/", "the SDK must not depend on a driver"),
 ]
 
 # Headers that may pull in a heavy library, with the reason.
 HEAVY = re.compile(r"nlohmann/json\.hpp|boost/beast|spdlog/|grpc")
 HEAVY_ALLOWED = {
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; never included by daemon or cli",
-    "sdk/conformance/outcome.hpp": "cases speak JSON; included by cases alone, the face for others is kit.hpp",
+    "sdk/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
 }
 
@@ -76,33 +76,33 @@ HEAVY_ALLOWED = {
 EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
 PURE = r"core/"
-WORDS = [
+FORBIDDEN_CODE = [
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
-    (r"<boost/asio\.hpp>", EVERYWHERE, None, "name the Asio headers you need"),
+    (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
     (r"\bsystem_clock\b", EVERYWHERE,
      # gRPC's alarms take nothing else.
      r"daemon/base/clock\.cpp|cli/clock\.cpp|plugins/runtime-containerd/rpc\.cpp|tests/",
      "wall time comes from the clock adapter"),
-    (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name says nothing"),
+    (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name is too vague"),
     (r"\bcatch \(\.\.\.\) \{\s*\}", EVERYWHERE, None, "a swallowed exception"),
     (r"\b(steady_clock|random_device|getenv|this_thread|time)\b\s*(::|\(|\{)", PURE, None,
-     "core is handed time and chance"),
+     "core takes time and randomness as arguments"),
     (r"\bstd::(thread|mutex|jthread|atomic|ifstream|ofstream|filesystem)\b", PURE, None, "core does no I/O"),
     (r"^\s*(throw|try)\b", PURE, r"core/(model/codec|raft/codec|store/.*codec)", "core has no exceptions"),
 ]
-ANY_TEXT = [
+FORBIDDEN_TEXT = [
     (re.compile(r"\b(TODO|FIXME)\b(?!\(#\d+\))"), "without an issue number"),
-    (re.compile(r"(?<![\w./-])/(work|root|home)" + r"/\w"), "a path of one machine"),
+    (re.compile(r"(?<![\w./-])/(work|root|home)" + r"/\w"), "a machine-specific path"),
 ]
 
 # Each trap that other implementations of raft fell into has a number. A test names it, as "trap 7", and says which
 # guard makes it pass.
 TRAPS = range(1, 36)
 TRAPS_WITHOUT_TEST = {
-    15: "reads by lease are not there",
+    15: "lease-based reads are not implemented",
 }
 
 findings = []
@@ -210,11 +210,11 @@ def includes(path):
 
 def check_includes(path):
     for number, angled, name in includes(path):
-        for files, forbidden, why in FLOORS:
+        for files, forbidden, why in LAYERS:
             if re.match(files, path) and re.match(forbidden, name):
                 report(path, number, f"includes {name}: {why}")
         if re.match(r"(?!tests/)" + HEADERS, path) and HEAVY.search(name) and path not in HEAVY_ALLOWED:
-            report(path, number, f"{name} in a header: forward declare, one adapter owns it")
+            report(path, number, f"{name} in a header: use a forward declaration, and include it in one adapter")
         if path.startswith("core/"):
             check_core_include(path, number, angled, name)
 
@@ -222,12 +222,12 @@ def check_includes(path):
 def check_core_include(path, number, angled, name):
     if name.endswith(".pb.h") or name.startswith("google/protobuf"):
         if not re.match(r"core/(model/codec/|raft/codec/|store/.*codec)", path):
-            report(path, number, f"{name}: protobuf belongs to the codecs")
+            report(path, number, f"{name}: protobuf is allowed only in codecs")
     elif name.startswith("tl/"):
         if path != "core/model/expected.hpp":
             report(path, number, f"{name}: use core/model/expected.hpp")
     elif angled and name not in CORE_STD:
-        report(path, number, f"<{name}> in core: it does no I/O and knows the standard library alone")
+        report(path, number, f"<{name}> in core: only standard headers without I/O are allowed")
 
 
 SLEEP = re.compile(r"\b(sleep_for|sleep_until|usleep)\s*\(|::sleep\(")
@@ -242,12 +242,12 @@ def check_sleeps(path):
     lines = code_only(path).split("\n")
     for number, line in enumerate(lines, 1):
         if SLEEP.search(line) and not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):
-            report(path, number, f"{line.strip()}: a sleep outside a loop that looks for something")
+            report(path, number, f"{line.strip()}: a sleep outside a polling loop")
 
 
 def check_words(path):
     text = code_only(path)
-    for pattern, where, allowed, why in WORDS:
+    for pattern, where, allowed, why in FORBIDDEN_CODE:
         if not re.match(where, path) or (allowed and re.match(allowed, path)):
             continue
         source = read(path) if "#include" in pattern or "<boost" in pattern else text
@@ -331,15 +331,15 @@ def leading_comment(path):
 def check_header(path):
     marks = re.findall(r"^.*SPDX-" + "License-Identifier:.*$", read(path), re.M)
     if len(marks) != 1:
-        report(path, 1, f"{len(marks)} SPDX lines; wanted one")
+        report(path, 1, f"{len(marks)} SPDX lines; expected one")
     elif not re.match(r"\W*SPDX-\S+ Apache-2\.0(\s*\*/)?$|\W*SPDX-\S+ \(GPL-2\.0 OR BSD", marks[0]):
         report(path, 1, "the SPDX mark needs a line of its own")
     header = leading_comment(path)
     prose = re.sub(r"SPDX-\S+ \S+", "", header)
     if len(re.findall(r"[A-Za-z]{2,}", prose)) < HEADER_WORDS_MIN:
-        report(path, 1, "does not begin with its idea in prose")
+        report(path, 1, "missing a header comment that describes the file")
     if re.search(r"\bCopyright\b|\bAuthor:|\(c\)", header):
-        report(path, 1, "no author or date in a header")
+        report(path, 1, "a header must not name an author or date")
 
 
 def check_guard(path):
@@ -389,9 +389,9 @@ def check_dead_files(paths):
     included = {name.rsplit("/", 1)[-1] for path in paths if path.endswith(CPP) for _, _, name in includes(path)}
     for path in paths:
         if path.endswith((".cpp", ".c")) and path not in named:
-            report(path, 1, "a dead file: no CMakeLists.txt names it")
+            report(path, 1, "unused file: no CMakeLists.txt names it")
         if path.endswith((".hpp", ".h")) and not path.startswith("sdk/") and path.rsplit("/", 1)[-1] not in included:
-            report(path, 1, "a dead file: nobody includes it")
+            report(path, 1, "unused file: nothing includes it")
 
 
 def anchors(text):
@@ -409,12 +409,12 @@ def check_links(path):
         line = text.count("\n", 0, found.start()) + 1
         full = os.path.normpath(os.path.join(folder, target)) if target else path
         if not os.path.exists(os.path.join(ROOT, full)):
-            report(path, line, f"a dead link: {found[1]}")
+            report(path, line, f"broken link: {found[1]}")
         elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
             report(path, line, f"no such heading: {found[1]}")
     for found in re.finditer(r"`((?:core|daemon|cli|sdk|plugins|tests|docs|tools|cmake)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
-            report(path, text.count("\n", 0, found.start()) + 1, f"there is no {found[1]}")
+            report(path, text.count("\n", 0, found.start()) + 1, f"no such path: {found[1]}")
 
 
 def check_citations(path):
@@ -428,7 +428,7 @@ def check_citations(path):
 
 def check_text(path):
     text = read(path)
-    for pattern, why in ANY_TEXT:
+    for pattern, why in FORBIDDEN_TEXT:
         for found in pattern.finditer(text):
             report(path, text.count("\n", 0, found.start()) + 1, f"{found[0]}: {why}")
 
