@@ -46,3 +46,4 @@ foreach(folder sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
 endforeach()
 
 include(sdk/cmake/install.cmake)
+include(packaging/package.cmake)

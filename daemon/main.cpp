@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -103,6 +104,7 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
     served = server.listen();
     if (served) {
       base::log_info("skepd", std::string("skepd ") + kVersion + " serves " + config.api_socket);
+      sd_notify(0, "READY=1");  // so that `systemctl start` returns once the socket answers
       const int signal = co_await signals.async_wait(asio::use_awaitable);
       base::log_info("skepd", std::string("stopping: ") + strsignal(signal));
     }

@@ -1,0 +1,31 @@
+# The Debian package, built by `./dev package`: the install component `node`, packed by CPack.
+#
+# The libraries that it depends on are read from the binaries, so that list can't go stale.
+install(TARGETS skep skepd skep-dns skep-plugin-host DESTINATION bin COMPONENT node)
+install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log volume-local volume-rexray
+  DESTINATION lib/skep/plugins COMPONENT node)
+install(FILES packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
+install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
+install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)
+install(DIRECTORY DESTINATION /etc/skep COMPONENT node)
+install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT_LIST_DIR}/manual.py
+  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/share)" COMPONENT node)
+
+set(CPACK_GENERATOR DEB)
+set(CPACK_INSTALL_CMAKE_PROJECTS ${CMAKE_BINARY_DIR} skep node /)
+set(CPACK_SET_DESTDIR ON)
+set(CPACK_INSTALL_PREFIX /usr)
+set(CPACK_PACKAGE_CONTACT "The skep maintainers")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "container cluster orchestrator")
+set(CPACK_PACKAGE_DESCRIPTION "skep runs replicated services on a cluster of Linux machines.
+It serves the Docker Engine API, and runs containers on containerd.")
+set(CPACK_STRIP_FILES ON)
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_SECTION admin)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, passwd")
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
+list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_LIST_DIR}/)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+include(CPack)
