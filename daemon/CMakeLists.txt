@@ -1,10 +1,13 @@
-# skepd: everything that touches the machine. One target per room.
+# skepd: the adapters around the core, one folder for each module.
 set(SKEP_HEADERS daemon)
-foreach(room base storage transport drivers dns agent netcheck manager membership api)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/CMakeLists.txt)
-    add_subdirectory(${room})
-  endif()
+foreach(module base storage transport drivers dns agent netcheck manager membership api)
+  add_subdirectory(${module})
 endforeach()
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.cpp)
-  include(${CMAKE_CURRENT_SOURCE_DIR}/skepd.cmake)
-endif()
+
+find_library(SKEP_SYSTEMD systemd REQUIRED)
+add_executable(skepd main.cpp)
+target_compile_definitions(skepd PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
+target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD})
+skep_warnings(skepd)
+# skepd starts these from its own folder.
+add_dependencies(skepd skep-dns skep-plugin-host)

@@ -17,8 +17,6 @@ skep_library(skep_agent
   LINK skep_async skep_model skep_endpoints skep_netcheck skep_drivers Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json
     SQLite::SQLite3)
-# A node says which version it runs.
-set_source_files_properties(node_description.cpp PROPERTIES
-  COMPILE_DEFINITIONS SKEP_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 
-include(${CMAKE_CURRENT_SOURCE_DIR}/session/session.cmake OPTIONAL)
+add_subdirectory(session)

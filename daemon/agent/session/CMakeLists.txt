@@ -1,6 +1,6 @@
 # The node's session with the managers; a target of its own so that it is tested without drivers.
 skep_library(skep_session
-  SOURCES ${CMAKE_SOURCE_DIR}/daemon/agent/session/session.cpp
-          ${CMAKE_SOURCE_DIR}/daemon/agent/session/assignment_state.cpp
-          ${CMAKE_SOURCE_DIR}/daemon/agent/session/status_queue.cpp
+  SOURCES session.cpp
+          assignment_state.cpp
+          status_queue.cpp
   LINK skep_async skep_transport skep_identity skep_raft skep_base skep_codec skep_model)
