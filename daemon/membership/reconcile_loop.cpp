@@ -14,11 +14,12 @@ constexpr std::chrono::milliseconds kRetryDelay{500};
 asio::awaitable<void> ReconcileLoop::run(Step step, Report report) {
   std::string last_error;
   while (!stopped_) {
+    outdated_ = false;
     const Status done = co_await step();
     if (stopped_) co_return;
     if (done) {
       last_error.clear();
-      co_await woken_.changed();
+      co_await (outdated_ ? woken_.changed_within(kRetryDelay) : woken_.changed());
       continue;
     }
     if (done.error().message != last_error) report(done.error().message);

@@ -1,7 +1,7 @@
 // Runs a reconciliation step whenever its inputs may have changed, and retries it while it fails.
 //
-// A wake-up that arrives during a step is not remembered, so a step must check its inputs again
-// after its last suspension. Stopping doesn't cancel a running step: it may be between two writes.
+// A wake-up during a step causes another step after the retry delay, so a step that wakes its own
+// loop can't spin. Stopping doesn't cancel a running step: it may be between two writes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,12 +28,16 @@ class ReconcileLoop {
   // Runs until stop(). Calls `report` for each failure that differs from the previous result.
   asio::awaitable<void> run(Step step, Report report);
   // The step runs in a later turn of the event loop, never inside this call.
-  void wake() { woken_.notify(); }
+  void wake() {
+    outdated_ = true;
+    woken_.notify();
+  }
   void stop();
   bool stopped() const { return stopped_; }
 
  private:
   async::Signal woken_;
+  bool outdated_ = false;  // woken since the last step began
   bool stopped_ = false;
 };
 

@@ -24,6 +24,7 @@ struct RunningLoop {
 
   asio::awaitable<Status> step() {
     ++steps;
+    if (std::exchange(woken_in_step, false)) loop.wake();
     co_return result;
   }
 
@@ -37,6 +38,7 @@ struct RunningLoop {
   async::CoroutineGroup group{io.get_executor()};
   ReconcileLoop loop{io.get_executor()};
   Status result;
+  bool woken_in_step = false;
   int steps = 0;
   std::vector<std::string> reported;
 };
@@ -47,6 +49,13 @@ TEST_CASE_METHOD(RunningLoop, "several wake-ups cause one step, in a later turn"
   CHECK(steps == 1);
   io.poll();
   CHECK(steps == 2);
+}
+
+TEST_CASE_METHOD(RunningLoop, "a wake-up during a step causes another step") {
+  woken_in_step = true;
+  step_with({});
+  while (steps < 3 && io.run_one_for(std::chrono::seconds(10)) > 0) continue;
+  CHECK(steps == 3);
 }
 
 TEST_CASE_METHOD(RunningLoop, "no step begins after a stop") {
