@@ -1,4 +1,4 @@
-// A subnet of the pools is counted by its address without the host bits.
+// Subnets in the pools are numbered by their address without the host bits.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/networks.hpp"
 
@@ -11,7 +11,7 @@ namespace {
 
 using model::Cidr;
 
-// Wider routes stand for the default route: VPNs install 0.0.0.0/1 and 128.0.0.0/1.
+// Wider routes count as the default route: VPNs install 0.0.0.0/1 and 128.0.0.0/1.
 constexpr uint8_t kRoutePrefixMin = 8;
 
 // Addresses that a new subnet must avoid.
@@ -39,7 +39,7 @@ std::vector<UsedRange> used_ranges(const store::View& view) {
   return used;
 }
 
-// Older versions stored pools unchecked; one that is not valid has no subnets.
+// Older versions stored pools unchecked. An invalid pool has no subnets.
 std::vector<Cidr> pools_of(const model::Cluster& cluster) {
   std::vector<Cidr> pools;
   for (const std::string& text : cluster.address_pools) {

@@ -1,4 +1,4 @@
-// Three passes: the numbers asked for, the numbers kept, the numbers still to choose.
+// Three passes: requested numbers, numbers kept from before, and newly chosen numbers.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/ports.hpp"
 
@@ -44,7 +44,7 @@ PortOwners owners_beside(const store::View& view, model::ServiceId self) {
   return owners;
 }
 
-// The sentence about another service is Docker's.
+// The message for a conflict with another service matches Docker's.
 tl::unexpected<Error> port_taken(const store::View& view, Port port, model::ServiceId owner) {
   if (const store::Row<model::Service> service = view.service(owner)) {
     return fail(ErrorKind::invalid, "port '" + std::to_string(port.number) +
@@ -57,7 +57,7 @@ tl::unexpected<Error> port_taken(const store::View& view, Port port, model::Serv
                   (port.protocol == PortProtocol::tcp ? "managers" : "tunnels"));
 }
 
-// `asked` are the ports of the service's present spec.
+// `asked` holds the ports of the service's current spec.
 void keep_numbers(const model::Service& service, const PortList& asked, PortList& ports,
                   PortOwners& owners) {
   using Key = std::tuple<std::string, PortProtocol, uint16_t>;

@@ -10,7 +10,7 @@ void Leases::renew(model::NodeId node, Instant now, std::chrono::nanoseconds kee
   const Instant until = now + std::max(lease_, keep);
   Instant& expiry = expires_[node];
   by_expiry_.erase({expiry, node});
-  // A beat that was on its way must not shorten what an `away` has granted.
+  // A heartbeat that was in flight must not shorten the lease granted by an `away`.
   expiry = std::max(expiry, until);
   by_expiry_.emplace(expiry, node);
 }

@@ -1,10 +1,10 @@
-// Which nodes are alive: each holds a lease that its beats renew.
+// Tracks node liveness: each node holds a lease that its heartbeats renew.
 //
-// A lease is lost by silence alone. A refused or reset connection is no proof of death (the daemon
-// may be restarting under its containers), so nothing here is told of connections. A new leader
-// knows nothing of past beats and grants every live node one full lease (architecture.md, "Time").
-// The same holds for a leader that was itself held up (a paused machine, a disk that stood still):
-// beats that arrived meanwhile were not read, so their silence proves nothing.
+// A lease expires only through missed heartbeats. A refused or reset connection doesn't prove that
+// a node is dead (the daemon may be restarting while its containers run), so this class knows
+// nothing about connections. A new leader has seen no heartbeats and grants every live node one
+// full lease (architecture.md, "Time"). So does a leader that was itself stalled (a paused machine,
+// a hung disk), because it has not read the heartbeats that arrived in the meantime.
 //
 // The rules: docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
@@ -21,33 +21,34 @@
 
 namespace skep::dispatcher {
 
-// A point on the monotonic clock that the daemon hands in.
+// A point on the monotonic clock, supplied by the daemon.
 using Instant = std::chrono::nanoseconds;
 
-// A lease is this many beats: two may be lost on the way.
+// Lease length in heartbeats, so two may be lost.
 inline constexpr int kBeatsPerLease = 3;
 
 class Leases {
  public:
   explicit Leases(std::chrono::nanoseconds beat) { set_beat(beat); }
 
-  // The beat changes for leases granted from now on.
+  // Sets the heartbeat period for leases granted from now on.
   void set_beat(std::chrono::nanoseconds beat) {
     beat_ = beat;
     lease_ = beat * kBeatsPerLease;
   }
 
-  // A sign of life: the lease runs anew from `now`, or for `keep` when that is longer (a daemon
-  // that says it will be away for an upgrade).
+  // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
+  // daemon that announces downtime for an upgrade).
   void renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep = {});
   void forget(model::NodeId node);
   bool holds(model::NodeId node) const { return expires_.count(node) != 0; }
 
-  // The nodes whose lease has run out; they are forgotten. In id order. Called more than a beat
-  // after next_expiry(), it is the caller who was away: none has expired and all get a full lease.
+  // Removes and returns the nodes whose lease has expired, in id order. A call more than one
+  // heartbeat after next_expiry() means that the caller was stalled: nothing expires and every node
+  // gets a full lease.
   std::vector<model::NodeId> expire(Instant now);
 
-  // When expire() could next return something.
+  // The earliest time at which expire() could return a node.
   std::optional<Instant> next_expiry() const;
 
  private:

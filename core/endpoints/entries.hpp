@@ -1,8 +1,8 @@
-// What nodes are told about networks: the one source for overlays, balancers and names.
+// The network state sent to nodes: the single source for overlays, balancers and DNS names.
 //
-// Entries are grouped in topics. Each network is a topic that holds its services and tasks. The
-// directory is a topic too; it lists all networks and nodes. A node follows the directory, `ingress`,
-// and the networks of its own tasks, so it learns nothing of the others' endpoints.
+// Entries are grouped into topics. Each network is a topic that holds its services and tasks. The
+// directory is a topic too; it lists all networks and nodes. A node subscribes to the directory,
+// `ingress`, and the networks of its own tasks, so it never sees other networks' endpoints.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +23,7 @@ inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 
 struct NodeEntry {
   model::NodeId id;
-  model::Ipv4 address;  // where its tunnels end
+  model::Ipv4 address;  // its tunnel endpoint
   bool operator==(const NodeEntry&) const = default;
 };
 
@@ -37,15 +37,15 @@ struct ServiceEntry {
   model::ServiceId id;
   std::vector<std::string> names;  // its name, then its aliases on this network
   std::string stack;
-  model::Ipv4 virtual_ip;                // none: its names lead to its tasks
+  model::Ipv4 virtual_ip;                // none: names resolve to its tasks
   std::vector<model::PortConfig> ports;  // in `ingress` only
   bool operator==(const ServiceEntry&) const = default;
 };
 
-// A task from its placement to its end, unless its node is down.
+// Exists from a task's placement until it terminates, unless its node is down.
 struct TaskEntry {
   model::TaskId id;
-  model::ServiceId service;  // may have no entry any more
+  model::ServiceId service;  // its entry may be gone
   std::string name;          // of its container
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
@@ -55,15 +55,15 @@ struct TaskEntry {
 
 using Entry = std::variant<NodeEntry, NetworkEntry, ServiceEntry, TaskEntry>;
 
-// Ids are random, so they tell entries of different kinds apart too.
+// Ids are random, so they are unique across entry kinds too.
 inline model::IdBits key_of(const Entry& entry) {
   return std::visit([](const auto& one) { return one.id.bits; }, entry);
 }
 
-// A change of one topic. No key occurs twice in it.
+// A change to one topic. Each key occurs at most once.
 struct Change {
   Topic topic;
-  bool full = false;  // entries that aren't in `upsert` go
+  bool full = false;  // remove entries not in `upsert`
   std::vector<Entry> upsert;
   std::vector<model::IdBits> remove;
 };

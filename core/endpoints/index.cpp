@@ -1,4 +1,4 @@
-// Each touched row's entries are derived again and compared with those it had.
+// Derives each touched row's entries again and compares them with its previous ones.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/index.hpp"
 
@@ -9,8 +9,8 @@
 namespace skep::endpoints {
 namespace {
 
-// None while the node has no IPv4 address. A manager is seen at another address when it leads, if
-// it has several; the one that it advertises stays the same.
+// None while the node has no IPv4 address. A manager with several addresses is seen at a different
+// one when it leads, but its advertised address is stable.
 model::Ipv4 tunnel_address(const model::Node& node) {
   const std::string advertised = node.manager ? node.manager->address : "";
   const model::Ipv4 seen = model::Ipv4::parse(node.status.address).value_or(model::Ipv4());
@@ -22,7 +22,7 @@ bool has_balancer(const store::Row<model::Node>& node) {
   return node && std::ranges::any_of(node->description.plugins, balances);
 }
 
-// Where a node's tasks are reached; none when they aren't.
+// The address at which a node's tasks are reachable; none if they are unreachable.
 model::Ipv4 live_address(const store::Row<model::Node>& node) {
   if (!node || node->status.state == model::NodeState::down) return {};
   return tunnel_address(*node);
@@ -105,7 +105,7 @@ Index::Entries Index::entries_of(const model::Network& network) const {
   NetworkEntry entry{network};
   entry.meta = {.created_at = network.meta.created_at};
   entry.last_address = {};
-  // The kernel gives a VXLAN whose ids are chosen packet by packet a UDP port of its own.
+  // The kernel requires a separate UDP port for a VXLAN device whose ids are chosen per packet.
   entry.tunnel_port =
       static_cast<uint16_t>(view_.cluster()->data_path_port + (network.ingress ? 1 : 0));
   return {{kDirectory, std::move(entry)}};
@@ -146,7 +146,7 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   };
   for (const model::NetworkAddress& one : task.addresses)
     add(one.network, one.address.address, serves);
-  // The last step to a published port's backend is taken by its own node's balancer.
+  // The balancer on the backend's own node handles the last hop for a published port.
   if (published) {
     add(ingress_, task.status.local_address, serves && has_balancer(view_.node(task.node)));
   }

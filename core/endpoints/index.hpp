@@ -1,8 +1,9 @@
 // The entries of all topics, derived from the store's rows on the leader.
 //
-// Invariant: after follow() the index equals one that is built from the same rows. It holds nothing
-// of its own, so a new leader tells the nodes the same. A transaction costs the rows it touched; a
-// node that goes down and a service's first published port also cost their tasks.
+// Invariant: after follow() the index equals one built from the same rows. It has no state of its
+// own, so a new leader sends the nodes the same entries. A transaction's cost is linear in the rows
+// it touched. When a node goes down or a service publishes its first port, its tasks are visited
+// too.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,17 +17,17 @@ namespace skep::endpoints {
 
 class Index {
  public:
-  // `view` must outlive the index, and every change of it must be followed.
+  // `view` must outlive the index, and every change to it must be passed to follow().
   explicit Index(const store::View& view);
 
-  // The differences that these changes make, one for each topic that has any. Requires: the view
-  // shows them already.
+  // Returns one Change for each topic that `changes` affect. Requires: the view already reflects
+  // them.
   std::vector<Change> follow(const std::vector<store::RowChange>& changes);
 
   // All entries of a topic, in order of id; none for an unknown topic.
   Change full(Topic topic) const;
   bool empty(Topic topic) const { return !topics_.contains(topic); }
-  // The topic of the published ports; none before the cluster is founded.
+  // The topic for published ports; none before the cluster is created.
   Topic ingress() const { return ingress_; }
 
  private:

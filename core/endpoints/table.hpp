@@ -1,7 +1,7 @@
 // A node's copy of one topic.
 //
-// It tells what a change really changed. So the full state that comes with each new session costs
-// the drivers nothing when it is what they have.
+// It reports only the entries that actually changed, so the full state sent with each new session
+// causes no driver work if the drivers are up to date.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,10 +13,10 @@
 
 namespace skep::endpoints {
 
-// Pointers that it gives are valid until the next apply().
+// Returned pointers are valid until the next apply().
 class Table {
  public:
-  // Gives the entries that came or changed as they are now, and those that went as they were.
+  // Returns the new values of added or changed entries and the old values of removed ones.
   std::vector<Entry> apply(const Change& change);
 
   // Null if there is no entry of this kind with this key.
@@ -25,7 +25,7 @@ class Table {
     const auto found = entries_.find(key);
     return found == entries_.end() ? nullptr : std::get_if<Kind>(&found->second);
   }
-  // The entries of one kind, in order of id. Costs the whole table.
+  // The entries of one kind, in id order. Scans the whole table.
   template <class Kind>
   std::vector<const Kind*> all() const {
     std::vector<const Kind*> found;

@@ -1,4 +1,4 @@
-// The table itself, in the order of the numbers on the wire.
+// The method table, ordered by wire number.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/access.hpp"
 
@@ -11,10 +11,10 @@ namespace {
 
 constexpr uint32_t kSmall = 4 * 1024;         // ids and numbers
 constexpr uint32_t kCertificate = 64 * 1024;  // PEM texts, with room for a bundle of roots
-constexpr uint32_t kLarge = 4 * 1024 * 1024;  // whatever a node has
+constexpr uint32_t kLarge = 4 * 1024 * 1024;  // all of a node's data
 // A node's description (32 KiB) and its trust (64 KiB).
 constexpr uint32_t kSessionRequest = 128 * 1024;
-// A piece of a snapshot and what stands around it, the group's members among that.
+// A snapshot chunk plus its metadata, which includes the group's members.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
 
 }  // namespace

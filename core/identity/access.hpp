@@ -1,9 +1,9 @@
-// Who may call what on the port between the nodes: one table.
+// The access control table for calls between nodes.
 //
-// The numbers are those on the wire (Method in daemon/transport/frame.proto, which a static
-// assertion compares). A manager may do all that a worker may, and a worker all that anyone may.
-// What a caller may touch beyond the method (a node reports its own tasks only) is the business of
-// the method's handler, which is told who calls.
+// The numbers are the wire values (Method in daemon/transport/frame.proto; a static assertion
+// compares them). A manager may call everything a worker may, and a worker everything that is open
+// to anyone. Finer checks (a node reports only its own tasks) are up to the method's handler, which
+// receives the caller's identity.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,15 +38,15 @@ enum class Method : uint16_t {
   get_config = 36,
 };
 
-// From least to most: each may do what the one before may.
+// In order of increasing privilege: each level includes the previous one.
 enum class Access : uint8_t { anyone, worker, manager };
 
 struct MethodInfo {
   Method method;
   std::string_view name;  // as in logs: "IssueCertificate"
-  Access needs;           // the least a caller must be
+  Access needs;           // minimum access level
   uint32_t request_max;   // bytes of payload
-  uint32_t response_max;  // bytes of payload, of the response or of each item
+  uint32_t response_max;  // payload bytes, per response or per item
 };
 
 // Null: no such method.
@@ -54,7 +54,7 @@ const MethodInfo* find_method(uint16_t number);
 const MethodInfo& info(Method method);
 const std::vector<MethodInfo>& all_methods();
 
-// What a certificate's role gives; no certificate gives Access::anyone.
+// The access level for a certificate's role; Access::anyone without a certificate.
 Access access_of(std::optional<model::NodeRole> role);
 bool may_call(Access caller, Method method);
 

@@ -1,4 +1,4 @@
-// The arithmetic of a certificate's life.
+// Computes renewal and retry times.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/renewal.hpp"
 
@@ -14,7 +14,7 @@ constexpr int64_t kLatestPercent = 80;
 
 model::WallTime renewal_time(const CertificateLife& life, uint64_t draw) {
   model::WallTime issued = life.not_before + kBackdate;
-  if (issued >= life.not_after) issued = life.not_before;  // of a root that is about to run out
+  if (issued >= life.not_after) issued = life.not_before;  // its root is about to expire
   const int64_t length = std::max<int64_t>((life.not_after - issued).count(), 0);
   const int64_t window = length / 100 * (kLatestPercent - kEarliestPercent);
   const int64_t into = window > 0 ? static_cast<int64_t>(draw % static_cast<uint64_t>(window)) : 0;
@@ -36,7 +36,7 @@ void Renewal::failed(model::WallTime now) {
   for (int i = 0; i < failures_ && pause < kRenewalPauseMax; ++i) pause *= 2;
   pause = std::min<model::Nanoseconds>(pause, kRenewalPauseMax);
   ++failures_;
-  // Between half of it and all of it: who failed together doesn't come back together.
+  // Jitter between 50 and 100 % of the pause, so nodes that failed together don't retry together.
   draw_ = draw_ * 6364136223846793005U + 1442695040888963407U;
   const auto half = static_cast<uint64_t>(pause.count()) / 2;
   due_ = now + model::Nanoseconds(static_cast<int64_t>(half + (draw_ >> 11) % half));

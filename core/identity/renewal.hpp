@@ -1,15 +1,15 @@
-// When a node asks for a new certificate.
+// Decides when a node requests a new certificate.
 //
-// Once in the life of each certificate, at a moment between 50 and 80 % of it, so that the nodes of
-// a cluster that was set up in one go don't all ask at once and a manager may be away for days. The
-// moment is drawn from the certificate itself: a restart doesn't draw anew. The life counts from
-// the hour of issue; that a certificate is dated back for clocks that are behind doesn't age it.
+// A certificate is renewed once, between 50 and 80 % of its lifetime. Nodes that were set up
+// together therefore don't all renew at once, and a manager may be unavailable for days. The time
+// is derived from the certificate itself, so a restart doesn't change it. The lifetime counts from
+// the time of issue and excludes the backdating for slow clocks.
 //
-// At once when something else is wanted of it (another role, another root). After a failure again
-// and again, with pauses that double from two seconds to five minutes: an hour is the shortest
-// life, and a fifth of it holds several tries.
+// Renewal is immediate when the certificate needs a different role or root. Failures are retried
+// with a backoff that doubles from two seconds to five minutes. The shortest lifetime is an hour,
+// and a fifth of that allows several attempts.
 //
-// Pure: now is handed in. Not thread-safe.
+// Pure: the caller supplies the time. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,29 +21,29 @@
 
 namespace skep::identity {
 
-// Certificates are dated back by this much, for clocks that are behind.
+// Certificates are backdated by this much to allow for slow clocks.
 inline constexpr std::chrono::hours kBackdate{1};
 inline constexpr std::chrono::seconds kRenewalPauseMin{2};
 inline constexpr std::chrono::seconds kRenewalPauseMax{300};
 
-// What a certificate says of its time.
+// A certificate's validity period.
 struct CertificateLife {
   model::WallTime not_before;
   model::WallTime not_after;
   bool operator==(const CertificateLife&) const = default;
 };
 
-// The moment of its renewal; `draw` is any number, evenly spread.
+// Returns the time to renew. `draw` is any uniformly distributed number.
 model::WallTime renewal_time(const CertificateLife& life, uint64_t draw);
 
 class Renewal {
  public:
   Renewal(const CertificateLife& life, uint64_t draw);
 
-  // Something else is wanted of the certificate: it is due at `when`, unless it is due before. The
-  // same `why` again changes nothing, so that it may be said as often as it is seen.
+  // Makes renewal due at `when`, unless it is already due earlier. Repeating the same `why` has no
+  // effect, so the caller may report a reason every time it sees it.
   void want(const std::string& why, model::WallTime when);
-  // The try that was due has failed.
+  // Records a failed renewal attempt.
   void failed(model::WallTime now);
 
   model::WallTime due() const { return due_; }

@@ -1,4 +1,4 @@
-// The rows of a rotation: what is in them while it goes on, and after.
+// Reads and updates the rows during and after a root rotation.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/rotation.hpp"
 

@@ -1,24 +1,24 @@
-// Changing the root of the cluster's trust while the cluster works.
+// Rotates the cluster's root certificate without downtime.
 //
-// A cluster has one root. A *rotation* names another that is to take its place, with its key and a
-// certificate of it that the present root signed (the cross-signed one). From that moment:
+// A cluster has one root. A *rotation* names its replacement, with the new key and a cross-signed
+// certificate (the new root signed by the current one). During a rotation:
 //
-//   trusted   both roots, by every node that has heard of it
-//   signing   the new root; each certificate travels with the cross-signed one, so that a node that
-//             hasn't heard yet accepts it too
-//   renewing  every node whose certificate is not of the new root, at once
-//   joining   still by the present root's digest, which the tokens carry
+//   trusted   both roots, by every node that knows of the rotation
+//   signing   the new root; each certificate is sent with the cross-signed one, so nodes that
+//             don't know of the rotation yet accept it too
+//   renewing  immediately, by every node whose certificate is not from the new root
+//   joining   still uses the current root's digest, which the tokens carry
 //
-// It is over when no node is left whose certificate is of another root: the new one is then the
-// root, the old one is trusted no more, and the tokens are new. A node that is down counts: it
-// knows the old root alone, and would be locked out for good. To end the rotation without it,
-// remove it.
+// The rotation finishes when every node has a certificate from the new root. The new root then
+// replaces the old one, which is no longer trusted, and the tokens change. Nodes that are down
+// count too: they know only the old root and would be locked out permanently. Remove such a node to
+// finish the rotation without it.
 //
-// A rotation that is asked for while one goes on replaces its target. The present root stays the
-// one that signs across, so whatever was signed on the way to the abandoned target is accepted
-// until the end; asking for the present root itself calls the rotation off.
+// Requesting a rotation while one is in progress replaces its target. The current root still does
+// the cross-signing, so certificates issued by the abandoned target are accepted until the rotation
+// finishes. Requesting the current root itself cancels the rotation.
 //
-// Pure: keys, certificates and tokens are made by the caller.
+// Pure: the caller creates keys, certificates and tokens.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,30 +29,31 @@
 
 namespace skep::identity {
 
-// What signs certificates now.
+// The root that currently signs certificates.
 struct SigningRoot {
   std::string certificate_pem;
   std::string key_pem;
-  std::string chain_pem;  // goes behind each certificate it signs; empty: none is needed
+  std::string chain_pem;  // appended to each certificate it signs; empty: not needed
 };
 
-// The roots a node is to accept, one PEM text after the other: the present one first.
+// The roots a node should trust, as concatenated PEM with the current root first.
 std::string trusted_roots(const model::Cluster& cluster);
-// The root that every node's certificate is to be of.
+// The root that should have issued every node's certificate.
 const std::string& wanted_root(const model::Cluster& cluster);
 SigningRoot signing_root(const model::Cluster& cluster);
 
-// `cross_signed_by` is the root that signed rotation.cross_signed_pem. Conflict ("update out of
-// sequence"): that is not the present root any more. Asking for the target of the rotation that
-// goes on, with the same key, changes nothing; asking for the present root with its own key ends
-// it.
+// `cross_signed_by` is the root that signed rotation.cross_signed_pem. Returns a conflict ("update
+// out of sequence") if that is no longer the current root. Requesting the ongoing rotation's target
+// with the same key has no effect. Requesting the current root with its own key cancels the
+// rotation.
 Status begin_rotation(model::Cluster& cluster, model::RootRotation rotation,
                       const std::string& cross_signed_by);
 
-// True when the node's certificate is of the root wanted. A node that has said nothing isn't.
+// True if the target root issued the node's certificate. False if the node has not reported an
+// issuer.
 bool has_wanted_issuer(const model::RootRotation& rotation, const model::Node& node);
 
-// The new root takes the old one's place. Requires: a rotation goes on.
+// Replaces the old root with the new one. Requires: a rotation is in progress.
 void finish_rotation(model::Cluster& cluster);
 
 }  // namespace skep::identity

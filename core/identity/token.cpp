@@ -1,7 +1,7 @@
-// Base 36 of byte strings by long division, and the text form of join tokens.
+// Base 36 encoding by long division, and the text form of join tokens.
 //
-// 50 characters hold a little more than 256 bits and 25 a little more than 128, so a text of the
-// right length can still be too large a number: that is refused, which leaves each token one text.
+// 50 characters hold slightly more than 256 bits and 25 slightly more than 128, so text of the
+// right length can still overflow. Such text is rejected, so each token has exactly one encoding.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/token.hpp"
 
@@ -16,7 +16,7 @@ constexpr size_t kDigestLength = 50;
 constexpr size_t kSecretLength = 25;
 constexpr std::string_view kDigits = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-// `bytes` is a big-endian number; it is used up.
+// `bytes` is a big-endian number and is overwritten.
 std::string to_base36(std::span<uint8_t> bytes, size_t length) {
   std::string text(length, '0');
   for (size_t i = length; i > 0; --i) {
@@ -31,7 +31,7 @@ std::string to_base36(std::span<uint8_t> bytes, size_t length) {
   return text;
 }
 
-// False if a character is no digit of base 36 or the number doesn't fit.
+// False if a character is not a base 36 digit or the number doesn't fit.
 bool from_base36(std::string_view text, std::span<uint8_t> bytes) {
   for (uint8_t& byte : bytes) byte = 0;
   for (char c : text) {

@@ -2,11 +2,12 @@
 //
 //   SWMTKN-1-<digest>-<secret>
 //
-// The digest is SHA-256 of the cluster root's certificate (its DER form) in base 36, padded to 50
-// characters: the joiner checks the root it is shown against it before it says anything. The secret
-// is 16 random bytes in base 36, padded to 25: which of the cluster's two secrets it equals decides
-// the role. Digest and secret are handed in; nothing here hashes, draws or reads. Secrets are
-// compared in constant time, on their bytes, so that time says nothing about a near miss.
+// The digest is the SHA-256 of the cluster's root certificate (DER) in base 36, padded to 50
+// characters. A joining node checks the presented root against it before sending anything. The
+// secret is 16 random bytes in base 36, padded to 25. The cluster has two secrets, and the one that
+// matches determines the role. The caller supplies digest and secret; this code does no hashing,
+// random generation or I/O. The secrets' bytes are compared in constant time, so timing doesn't
+// reveal a near miss.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,14 +32,15 @@ struct JoinToken {
   std::string str() const;
 };
 
-// Errors (invalid): a sentence that says what is wrong with the text, never the secret itself.
+// Errors: invalid. The message says what is wrong with the text but never includes the secret.
 Result<JoinToken> parse_join_token(std::string_view text);
 
-// In constant time, over digest and secret.
+// Compares digest and secret in constant time.
 bool same_token(const JoinToken& a, const JoinToken& b);
 
-// The role that `given` opens, or nullopt if it is neither of the cluster's tokens. Malformed text
-// is nullopt too: who holds no valid token is told nothing else. Both are always compared.
+// Returns the role that `given` grants, or nullopt if it matches neither of the cluster's tokens.
+// Malformed text also yields nullopt, so a caller without a valid token learns nothing. Both tokens
+// are always compared.
 std::optional<model::NodeRole> role_of_token(std::string_view given, std::string_view worker_token,
                                              std::string_view manager_token);
 

@@ -1,4 +1,4 @@
-// Dotted decimal text, read strictly: other programs take "010" for an octal number.
+// Parses dotted decimal strictly, because other programs read "010" as octal.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/address.hpp"
 

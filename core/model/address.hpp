@@ -1,6 +1,7 @@
-// IPv4 addresses and subnets as numbers, so that the allocator can count with them.
+// IPv4 addresses and subnets as numbers, so the allocator can do arithmetic on them.
 //
-// Text is made and read at the edges. The address 0.0.0.0 means "none", as the all-zero id does.
+// They are parsed and formatted at the edges. The address 0.0.0.0 means "none", like the all-zero
+// id.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +23,7 @@ struct Ipv4 {
   auto operator<=>(const Ipv4&) const = default;
 };
 
-// An address with the length of its network: a subnet (10.0.1.0/24) or a host in one (10.0.1.5/24).
+// An address with a prefix length: a subnet (10.0.1.0/24) or a host in one (10.0.1.5/24).
 struct Cidr {
   Ipv4 address;
   uint8_t prefix = 0;  // bits, at most 32
@@ -33,7 +34,7 @@ struct Cidr {
   explicit operator bool() const { return static_cast<bool>(address); }
   auto operator<=>(const Cidr&) const = default;
 
-  // The network's addresses, with its own (the first) and the broadcast address (the last).
+  // Includes the network address (the first) and the broadcast address (the last).
   uint64_t size() const { return uint64_t{1} << (32 - prefix); }
   Ipv4 first() const { return {address.bits & ~static_cast<uint32_t>(size() - 1)}; }
   Ipv4 last() const { return {address.bits | static_cast<uint32_t>(size() - 1)}; }

@@ -1,7 +1,7 @@
 // Parsing and matching of constraints, and the small address arithmetic that node.ip needs.
 //
-// Addresses are compared as bits: IPv4 and IPv6 are parsed here rather than by the system's
-// resolver functions, because the core calls nothing of the machine it runs on.
+// Addresses are compared as bits. IPv4 and IPv6 are parsed here rather than by the system's
+// resolver functions, because the core never calls the operating system.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/constraint.hpp"
 
@@ -122,7 +122,7 @@ bool contains(const AddressBlock& block, const AddressBytes& address) {
   return true;
 }
 
-// The address a node is seen under, without a port.
+// Strips the port from a node's observed address.
 std::string_view host_of(std::string_view address) {
   if (!address.empty() && address.front() == '[') {
     return address.substr(1, address.find(']') - 1);

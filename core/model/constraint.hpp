@@ -1,9 +1,9 @@
 // Placement constraints: "node.role==worker", "node.labels.disk!=ssd".
 //
-// A constraint compares one property of a node with a whole text, without regard to case; all
-// constraints of a service must hold. A label that a node doesn't have counts as the empty text, so
-// `!=` matches there. Unlike the original, a key nobody knows is refused when the spec is set, not
-// silently never matched. node.ip takes an address or a CIDR block.
+// A constraint compares one node property with a whole string, ignoring case. All of a service's
+// constraints must hold. A missing label counts as the empty string, so `!=` matches it. Unlike in
+// Docker, an unknown key is rejected when the spec is set instead of silently never matching.
+// node.ip takes an address or a CIDR block.
 //
 // The rules: docs/semantics.md#constraints
 // SPDX-License-Identifier: Apache-2.0
@@ -19,17 +19,17 @@
 namespace skep::model {
 
 struct Constraint {
-  std::string key;    // "node.role", "node.labels.disk"; the label's own part keeps its case
+  std::string key;    // "node.role", "node.labels.disk"; the label name keeps its case
   bool equal = true;  // false: "!="
   std::string value;
   bool operator==(const Constraint&) const = default;
 };
 
-// `invalid` with a sentence that quotes the text: unknown key, no operator, empty value, a node.ip
-// that is no address.
+// Returns `invalid`, quoting the text, for an unknown key, a missing operator, an empty value, or a
+// node.ip that is not an address.
 Result<Constraint> parse_constraint(std::string_view text);
 
-// The first error names its place: "constraint 'x'...".
+// Returns the first error, which names the constraint: "constraint 'x'...".
 Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>& texts);
 
 bool matches(const Constraint& constraint, const Node& node);

@@ -1,4 +1,4 @@
-// One number and unit after the other.
+// A duration is a sequence of number and unit pairs.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/duration.hpp"
 
@@ -18,7 +18,7 @@ struct Unit {
   std::string_view name;
   int64_t nanoseconds;
 };
-// "µ" is written with one of two characters.
+// "µ" has two code points.
 constexpr std::array<Unit, 8> kUnits = {{{"ns", 1},
                                          {"us", 1'000},
                                          {"\u00b5s", 1'000},
@@ -32,7 +32,7 @@ bool belongs_to_number(char c) {
   return (c >= '0' && c <= '9') || c == '.';
 }
 
-// With its fraction, but without the zeros at the end of it.
+// Includes the fraction, without trailing zeros.
 std::string in_units_of(int64_t unit, const char* name, int64_t nanoseconds) {
   std::array<char, 64> buffer;
   std::snprintf(buffer.data(), buffer.size(), "%lld.%09lld",

@@ -1,7 +1,7 @@
 // Durations as people write them and as Docker prints them: "1m30s", "500ms", "2160h0m0s".
 //
-// The units are those of Go, since that is what Docker's users type: ns, us (µs), ms, s, m, h, each
-// with a number that may have a fraction.
+// The units are Go's, since Docker users type those: ns, us (µs), ms, s, m, h. Each follows a
+// number that may have a fraction.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,9 +13,10 @@
 
 namespace skep::model {
 
-// `invalid` for anything else, and for what 64 bits of nanoseconds (292 years) can't hold.
+// Returns `invalid` for malformed text and for values that overflow 64 bits of nanoseconds (292
+// years).
 Result<Nanoseconds> parse_duration(std::string_view text);
-// Go's spelling: the largest unit first, no zero in front, "0s" for none.
+// Go's format: largest unit first, no leading zero units, "0s" for zero.
 std::string format_duration(Nanoseconds length);
 
 }  // namespace skep::model

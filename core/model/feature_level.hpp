@@ -1,14 +1,14 @@
-// How much of the cluster's rows a program can read, as one number that only grows.
+// Feature levels: an ever-increasing number that says which row formats a binary can read.
 //
-// Managers are upgraded one by one, so old and new programs apply the same log for a while. An old
-// one can't go on at a kind of row that it doesn't know. Worse, it drops an unknown FIELD of a
-// known row without a word, decides without it, and writes the row back without it once it leads.
-// So everything new in the rows (a noun, a field, an enumerator) belongs to a level here, and is
-// written only if planner::needs_level() allows it. The level of the cluster rises by itself when
-// its last manager runs a program that reads it (core/planner/feature_level.hpp).
+// Managers are upgraded one by one, so old and new binaries apply the same log for a while. An old
+// binary can't proceed past an unknown kind of row. Worse, it silently drops an unknown FIELD of a
+// known row, decides without it, and writes the row back without it once it leads. So every
+// addition to the rows (an object type, a field, an enumerator) belongs to a level here, and is
+// written only if planner::needs_level() allows it. The cluster's level rises automatically once
+// every manager runs a binary that supports it (core/planner/feature_level.hpp).
 //
-// A field needs no level if losing it does no harm, as NodeDescription::feature_level, which each
-// session tells again. docs/decisions/0015-feature-levels.md has the reasons.
+// A field needs no level if losing it is harmless. An example is NodeDescription::feature_level,
+// which every session reports again. See docs/decisions/0015-feature-levels.md for the reasons.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace skep::model {
 
-// The numbers are kept in rows: append only.
+// The numbers are persisted in rows: append only.
 enum class FeatureLevel : uint32_t {
   base = 0,             // everything released before there were levels
   rolling_updates = 1,  // template changes of services, and the update's status in a service's row
@@ -25,7 +25,7 @@ enum class FeatureLevel : uint32_t {
   privileges = 3,       // seccomp, AppArmor and no-new-privileges in a container's spec
 };
 
-// What this program reads, and what a new cluster begins with.
+// The highest level that this binary supports, and a new cluster's initial level.
 inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::privileges;
 
 struct FeatureLevelInfo {

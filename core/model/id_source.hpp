@@ -1,4 +1,4 @@
-// Where fresh ids come from: handed in, so that the simulator can replay them.
+// The source of new ids. It is injected so that the simulator can replay them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -37,7 +37,7 @@ std::optional<IdBits> parse_id_text(std::string_view text) {
     value = value * 36 + static_cast<uint128>(digit);
   }
   const IdBits bits{static_cast<uint64_t>(value >> 64), static_cast<uint64_t>(value)};
-  // 36^25 is a little more than 2^128: a text beyond that would wrap to another id.
+  // 36^25 is slightly more than 2^128, so a larger value would wrap to another id.
   if (id_text(bits) != text) return std::nullopt;
   return bits;
 }

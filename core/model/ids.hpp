@@ -1,10 +1,10 @@
-// Identities that can't be mixed up.
+// Strongly typed ids.
 //
-// An object of the cluster is named by 128 random bits, written as 25 characters of base 36 (the
-// form Docker's clients expect). In memory it is two words, so a task row holds its five ids
-// without a heap allocation; text is made at the edges. The tag makes a NodeId and a TaskId
-// different types. The all-zero id is "none". Ids are made on the leader from a generator handed
-// in: nothing here draws.
+// A cluster object is identified by 128 random bits, written as 25 base 36 characters (the form
+// Docker's clients expect). In memory an id is two words, so a task row holds its five ids without
+// a heap allocation; ids become text only at the edges. The tag makes NodeId and TaskId different
+// types. The all-zero id is "none". The leader creates ids with an injected generator; nothing here
+// uses randomness.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace skep::model {
 
-// 128 bits as base 36. Order of the values is the order of the texts.
+// 128 bits, written in base 36. Values sort in the same order as their text forms.
 struct IdBits {
   uint64_t high = 0;
   uint64_t low = 0;
@@ -54,7 +54,7 @@ using ServiceId = Id<struct ServiceTag>;
 using TaskId = Id<struct TaskTag>;
 using NetworkId = Id<struct NetworkTag>;
 using ConfigId = Id<struct ConfigTag>;
-// Of something a client asked for, made by the client: what tells a repetition from a new wish.
+// Identifies a client request. The client generates it, so a retry can be told from a new request.
 using RequestId = Id<struct RequestTag>;
 
 }  // namespace skep::model

@@ -1,4 +1,4 @@
-// Each mount by itself, then the targets against each other.
+// Validates each mount, then checks the targets against each other.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/mounts.hpp"
 

@@ -1,8 +1,8 @@
-// What a task has mounted, judged from the spec alone; and the names of volumes and their drivers.
+// Validates a task's mounts from the spec alone, and handles volume and driver names.
 //
-// The sentences are Docker's. Some of them Docker says only when a node makes the container; what
-// can be known from the spec is refused here, before anything is stored. Whether a bind's source
-// exists is a node's to find out. Pure; any thread.
+// The error messages match Docker's. Docker reports some of them only when a node creates the
+// container; we reject everything that the spec reveals before storing it. Only the node can check
+// whether a bind source exists. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,14 +16,14 @@
 namespace skep::model {
 
 inline constexpr size_t kMountsMax = 256;
-inline constexpr size_t kVolumeNameLengthMax = 128;  // the contract's limit of an object's id
+inline constexpr size_t kVolumeNameLengthMax = 128;  // the contract's limit for object ids
 
-// The volume driver that every node has, as Docker calls it, and the plugin that is it.
+// Docker's name for the volume driver that every node has, and the plugin that implements it.
 inline constexpr std::string_view kLocalVolumeDriver = "local";
 inline constexpr std::string_view kLocalVolumePlugin = "volume-local";
 
-// Docker's name of the volume driver that a user named: "" and "volume-local" are "local", too;
-// any other name stays as it is.
+// Converts a user-supplied volume driver name to Docker's: "" and "volume-local" become "local".
+// Other names are unchanged.
 std::string volume_driver_name(std::string_view name);
 
 // Two to 128 letters, digits, '_', '.' and '-', the first a letter or digit.
@@ -31,11 +31,10 @@ Status validate_volume_name(std::string_view name);
 
 Status validate_mounts(const std::vector<Mount>& mounts);
 
-// "/a//b/", "/a/./b" and "/a/c/../b" are one place: "/a/b". Requires: an absolute path.
+// Normalises "/a//b/", "/a/./b" and "/a/c/../b" to "/a/b". Requires: an absolute path.
 std::string clean_path(std::string_view path);
 
-// The names of the drivers, other than local, that a node must have for these mounts; sorted, each
-// once.
+// The drivers other than local that a node needs for these mounts, sorted and unique.
 std::vector<std::string> foreign_volume_drivers(const std::vector<Mount>& mounts);
 
 // "bind", "volume", "tmpfs".

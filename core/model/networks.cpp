@@ -1,4 +1,4 @@
-// Subnets first, then what a service says of networks and ports.
+// Subnet rules first, then the rules for a service's networks and ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/networks.hpp"
 
@@ -13,12 +13,12 @@
 namespace skep::model {
 namespace {
 
-// "This network", loopback, and multicast with all above it.
+// "This network", loopback, and everything from multicast upwards.
 constexpr std::array<Cidr, 3> kSpecialRanges = {{{{0}, 8}, {{0x7f000000}, 8}, {{0xe0000000}, 3}}};
 constexpr uint32_t kPoolPrefixMax = 29;   // Docker's limit
 constexpr uint8_t kSubnetPrefixMax = 30;  // a gateway and one task
 constexpr uint32_t kMtuMin = 576;         // what every IPv4 host must accept
-constexpr uint32_t kMtuMax = 65485;       // the largest packet without VXLAN's 50 bytes
+constexpr uint32_t kMtuMax = 65485;       // the largest packet minus VXLAN's 50 bytes
 constexpr size_t kDomainLengthMax = 253;
 
 Status validate_range(const std::string& field, Cidr range) {

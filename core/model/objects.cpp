@@ -1,4 +1,4 @@
-// Names of the states, and the one place that spells a task's name.
+// State names, and the only place that formats a task's name.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/objects.hpp"
 

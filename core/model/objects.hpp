@@ -1,15 +1,15 @@
-// The nouns of the cluster, as plain values.
+// The cluster's object types, as plain values.
 //
-// A *spec* is what a user asked for; a *status* is what was observed; *desired* is what the
-// managers want of a task now. Every object carries Meta, whose version is the raft index that last
-// touched it: updates must quote it (optimistic concurrency, as Docker's API does).
+// A *spec* is what a user requested, a *status* is what was observed, and *desired* is the state
+// that the managers want a task in. Every object has a Meta, whose version is the raft index of its
+// last change. Updates must supply that version (optimistic concurrency, as in Docker's API).
 //
-// Rows are immutable once they are in the store and shared by pointer; a change is a new row. A
-// service's specs are rows of their own, keyed (service, spec_version), because thousands of tasks
-// point to one. Defaults are Docker's. They are filled in when a spec is made, so a stored spec is
+// Rows in the store are immutable and shared by pointer; a change creates a new row. A service's
+// specs are separate rows, keyed by (service, spec_version), because thousands of tasks point to
+// one. Defaults are Docker's. They are filled in when a spec is created, so a stored spec is
 // complete.
 //
-// Not here yet, with their places kept: secrets, references to configs, job modes.
+// Not implemented yet, but planned for: secrets, config references, job modes.
 //
 // The rules: docs/semantics.md#task-states
 // SPDX-License-Identifier: Apache-2.0
@@ -34,15 +34,16 @@ using Labels = std::map<std::string, std::string>;
 
 struct Meta {
   uint64_t version = 0;  // raft index of the last change
-  // The version that brought the present spec; what came later was a status. 0: `version` did.
+  // The version that set the current spec; later versions changed only status. 0: same as
+  // `version`.
   uint64_t same_spec_since = 0;
   WallTime created_at;
   WallTime updated_at;
   bool operator==(const Meta&) const = default;
 
   uint64_t spec_since() const { return same_spec_since != 0 ? same_spec_since : version; }
-  // Whether a client that read the row at version `read` has seen its present spec. A row of
-  // version 0 isn't committed yet, so nobody has seen it.
+  // Whether a client that read the row at version `read` has seen its current spec. Version 0 is
+  // not committed yet, so no client has seen it.
   bool has_spec_of(uint64_t read) const {
     return version != 0 && spec_since() <= read && read <= version;
   }
@@ -50,7 +51,7 @@ struct Meta {
 
 enum class PortProtocol : uint8_t { tcp, udp };
 
-// A port of the nodes. TCP and UDP ports of one number are different ports.
+// A port on the nodes. TCP and UDP ports with the same number are distinct.
 struct Port {
   uint16_t number = 0;
   PortProtocol protocol = PortProtocol::tcp;
@@ -80,31 +81,31 @@ struct ClusterSpec {
   uint64_t snapshot_interval = 10'000;  // entries
   uint64_t log_entries_for_slow_followers = 500;
   std::string default_log_driver;
-  uint64_t force_rotate = 0;        // another number than before asks for a new root of trust
-  bool auto_lock_managers = false;  // a manager that starts waits for the unlock key
+  uint64_t force_rotate = 0;        // changing it requests a new root of trust
+  bool auto_lock_managers = false;  // managers wait for the unlock key at startup
   bool operator==(const ClusterSpec&) const = default;
 };
 
-// Who signed a certificate, as Docker's TLSInfo tells it: raw DER of the issuer's name and of its
-// key. A root and what was cross-signed for it are the same issuer.
+// A certificate's issuer, as in Docker's TLSInfo: the raw DER of its name and key. A root and its
+// cross-signed certificate are the same issuer.
 struct Issuer {
   std::string subject_der;
   std::string public_key_der;  // SubjectPublicKeyInfo
   bool operator==(const Issuer&) const = default;
 };
 
-// The root that is to take the present one's place (core/identity/rotation.hpp).
+// The root that will replace the current one (core/identity/rotation.hpp).
 struct RootRotation {
   std::string certificate_pem;
-  std::string key_pem;           // as secret as the present root's
-  std::string cross_signed_pem;  // its name and key, signed by the present root
-  Issuer issuer;                 // what its certificates say of who signed them
+  std::string key_pem;           // as secret as the current root's
+  std::string cross_signed_pem;  // its name and key, signed by the current root
+  Issuer issuer;                 // the issuer named in certificates it signs
   std::string worker_token;      // the join tokens once it is done: they carry its digest
   std::string manager_token;
   bool operator==(const RootRotation&) const = default;
 };
 
-// A node that was removed: its certificate is refused until it would have run out anyway.
+// A removed node. Its certificate is rejected until it would have expired anyway.
 struct BlockedNode {
   NodeId node;
   WallTime until;
@@ -121,17 +122,18 @@ struct Cluster {
   std::string manager_token;
   std::vector<std::string> address_pools = {"10.0.0.0/8"};
   uint32_t subnet_size = 24;
-  uint64_t last_raft_id = 0;  // given to a manager; ids only grow, so none is ever used again
-  uint32_t data_path_port = 4789;  // UDP, of overlays; published ports are tunnelled on the next one
-  // What the allocator gave last. It goes on from there, so that numbers are reused late. 0: none.
+  uint64_t last_raft_id = 0;       // last one assigned to a manager; ids are never reused
+  uint32_t data_path_port = 4789;  // UDP, for overlays; published ports are tunnelled on port + 1
+  // The last allocated values. Allocation continues from here, which delays reuse. 0: none.
   Ipv4 last_subnet;
   uint32_t last_vxlan_id = 0;
   uint16_t last_published_port = 0;
   std::vector<BlockedNode> blocked_nodes;
   std::optional<RootRotation> root_rotation;
-  // What the managers seal their disks with: secret. Empty exactly when they are not to be locked.
+  // The secret key with which managers encrypt their disks. Empty if and only if autolock is off.
   std::string unlock_key;
-  // What all managers can read: nothing beyond it is written. planner::found_cluster() sets it.
+  // The level that all managers can read; nothing newer is written. Set by
+  // planner::found_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
   bool operator==(const Cluster&) const = default;
 };
@@ -151,7 +153,7 @@ struct NodeSpec {
 };
 
 struct Resources {
-  int64_t nano_cpus = 0;  // 1e9 is one CPU; 0 is "none asked" or "no limit"
+  int64_t nano_cpus = 0;  // 1e9 is one CPU; 0: no reservation or no limit
   int64_t memory_bytes = 0;
   int64_t pids = 0;  // limits only
   bool operator==(const Resources&) const = default;
@@ -169,20 +171,20 @@ struct EnginePlugin {
   bool operator==(const EnginePlugin&) const = default;
 };
 
-// What a node says of itself.
+// What a node reports about itself.
 struct NodeDescription {
   std::string hostname;
   Platform platform;
   Resources resources;
   std::string engine_version;
   Labels engine_labels;
-  std::vector<EnginePlugin> plugins;  // those that are fit for use
-  std::string trouble;                // what somebody should know of; empty: nothing
-  // It can't start anything at the moment, and `trouble` says why. What runs goes on.
+  std::vector<EnginePlugin> plugins;  // usable plugins only
+  std::string trouble;                // a problem that needs attention; empty: none
+  // The node can't start tasks at the moment, and `trouble` says why. Running tasks continue.
   bool takes_no_tasks = false;
-  FeatureLevel feature_level = FeatureLevel::base;  // what its skepd can read of the rows
-  std::vector<Cidr> routes;  // of the machine, sorted, without the default: new subnets avoid them
-  std::vector<Port> ports_in_use;  // published ports that a process of the machine keeps, sorted
+  FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
+  std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
+  std::vector<Port> ports_in_use;  // published ports held by a process on the machine, sorted
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -190,7 +192,7 @@ struct NodeStatus {
   NodeState state = NodeState::unknown;
   std::string message;
   std::string address;  // as the managers see it
-  // Its daemon was stopped in good order and is expected back by then. Zero: no.
+  // The daemon shut down cleanly and is expected back by this time. Zero: not set.
   WallTime away_until;
   bool operator==(const NodeStatus&) const = default;
 };
@@ -204,9 +206,9 @@ struct ManagerStatus {
   bool operator==(const ManagerStatus&) const = default;
 };
 
-// What a node says of its trust. Empty texts: it has not said anything yet.
+// The trust state that a node reports. The strings are empty until its first report.
 struct NodeTrust {
-  std::string roots_pem;  // the roots it accepts certificates of, one PEM text after the other
+  std::string roots_pem;  // the roots it trusts, as concatenated PEM
   Issuer issuer;          // of its own certificate
   bool operator==(const NodeTrust&) const = default;
 };
@@ -217,8 +219,8 @@ struct Node {
   NodeSpec spec;
   NodeDescription description;
   NodeStatus status;
-  // What its certificate is to say: a node whose certificate says something else renews it. Follows
-  // spec.role, which is what an administrator wants, once the group of managers has changed.
+  // The role that the node's certificate should carry; the node renews a certificate that differs.
+  // It follows spec.role, the administrator's setting, once the manager group has changed.
   NodeRole role = NodeRole::worker;
   std::optional<ManagerStatus> manager;
   WallTime certificate_expires_at;
@@ -244,7 +246,7 @@ struct DnsConfig {
 
 enum class MountType : uint8_t { bind, volume, tmpfs };
 
-// What a volume is to be made with where it isn't there yet.
+// How to create the volume if it doesn't exist yet.
 struct VolumeDriverConfig {
   std::string name;  // "local", a driver's id or its configured name; empty: local
   std::map<std::string, std::string> options;
@@ -269,14 +271,14 @@ struct TmpfsOptions {
   bool operator==(const TmpfsOptions&) const = default;
 };
 
-// A folder of the node, a volume, or memory, seen at `target` in the container.
+// A host directory, a volume or a tmpfs, mounted at `target` in the container.
 struct Mount {
   MountType type = MountType::volume;
-  std::string source;  // bind: a path; volume: its name, empty: one of the task's own; tmpfs: empty
+  std::string source;  // bind: a path; volume: its name, or empty if anonymous; tmpfs: empty
   std::string target;  // absolute
   bool read_only = false;
   std::string consistency;          // kept for round trips; means nothing on Linux
-  std::optional<BindOptions> bind;  // of a bind alone, and so on
+  std::optional<BindOptions> bind;  // each only for its own type
   std::optional<VolumeOptions> volume;
   std::optional<TmpfsOptions> tmpfs;
   bool operator==(const Mount&) const = default;
@@ -330,7 +332,7 @@ struct RestartPolicy {
   RestartCondition condition = RestartCondition::any;
   std::optional<Nanoseconds> delay;  // absent: 5 s
   uint64_t max_attempts = 0;         // 0: unlimited
-  Nanoseconds window{0};             // 0: the whole life
+  Nanoseconds window{0};             // 0: unbounded
   bool operator==(const RestartPolicy&) const = default;
 };
 
@@ -350,12 +352,12 @@ struct LogDriver {
 
 // A network that a service's tasks join.
 struct NetworkAttachment {
-  std::string target;  // the network's id; in a request also its name or a prefix of its id
-  std::vector<std::string> aliases;  // further names of the service on this network
+  std::string target;  // the network's id; a request may also use its name or an id prefix
+  std::vector<std::string> aliases;  // extra names for the service on this network
   bool operator==(const NetworkAttachment&) const = default;
 };
 
-// What a task is to run. Docker calls it the task template.
+// Describes what a task runs. Docker calls it the task template.
 struct TaskSpec {
   ContainerSpec container;
   std::optional<Resources> limits;
@@ -404,12 +406,12 @@ struct ServiceSpec {
   std::string name;
   Labels labels;
   TaskSpec task;
-  uint64_t replicas = 1;  // replicated is the one mode so far
+  uint64_t replicas = 1;  // the only mode yet is replicated
   std::optional<UpdateConfig> update;
   std::optional<UpdateConfig> rollback;
   std::optional<EndpointSpec> endpoint;
-  // Members of the client's JSON that it set to an empty value, or left out ("null"), by JSON
-  // pointer: {"/UpdateConfig/Delay", "0"}. The API shows them so again; nothing else reads them.
+  // Fields that the client's JSON set to an empty value or omitted ("null"), keyed by JSON pointer:
+  // {"/UpdateConfig/Delay", "0"}. The API echoes them back in that form; nothing else reads them.
   std::map<std::string, std::string> as_given;
   bool operator==(const ServiceSpec&) const = default;
 };
@@ -424,18 +426,18 @@ enum class UpdateState : uint8_t {
   rollback_completed,
 };
 
-// How far the last rolling update or rollback of a service has come.
+// Progress of a service's last rolling update or rollback.
 struct UpdateStatus {
   UpdateState state = UpdateState::updating;
   WallTime started_at;
   WallTime completed_at;  // zero until it is completed
   std::string message;
-  // Failures are compared with this number: the slots that had to change when it began, or all when
-  // it goes on with what an earlier one left. 0: not counted yet.
+  // The denominator of the failure ratio: the slots that had to change when the update began, or
+  // all slots if it continues an earlier update's work. 0: not counted yet.
   uint64_t slots = 0;
   uint64_t failures = 0;  // tasks made by this update that failed
-  // This spec is one to go back to: it ran for as long as an update watches, with no old task left
-  // beside it, or a rollback leads to it and it had run before.
+  // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
+  // left, or a rollback restored it and it had run before.
   bool reached = false;
   bool operator==(const UpdateStatus&) const = default;
 };
@@ -443,13 +445,13 @@ struct UpdateStatus {
 struct Service {
   ServiceId id;
   Meta meta;
-  std::string name;                    // spec's, kept here so that name lookups need no spec row
-  uint64_t spec_version = 1;           // grows by one with each change of the spec
+  std::string name;                    // copied from the spec, so name lookups need no spec row
+  uint64_t spec_version = 1;           // incremented on each spec change
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
-  // Absent when the last change of the spec replaced no task and found no update to go on with.
+  // Absent if the last spec change replaced no task and there was no update to continue.
   std::optional<UpdateStatus> update_status;
-  // What the allocator made of the spec: its ports, each with a number, and a virtual IP on each of
-  // its networks unless the mode is dnsrr.
+  // Allocated for the spec: a number for each port, and a virtual IP on each network unless the
+  // mode is dnsrr.
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
   bool operator==(const Service&) const = default;
@@ -496,14 +498,15 @@ struct ContainerStatus {
 struct TaskStatus {
   TaskState state = TaskState::fresh;
   WallTime timestamp;   // the reporter's
-  WallTime applied_at;  // the leader's, of the last change of state; preferred for ordering
+  WallTime applied_at;  // leader's time of the last state change; preferred for ordering
   std::string message;
   std::string error;
   std::optional<ContainerStatus> container;
-  // Its address on its node's own bridge, where published ports lead. None: they can't reach it.
+  // The task's address on its node's local bridge, the target of published ports. None: they can't
+  // reach the task.
   Ipv4 local_address;
-  // Its node has, or may have, interfaces with Task::addresses. An ended task keeps its addresses
-  // until the node takes this back.
+  // The node has, or may have, interfaces with Task::addresses. A terminated task keeps its
+  // addresses until the node clears this flag.
   bool holds_addresses = false;
   bool operator==(const TaskStatus&) const = default;
 };
@@ -520,15 +523,16 @@ struct Task {
   TaskStatus status;
   // While desired is READY: becomes RUNNING at this time (restart delay). Zero: not waiting.
   WallTime start_at;
-  // ... and not before this task has ended, or should have long ago (its grace, at least a minute).
-  // None: nothing to wait for. A task that is still wanted itself is waited for without a limit.
+  // ... and not before this task has terminated or is long overdue (its grace period, at least a
+  // minute). None: nothing to wait for. There is no time limit while that task is still wanted.
   TaskId start_after;
-  // Made by a rolling update, not by scaling or a restart: its failure counts as the update's.
+  // Created by a rolling update, not by scaling or a restart, so its failure counts against the
+  // update.
   bool by_update = false;
-  // A rolling update stops this task as soon as its successor is prepared, or has stopped it for
-  // that. It keeps its reservation until it has ended, but doesn't make its node look fuller.
+  // A rolling update will stop this task once its successor is prepared, or has already done so.
+  // The task keeps its reservation until it terminates, but doesn't count towards its node's load.
   bool outgoing = false;
-  // One for each network of its spec, in that order, from before it is placed until they are freed.
+  // One per network, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;
 
@@ -542,21 +546,21 @@ std::string task_name(const Task& task);
 
 // --- network
 
-// What a user asked of a network. It never changes.
+// The user's settings for a network. Immutable.
 struct NetworkSpec {
   std::string name;
   std::string driver = "overlay";
   Labels labels;
   std::map<std::string, std::string> options;  // for the driver
   bool attachable = false;
-  Cidr subnet;    // none: the next free one of the cluster's pools
+  Cidr subnet;    // none: the next free one in the cluster's pools
   Cidr ip_range;  // the part of the subnet that addresses come from; none: all of it
   Ipv4 gateway;   // none: the subnet's first host
   bool operator==(const NetworkSpec&) const = default;
 };
 
-// A cluster-wide network. `ingress` exists from the cluster's start and stands for the published
-// ports; no task has an interface or an address in it.
+// A cluster-wide network. `ingress` is created with the cluster and represents the published ports;
+// no task has an interface or an address in it.
 struct Network {
   NetworkId id;
   Meta meta;
@@ -566,7 +570,7 @@ struct Network {
   Cidr subnet;
   Ipv4 gateway;
   uint32_t vxlan_id = 0;  // 0 for ingress
-  Ipv4 last_address;      // given last; the allocator goes on from there
+  Ipv4 last_address;      // last used; allocation continues from here
   bool operator==(const Network&) const = default;
 };
 
@@ -577,7 +581,7 @@ struct ConfigSpec {
   std::string name;
   Labels labels;
   std::string data;        // 1 byte to kConfigDataBytesMax
-  std::string templating;  // "" or "golang": the driver that fills the data in for a task
+  std::string templating;  // "" or "golang": the driver that expands the data for a task
   bool operator==(const ConfigSpec&) const = default;
 };
 

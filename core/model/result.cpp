@@ -1,4 +1,4 @@
-// The table behind ErrorKind, and the end of the process when an invariant is broken.
+// The ErrorKind table and the assertion failure handler.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/result.hpp"
 

@@ -1,14 +1,14 @@
-// How every module says that something did not work: a value, never an exception.
+// Error handling for all modules: failures are values, never exceptions.
 //
-// A Result<T> holds either a T or an Error: a kind, which fixes what the caller does next, and one
-// sentence for the person who will read it. Context is added on the way up with `within`, so that
-// the person sees "service web: constraint 'node.rol==worker': unknown key", outermost part first.
+// A Result<T> holds either a T or an Error. An Error has a kind, which determines what the caller
+// does next, and a one-sentence message for the user. Callers add context with `within`, outermost
+// part first: "service web: constraint 'node.rol==worker': unknown key".
 //
-// The kind, not the text, decides the HTTP status, the exit code of the CLI and the code that
-// crosses the plugin ABI. All three stand in one table (result.cpp), so they cannot drift apart.
+// The kind, not the text, determines the HTTP status, the CLI's exit code and the plugin ABI code.
+// All three are in one table (result.cpp), so they cannot drift apart.
 //
-// A broken invariant is not an error: it is SKEP_ASSERT, which is on in every build and ends the
-// process. It must never depend on what a peer, a user, a plugin or a disk can send.
+// A broken invariant is not an Error. Use SKEP_ASSERT, which is enabled in every build and aborts
+// the process. An assertion must never depend on input from a peer, a user, a plugin or a disk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,18 +26,18 @@ enum class ErrorKind : uint8_t {
   unauthenticated,  // The caller did not prove who it is.
   denied,           // The caller is known and may not do this.
   not_found,        // The named object does not exist.
-  conflict,         // The object's present state forbids it: exists, in use, out of sequence.
+  conflict,         // The object's current state forbids it: exists, in use, out of sequence.
   busy,             // In use at this moment; trying again later may work.
   precondition,     // Something else has to happen first (e.g. not a swarm manager).
-  too_large,        // Over a size limit that the sentence names.
+  too_large,        // Over a size limit named in the message.
   exhausted,        // A bounded resource (addresses, slots, disk) is used up.
-  unimplemented,    // Known to Docker, not built here yet; the sentence names the field.
+  unimplemented,    // A Docker feature not implemented yet; the message names the field.
   unavailable,      // Not now; trying again later may work.
   unknown_outcome,  // The write may or may not have happened (leadership was lost meanwhile).
-  deadline,         // Took longer than it was allowed to; the object must be read again.
+  deadline,         // Timed out; the object must be read again.
   cancelled,        // The caller went away.
-  internal,         // A library or the machine failed us; the sentence says which.
-  plugin_lost,      // The driver died while it held the call.
+  internal,         // A library or the machine failed; the message says which.
+  plugin_lost,      // The driver died during the call.
 };
 
 struct ErrorKindInfo {
@@ -47,21 +47,20 @@ struct ErrorKindInfo {
   int32_t abi_code;  // SKEP_E_* of sdk/include/skep/abi.h
 };
 
-// The one table of what each kind means at the edges.
+// Looks up a kind's external representations.
 const ErrorKindInfo& info(ErrorKind kind);
 
 // The kind for a code that a plugin returned; an unknown code is `internal`.
 ErrorKind error_kind_from_abi(int32_t abi_code);
 
-// The kind for an HTTP status that a daemon answered (used by the CLI); unknown ones are
-// `internal`.
+// The kind for an HTTP status from the daemon (used by the CLI); an unknown status is `internal`.
 ErrorKind error_kind_from_http(int http_status);
 
 struct [[nodiscard]] Error {
   ErrorKind kind = ErrorKind::internal;
-  std::string message;  // one sentence for a person: no trailing full stop, no newline
+  std::string message;  // one sentence for users: no trailing full stop, no newline
 
-  // The same error told from one level further out: "where: message".
+  // Returns the same error with context prepended: "where: message".
   Error within(std::string_view where) const&;
 
   bool operator==(const Error&) const = default;
@@ -100,7 +99,7 @@ inline tl::unexpected<Error> fail(Error error) {
   decl = std::move(*tmp)
 #define SKEP_TRY_ASSIGN(decl, expr) SKEP_TRY_ASSIGN_(SKEP_CONCAT(skep_try_, __LINE__), decl, expr)
 
-// In coroutines `return` is not allowed, so the same pair with co_return.
+// The same two macros for coroutines, which need co_return.
 #define SKEP_CO_TRY(expr)                                                 \
   do {                                                                    \
     auto&& skep_try_ = (expr);                                            \

@@ -1,5 +1,5 @@
-// The names of Linux's signals, as people give them for stopping a container: "SIGTERM", "term",
-// "15", "SIGRTMIN+3".
+// Linux signal names as users write them for a container's stop signal: "SIGTERM", "term", "15",
+// "SIGRTMIN+3".
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Sizes as people write them: "512m", "1.5GiB", "4096".
+// Parses human-readable sizes: "512m", "1.5GiB", "4096".
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,7 +9,7 @@
 
 namespace skep::model {
 
-// In bytes; units are powers of 1024, whatever their spelling. `invalid` for anything else.
+// Returns bytes, or `invalid` for malformed text. Units are powers of 1024 however they are spelt.
 Result<int64_t> parse_size(std::string_view text);
 
 }  // namespace skep::model

@@ -1,7 +1,6 @@
-// Time as the core knows it: values handed in, never read.
+// Time types for the core, which is passed the time and never reads a clock.
 //
-// WallTime is what objects keep and people see (unix nanoseconds; zero is "not set"). Tick is the
-// count that raft and leases run on; how long a tick is belongs to the daemon.
+// WallTime is stored in objects and shown to users (unix nanoseconds; zero is "not set").
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

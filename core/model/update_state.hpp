@@ -1,4 +1,4 @@
-// What Docker calls the states of an update, in its answers and its events.
+// Docker's names for update states, as used in responses and events.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

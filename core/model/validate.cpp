@@ -1,5 +1,5 @@
-// The rules themselves, in the order of the API's fields, so that the first refusal is the first
-// field a reader of the spec would come to.
+// The rules follow the order of the API's fields, so the error refers to the first invalid field in
+// the spec.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 
@@ -19,15 +19,15 @@ namespace skep::model {
 namespace {
 
 constexpr std::string_view kReservedPrefix = "skep.";
-// Settings that skep keeps in a service's labels. Others in the reserved range are refused: a label
-// that would be stored and do nothing is worse than a refusal.
+// Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
+// rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
 }
 
-// A longer one, added to a point in time, would leave what 64 bits of nanoseconds can hold.
+// Adding a longer duration to a timestamp could overflow 64 bits of nanoseconds.
 constexpr Nanoseconds kLongestDuration = std::chrono::hours(10 * 365 * 24);
 
 Status validate_duration(std::string_view field, Nanoseconds length) {
@@ -283,7 +283,7 @@ Status validate_name(std::string_view field, std::string_view name) {
 }
 
 Status validate_image_reference(std::string_view field, std::string_view reference) {
-  constexpr size_t kReferenceLengthMax = 1024;  // 255 of name, 128 of tag, a digest, and room
+  constexpr size_t kReferenceLengthMax = 1024;  // name 255, tag 128, a digest, and a margin
   if (reference.empty()) return refuse(field, "an image is needed");
   if (reference.size() > kReferenceLengthMax || !is_reference(reference)) {
     return refuse(field,

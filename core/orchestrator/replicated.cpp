@@ -1,4 +1,4 @@
-// Slots in, tasks out. Works on the tasks of one service.
+// Reconciles the slots and tasks of one service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/replicated.hpp"
 
@@ -14,7 +14,7 @@ using model::Task;
 using model::TaskState;
 using Slot = std::vector<store::Row<Task>>;
 
-// Tasks that are not on their way out of the records.
+// Excludes tasks that are marked for removal.
 std::map<uint64_t, Slot> slots_of(const store::Draft& draft, model::ServiceId id) {
   std::map<uint64_t, Slot> slots;
   draft.each_task_of_service(id, [&](const store::Row<Task>& task) {
@@ -23,14 +23,14 @@ std::map<uint64_t, Slot> slots_of(const store::Draft& draft, model::ServiceId id
   return slots;
 }
 
-// True when the slot holds its place: something in it is to run, or it ended for good.
+// True if the slot has a wanted task or has terminated permanently.
 bool present(const store::Draft& draft, const Slot& slot, model::WallTime now) {
   if (std::any_of(slot.begin(), slot.end(), [](const auto& t) { return t->wanted(); })) return true;
   return !may_restart(draft, newest(slot), now);
 }
 
-// The order in which slots are kept when there are too many: first come those that run, those that
-// are the first copies on their node, and low numbers.
+// Decides which slots to keep when there are too many. Prefers running slots, then the first
+// replicas on each node, then low numbers.
 struct Rank {
   uint64_t slot = 0;
   bool running = false;

@@ -1,10 +1,9 @@
 // Replicated services: as many slots as the spec wants, each with one task that should run.
 //
-// A *slot* is the identity (service, number); it outlives its tasks. A slot counts as present while
-// one of its tasks is wanted, or while its newest task ended and the policy says to leave it at
-// that. Missing slots are filled from the lowest free number; too many are taken away from the
-// fullest nodes first, so that what is left stays spread. Nothing is ever moved back to a returning
-// node.
+// A *slot* is the identity (service, number); it outlives its tasks. A slot is present while one of
+// its tasks is wanted, or if its newest task terminated and the policy allows no restart. Missing
+// slots are filled from the lowest free number. Excess slots are removed from the fullest nodes
+// first, so the rest stay spread out. Tasks never move back to a returning node.
 //
 // The rules: docs/semantics.md#slots
 // SPDX-License-Identifier: Apache-2.0
@@ -16,10 +15,10 @@
 
 namespace skep::orchestrator {
 
-// Brings the tasks of a service to what its spec says. A service that is gone loses all its tasks.
+// Reconciles a service's tasks with its spec. A removed service loses all its tasks.
 void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now, model::IdSource& ids);
 
-// Wants the task gone, record and all; deletes the record at once when nothing of it can be
+// Marks the task for removal, including its row. Deletes the row immediately if the task can't be
 // running.
 void remove_task(store::Draft& draft, const model::Task& task);
 

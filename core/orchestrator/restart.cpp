@@ -1,4 +1,4 @@
-// Which ended tasks get a successor, when it may start, and how many ended ones are kept.
+// Decides which terminated tasks get a successor, when it starts, and how much history is kept.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/restart.hpp"
 
@@ -33,8 +33,8 @@ bool node_gone(const store::View& view, const Task& task) {
   return !node || node->status.state == model::NodeState::down;
 }
 
-// Restarts so far: every task of the slot and spec but the first was one. Within a window, those
-// that are younger than it, seen from the end of `newest`.
+// Every task of this slot and spec except the first was a restart. With a window, counts only those
+// within the window before `newest` terminated.
 uint64_t restarts_so_far(const store::View& view, const Task& newest, const RestartPolicy& policy,
                          model::WallTime now) {
   uint64_t made = 0;
@@ -50,7 +50,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   return policy.window.count() > 0 ? std::min(restarts, young) : restarts;
 }
 
-// A rolling update may have put the next task beside this one before it ended.
+// A rolling update may have created the successor before this task terminated.
 bool has_successor(const store::View& view, const Task& task) {
   const std::vector<store::Row<Task>> tasks = tasks_of_slot(view, task.service, task.slot);
   return std::any_of(tasks.begin(), tasks.end(), [&](const store::Row<Task>& other) {
@@ -59,7 +59,7 @@ bool has_successor(const store::View& view, const Task& task) {
   });
 }
 
-// How long its node may take to stop it, and to say so.
+// How long the node may take to stop the task and report it.
 model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   const model::Nanoseconds grace =
@@ -119,7 +119,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
          restarts_so_far(view, newest, policy, now) < policy.max_attempts;
 }
 
-// One that an update took away had not ended by itself.
+// A task that an update stopped did not terminate on its own.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
     return std::tuple(!task->outgoing, task->status.applied_at, task->id);
@@ -148,16 +148,17 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   if (!service || has_successor(draft, *old) || !may_restart(draft, *old, now)) return;
 
   Task next = make_task(*service, task.slot, model::TaskId{ids.next()}, now);
-  // An update whose new task was lost with its node, before it ever ran, goes on with the next one.
+  // If an update's new task is lost with its node before it runs, the successor takes its place in
+  // the update.
   next.by_update = task.by_update && task.spec_version == next.spec_version &&
                    cause != RestartCause::ended && task.status.state < TaskState::running;
   model::Nanoseconds delay{0};
   if (cause == RestartCause::ended) {
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);
   }
-  // A task that itself still waited for its delay hands the rest of it on.
+  // If the task was still waiting out its own delay, the successor inherits the remainder.
   const model::WallTime start_at = std::max(now + delay, task.start_at);
-  // One that was held back in READY never ran: what it waited for is what the next one waits for.
+  // A task held in READY never ran, so its successor waits for the same task that it waited for.
   const model::TaskId runs_still = task.desired == TaskState::ready ? task.start_after : old->id;
   const store::Row<Task> before = runs_still ? draft.task(runs_still) : nullptr;
   const bool must_wait = before && !surely_over(draft, *before);
@@ -175,7 +176,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   if (now < task.start_at) return Wait{task.start_at, task.start_after};
   const store::Row<Task> before = task.start_after ? draft.task(task.start_after) : nullptr;
   if (before && !surely_over(draft, *before)) {
-    // Still wanted itself: a rolling update will say when it has to make room.
+    // The old task is still wanted; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
     if (now < latest) return Wait{latest, before->id};
@@ -203,8 +204,9 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) 
   if (over.empty()) return;
   const RestartPolicy policy = policy_of(draft, *over.back());
   if (policy.max_attempts > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
-  // The last one says that the slot has ended for good, or, beside an old task that serves on, that
-  // the update has tried it. Without it both would begin again.
+  // The last task records that the slot has terminated permanently or, if an old task is still
+  // serving, that the update has tried this slot. Without it, the slot or the update would start
+  // over.
   const bool needed =
       wanted_version == 0 || std::ranges::any_of(over, [&](const store::Row<Task>& task) {
         return task->spec_version > wanted_version;

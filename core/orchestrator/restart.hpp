@@ -1,13 +1,13 @@
-// The restart supervisor: what becomes of a slot whose task has ended or lost its node.
+// The restart supervisor: handles slots whose task has terminated or lost its node.
 //
 // The old task is retired (desired SHUTDOWN) and, if the restart policy allows, a replacement is
-// made in the same slot. The replacement is placed and prepared at once (desired READY) and
-// released to RUNNING when its delay is over and the old task can no longer be running. There is no
-// delay when the node died or was drained: waiting would only lengthen the outage (Docker waits 5 s
-// after a death).
+// created in the same slot. The replacement is placed and prepared immediately (desired READY). It
+// is released to RUNNING once its delay has passed and the old task can no longer be running. There
+// is no delay if the node died or was drained, since waiting would only lengthen the outage (Docker
+// waits 5 s after a node dies).
 //
-// How often a slot has been restarted is not kept anywhere: it is counted from the tasks that the
-// history keeps, which is why history keeps max_attempts + 1 of them (trim_history).
+// A slot's restart count is not stored. It is derived from the task history, which therefore keeps
+// max_attempts + 1 tasks (trim_history).
 //
 // The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
@@ -34,36 +34,36 @@ model::Task make_task(const model::Service& service, uint64_t slot, model::TaskI
 // Holds a new task of the same slot back until `before` has ended.
 void wait_for(model::Task* next, const model::Task& before, model::WallTime now);
 
-// The task that says how a slot ended in which none is wanted. Requires: there is one.
+// The task that determines the outcome of a slot with no wanted task. Requires: `slot` isn't empty.
 const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 
-// Tells a task to stop. One that waits for its end gives it its time from now on.
+// Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
 // True when the policy lets `newest`, which has ended or must end, have a successor.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 
-// Retires `task` and makes its successor if the policy allows and a rolling update has not made one
-// already. Requires: task.desired <= RUNNING.
+// Retires `task` and creates its successor, if the policy allows and a rolling update has not
+// already created one. Requires: task.desired <= RUNNING.
 void restart(store::Draft& draft, const model::Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids);
 
-// What a task that is held back in READY waits for.
+// The start conditions of a task held in READY.
 struct Wait {
-  std::optional<model::WallTime> until;  // nullopt: no time; only the other task counts
+  std::optional<model::WallTime> until;  // nullopt: wait only for the other task
   model::TaskId after;                   // or until this one is over or unwanted; none: no task
 };
 
-// Lets a task that is held back in READY start if it may; otherwise what it waits for.
+// Releases a task held in READY if it may start; otherwise returns what it is waiting for.
 std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
                                    model::WallTime now);
 
-// Deletes ended tasks of a slot beyond the history limit, oldest first.
+// Deletes a slot's terminated tasks beyond the history limit, oldest first.
 void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot);
 
-// True when nothing of the task can be running any more, as far as the managers may assume.
+// True if the managers may assume that the task is no longer running.
 bool surely_over(const store::View& view, const model::Task& task);
-// Whether its row can go: it is surely over, and no live node still holds its addresses.
+// Whether the row can be erased: surely_over(), and no live node still holds the task's addresses.
 bool may_erase(const store::View& view, const model::Task& task);
 
 }  // namespace skep::orchestrator

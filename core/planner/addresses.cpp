@@ -182,7 +182,7 @@ void Addresses::serve_task(store::Draft& draft, Task task) {
   }
   if (!needs_addresses(draft, task)) return;
   const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
-  task.addresses.clear();  // an update may have given it another spec while it had no node
+  task.addresses.clear();  // an update may have changed its spec before placement
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     const model::NetworkId network = model::network_of(attachment);
     if (available(network, {task.slot, task.id.bits})) continue;

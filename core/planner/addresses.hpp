@@ -1,13 +1,13 @@
-// Gives tasks their addresses and services their virtual IPs, and takes them back.
+// Allocates and frees task addresses and service virtual IPs.
 //
-// An address is taken exactly while a row lists it; the pools here are only an index of that. A
-// task gets all its addresses or none, so tasks that wait for two networks don't block each other.
-// It keeps them until it has ended and its node has removed the interfaces. A service keeps its
-// virtual IP on a network that it leaves until its last task there is gone.
+// An address is in use exactly while a row lists it; the pools here are only an index. A task gets
+// all its addresses or none, so tasks that wait for two networks don't block each other. It keeps
+// them until it has terminated and its node has removed the interfaces. A service that leaves a
+// network keeps its virtual IP until its last task there is gone.
 //
-// What can't be served waits in the full network's queue, and costs nothing until an address of
-// that network is free. A freed address is not given again in the same decision: a large decision
-// is committed in parts, and a new leader might inherit only the part with the new holder.
+// A claim on a full network waits in that network's queue and costs nothing until an address is
+// freed. A freed address is not reused in the same decision: a large decision is committed in
+// parts, and a new leader might inherit only the part with the new holder.
 //
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
@@ -22,7 +22,8 @@
 
 namespace skep::planner {
 
-// Any time above zero separates two decisions. This one also lets the nodes hear of the first.
+// Any positive delay separates two decisions. This value also gives nodes time to learn of the
+// first.
 inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
 
 class Addresses final : public Module {
@@ -35,7 +36,7 @@ class Addresses final : public Module {
 
  private:
   using List = std::vector<model::NetworkAddress>;
-  // A task, or with slot 0 a service. Virtual IPs are served first, then low slots.
+  // A task, or a service if slot is 0. Virtual IPs are served first, then low slots.
   struct Claim {
     uint64_t slot = 0;
     model::IdBits id;
@@ -45,7 +46,7 @@ class Addresses final : public Module {
     allocator::NumberPool free;
     model::Ipv4 last;
     std::set<Claim> waiting;
-    std::map<model::ServiceId, size_t> tasks;  // how many of each service have an address here
+    std::map<model::ServiceId, size_t> tasks;  // tasks with an address here, per service
   };
 
   void follow_network(const store::Replaced<model::Network>& change);

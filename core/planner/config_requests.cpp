@@ -1,4 +1,4 @@
-// Requests about configs, each checked in full before the row is put.
+// Config requests. Each is fully validated before the row is written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/config_requests.hpp"
 

@@ -1,7 +1,7 @@
-// What may be asked of configs, as changes of a draft.
+// Config requests, implemented as changes to a draft.
 //
-// Each function checks the request against the draft, changes it, or returns an error and leaves it
-// as it was. A service's spec can't refer to a config yet, so none is ever in use.
+// Each function validates the request against the draft and either applies it or returns an error
+// with the draft unchanged. Service specs can't refer to configs yet, so a config is never in use.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,13 +12,13 @@
 
 namespace skep::planner {
 
-// With its data a config nearly fills a raft entry (1 MiB); its labels share what is left.
+// A config's data can nearly fill a raft entry (1 MiB); its labels must fit in the rest.
 inline constexpr size_t kConfigRowBytesMax = model::kConfigDataBytesMax + 16 * 1024;
 
-// Conflict if the name is taken; invalid or too_large for a spec that can't be kept.
+// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).
 Result<model::ConfigId> create_config(store::Draft& draft, model::ConfigSpec spec,
                                       model::IdSource& ids);
-// Only the labels may differ; a spec with the same data is welcome, as `stack deploy` sends it.
+// Only the labels may change. Unchanged data is accepted, because `stack deploy` sends it.
 Status update_config(store::Draft& draft, model::ConfigId id, uint64_t version,
                      model::ConfigSpec spec);
 Status remove_config(store::Draft& draft, model::ConfigId id);

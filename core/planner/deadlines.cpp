@@ -1,4 +1,4 @@
-// One entry, found by task, by time and by the other task.
+// Each entry is indexed by task, by time and by the task it waits for.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/deadlines.hpp"
 

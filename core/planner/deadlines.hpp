@@ -1,8 +1,8 @@
-// Tasks that wait: until a time, or until another task is over, whichever comes first.
+// Tracks tasks that wait for a time or for another task to terminate, whichever comes first.
 //
-// Thousands of tasks may wait for their restart delay at once, and the planner runs at every report
-// of a node; so what is due is found by time and by the task that ended, never by looking at all of
-// them. Order within one time is that of the ids.
+// Thousands of tasks may be waiting out their restart delay, and the planner runs on every node
+// report. Due tasks are therefore looked up by time and by the terminated task, never by scanning.
+// Tasks with the same time are ordered by id.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,20 +17,20 @@ namespace skep::planner {
 
 class Deadlines {
  public:
-  // `task` is looked at when `when` has come, or when `other` is over (none: no other). Replaces
-  // what was set for it before.
+  // Makes `task` due at `when`, or when `other` (if set) terminates. Replaces any earlier entry for
+  // `task`.
   void set(model::TaskId task, model::WallTime when, model::TaskId other = {});
   // The same without a time.
   void set_after(model::TaskId task, model::TaskId other);
   void erase(model::TaskId task);
   void clear();
 
-  // `other` is over or about to be: tasks that wait for it are due now.
+  // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
   void over(model::TaskId other);
-  // What is due, in order of id. Each stands until it is erased or set anew, but what was due
-  // because of over() is told once.
+  // Returns the due tasks in id order. A task stays due until it is erased or set again, but tasks
+  // made due by over() are returned only once.
   std::set<model::TaskId> due(model::WallTime now);
-  // The first time to come; over() is not among them.
+  // The earliest deadline. Ignores tasks made due by over().
   std::optional<model::WallTime> next() const;
 
  private:

@@ -1,4 +1,4 @@
-// Nodes in, restarted and rejected tasks out.
+// Restarts or rejects tasks in response to node changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/evictions.hpp"
 
@@ -68,7 +68,7 @@ void Evictions::evict(store::Draft& draft, model::NodeId node, RestartCause caus
       orchestrator::restart(draft, *task, cause, now, ids_);
     }
     if (!removed) continue;
-    // The node will never report again; ORPHANED says so.
+    // The node will never report again, so mark the task ORPHANED.
     const store::Row<Task> left = draft.task(task->id);
     if (!left || left->ended()) continue;
     Task orphan = *left;

@@ -1,9 +1,9 @@
-// Takes tasks off nodes that can't keep them: dead, drained and removed ones, and nodes that no
-// longer meet a service's constraints or carry its reservations.
+// Evicts tasks from dead, drained and removed nodes, and from nodes that no longer satisfy a
+// service's constraints or reservations.
 //
-// What becomes of the slot is decided by the restart rules (core/orchestrator/restart.hpp). Whether
-// the constraints of a *changed service* are still met is the business of its rolling update, which
-// replaces one task after the other; here it is the node that has changed.
+// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. This module
+// handles only node changes. The constraints of a *changed service* are enforced by its rolling
+// update, which replaces tasks one by one.
 //
 // The rules: docs/semantics.md#node-availability, docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
@@ -34,7 +34,7 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::map<model::NodeId, orchestrator::RestartCause> lost_;
-  std::set<model::NodeId> changed_;  // whether its tasks may stay has to be checked
+  std::set<model::NodeId> changed_;  // nodes whose tasks must be checked again
 };
 
 }  // namespace skep::planner

@@ -1,4 +1,4 @@
-// The level that each manager's node has told; see the header.
+// Tracks the level that each manager has reported; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/feature_level.hpp"
 

@@ -1,8 +1,9 @@
 // The cluster's feature level (core/model/feature_level.hpp): when it rises, and what it allows.
 //
-// It rises to what the oldest manager reads, in the transaction in which the last one says so, and
-// never falls. Whoever is or is to be a manager counts, also one that is down: it may come back and
-// read the log from where it stopped. One that never does must be demoted and removed.
+// The level rises to the lowest one that the managers support, in the transaction that records the
+// last manager's report. It never falls. All current and pending managers count, even those that
+// are down: they may return and resume reading the log. A manager that never returns must be
+// demoted and removed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,23 +19,22 @@ class FeatureLevels final : public Module {
   std::string_view name() const override { return "feature levels"; }
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  // Raises the cluster's level if all managers read more than that.
+  // Raises the cluster's level if all managers support a higher one.
   void decide(store::Draft& draft, model::WallTime now) override;
 
  private:
   std::map<model::NodeId, model::FeatureLevel> managers_;
 };
 
-// For requests whose change only managers of this level can read. Errors: precondition, with the
-// managers that are too old; unavailable when there is none any more and the level is about to
-// rise.
+// Guards requests whose changes only managers at `level` can read. Errors: precondition (lists the
+// managers that are too old), unavailable (none is too old and the level is about to rise).
 Status needs_level(const store::View& view, model::FeatureLevel level);
 
-// Whether a program that reads `program` could be a manager here. Errors: precondition, with the
-// version that `who` ("node web-1") has to run.
+// Checks whether a binary at level `program` can be a manager in this cluster. Errors:
+// precondition, naming the version that `who` ("node web-1") must run.
 Status can_manage(const store::View& view, model::FeatureLevel program, std::string_view who);
 
-// "node NAME", as a person knows it.
+// "node NAME", for user-facing messages.
 std::string described(const model::Node& node);
 
 }  // namespace skep::planner

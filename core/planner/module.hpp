@@ -1,12 +1,12 @@
-// What the planner consists of: modules that each keep one part of the cluster as it should be.
+// The interface for planner modules. Each module reconciles one aspect of the cluster.
 //
-// A module watches the rows (follow) and keeps what it derives from them: which services have to be
-// looked at, which tasks wait for a time. When it is asked (decide), it changes the draft so that
-// its part is right again. The planner asks all modules in turn until none changes anything, so a
-// module may rely on its work being continued by the others, and never calls them.
+// A module watches row changes in follow() and keeps derived state, such as which services need
+// checking or which tasks have a deadline. In decide() it changes the draft to reconcile its
+// aspect. The planner calls all modules in turn until none changes anything, so a module can rely
+// on the others to continue its work and never calls them.
 //
-// Everything a module keeps is derived: reset() rebuilds it from the rows. A new leader does that,
-// and so does a leader whose draft was dropped. Not thread-safe.
+// All module state is derived, and reset() rebuilds it from the rows. A new leader calls it, as
+// does a leader whose draft was dropped. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,16 +22,16 @@ class Module {
  public:
   virtual ~Module() = default;
 
-  // For the log, when the modules don't come to rest.
+  // Logged when the modules don't converge.
   virtual std::string_view name() const = 0;
-  // Forgets everything and takes `view` as the present state. The next decide() looks at all of it.
+  // Discards all state and rebuilds it from `view`. The next decide() checks everything.
   virtual void reset(const store::View& view) = 0;
   // One row has changed; `view` is the state after the change.
   virtual void follow(const store::View& view, const store::RowChange& change) = 0;
-  // Changes the draft so that this module has nothing left to do at the time `now`, which is the
-  // leader's and goes into the rows. Doing nothing when there is nothing to do must be cheap.
+  // Changes the draft until this module has nothing left to do. `now` is the leader's time and is
+  // stored in the rows. Must be cheap when there is nothing to do.
   virtual void decide(store::Draft& draft, model::WallTime now) = 0;
-  // When decide() has to be called again though no row has changed; nullopt: never.
+  // When decide() must run again even if no row changes; nullopt: never.
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };
 

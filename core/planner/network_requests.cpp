@@ -1,4 +1,4 @@
-// Requests about networks, each checked in full before the first row is put.
+// Network requests. Each is fully validated before any row is written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/network_requests.hpp"
 

@@ -1,4 +1,4 @@
-// Requests about networks, and the part of a service's requests that concerns them.
+// Network requests, and the network-related part of service requests.
 //
 // A network gets its subnet and its VXLAN id in the request that creates it, so every stored network
 // is usable. As in requests.hpp, a request that fails leaves the draft as it was.

@@ -1,4 +1,4 @@
-// What is unplaced, and when another try makes sense.
+// Tracks unplaced tasks and decides when to retry them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/placement.hpp"
 
@@ -21,7 +21,7 @@ bool waits_for_a_node(const Task& task) {
   return !task.node && task.status.state <= TaskState::pending && task.wanted();
 }
 
-// Whether the task may have left room behind where it was.
+// Whether this change may have freed capacity on the task's node.
 bool frees_room(const Task& before, const store::Row<Task>& after) {
   if (!before.node) return false;
   const bool newly_unwanted = after && !after->wanted() && after->desired != before.desired;

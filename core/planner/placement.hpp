@@ -1,8 +1,8 @@
 // Finds a node for each task that has none.
 //
-// Tasks of one service and spec are placed as a group (core/scheduler/scheduler.hpp). Groups that
-// no node could take are tried again when a node may have room or has changed, not each time
-// another task is new: thousands that wait must cost newcomers nothing.
+// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp). A
+// group that fits nowhere is retried when a node changes or may have free capacity, not on every
+// new task: thousands of pending tasks must not slow down new ones.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -34,7 +34,7 @@ class Placement final : public Module {
   std::map<model::SpecKey, store::TasksBySlot> unplaced_;
   std::set<model::SpecKey> untried_;  // groups with a task that was not tried yet
   bool retry_all_ = false;            // some node may take more than before
-  // Rows that the scheduler has counted already while it placed the group.
+  // Rows that the scheduler already counted while placing the group.
   std::set<store::Row<model::Task>> counted_;
 };
 

@@ -1,4 +1,4 @@
-// The rounds, and the list of the modules.
+// The planner loop and the module list.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/planner.hpp"
 
@@ -17,9 +17,9 @@
 
 namespace skep::planner {
 
-// Which tasks lost their place, which ended, how many there should be, their addresses, and where
-// they go. Only then which are to be replaced: an update may stop what serves only if there is no
-// place beside it now. Where the next ones go is the next round's.
+// The order is evictions, restarts, replica counts, addresses, placement. Updates come after these,
+// because an update may stop a serving task only if there is currently no room next to it. Its new
+// tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
   modules.push_back(std::make_unique<Evictions>(ids));

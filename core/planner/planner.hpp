@@ -1,12 +1,12 @@
-// Runs the deciding modules on a draft until nothing changes any more.
+// Runs the planner modules on a draft until they converge.
 //
-// A request (create this service, that node is silent, these tasks report) changes a Draft. run()
-// carries the consequences through: each module (core/planner/module.hpp) sees what has changed and
-// may change more, which the others see in turn, until a whole round changes nothing. What comes
-// out is one transaction: a service with its tasks and their placements, or a node's death with all
-// that follows.
+// A request (create a service, mark a node down, report task status) changes a Draft, and run()
+// works out the consequences. Each module (core/planner/module.hpp) sees the changes and may make
+// more, which the others see in turn, until a whole round changes nothing. The result is one
+// transaction: a service with its tasks and their placements, or a node failure with all its
+// consequences.
 //
-// The list of the modules is standard_modules(); a new one is a file and a line there.
+// standard_modules() lists the modules. A new module needs one file and one line there.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ inline constexpr int kRoundsMax = 1000;
 
 using Modules = std::vector<std::unique_ptr<Module>>;
 
-// In the order in which they are asked. `ids` is used for new tasks and outlives them.
+// Returns the modules in calling order. `ids` is used for new tasks and must outlive the modules.
 Modules standard_modules(model::IdSource& ids);
 
 class Planner {
@@ -33,20 +33,20 @@ class Planner {
   explicit Planner(model::IdSource& ids) : Planner(standard_modules(ids)) {}
   explicit Planner(Modules modules) : modules_(std::move(modules)) {}
 
-  // Forgets everything and takes `view` for what is; the next run() looks at all of it. Needed
-  // after a draft was dropped, too.
+  // Discards all state and rebuilds it from `view`; the next run() checks everything. Also required
+  // after a draft is dropped.
   void reset(const store::View& view);
 
-  // Until nothing changes. `now` is the leader's wall time and goes into the rows. `internal` when
-  // the modules don't come to rest, with the names of those that still change something: the draft
-  // must be dropped then, and reset() called.
+  // Runs until nothing changes. `now` is the leader's wall time and is stored in the rows. If the
+  // modules don't converge, returns `internal` naming those that still make changes; the caller
+  // must then drop the draft and call reset().
   Status run(store::Draft& draft, model::WallTime now);
 
-  // When run() has to be called again though nothing changed; nullopt: never.
+  // When run() must be called again even if nothing changes; nullopt: never.
   std::optional<model::WallTime> next_deadline() const;
 
  private:
-  // Tells every module what the draft's journal holds. False if it was empty.
+  // Passes the draft's journal to every module. Returns false if it was empty.
   bool tell(store::Draft& draft);
 
   Modules modules_;

@@ -1,4 +1,4 @@
-// Rows of managers; see the header.
+// Rewrites the managers' rows; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/recovery.hpp"
 

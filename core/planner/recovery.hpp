@@ -1,11 +1,10 @@
-// What the rows say when one manager begins the group anew by itself: after the others were lost
-// for good, or from a snapshot on an empty machine.
+// Updates the rows when a single manager forces a new group, either after the others were lost
+// permanently or when restoring a snapshot on an empty machine.
 //
-// The survivor is a manager, whatever was decided about it before. The managers of the old group
-// are workers from now on: none of them is of the group, so nothing else would be true, and one
-// that comes back learns it from its row, gives up its log and goes on with its containers
-// (docs/decisions/0010). Services, tasks and everything else stay as they are; what a dead node ran
-// moves when its lease has run out, as always.
+// The survivor becomes a manager regardless of earlier decisions. The other managers become
+// workers, since they are not in the new group. If one returns, it sees this in its row, discards
+// its log and keeps its containers running (docs/decisions/0010). Services, tasks and everything
+// else are unchanged; a dead node's tasks move when its lease expires, as usual.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,8 +12,8 @@
 
 namespace skep::planner {
 
-// `survivor.manager` says under which raft id; no id at or below it is given out again. Its
-// certificate is blocked no more. Errors: precondition when there is no cluster.
+// `survivor.manager` gives the raft id; no id at or below it is assigned again. Unblocks the
+// survivor's certificate. Errors: precondition if there is no cluster.
 Status found_anew(store::Draft& draft, model::Node survivor);
 
 }  // namespace skep::planner

@@ -1,4 +1,4 @@
-// Requests, each checked in full before the first row is put.
+// Each request is fully validated before any row is written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/requests.hpp"
 
@@ -23,7 +23,7 @@ using model::NodeRole;
 using model::NodeState;
 using model::TaskState;
 
-// For services that nobody named.
+// For generated service names.
 constexpr std::array<std::string_view, 16> kAdjectives = {
     "amber", "brisk", "calm", "daring", "eager",  "fabled", "gentle",  "humming",
     "ivory", "jolly", "keen", "lively", "mellow", "nimble", "patient", "quiet"};
@@ -61,7 +61,7 @@ Status acceptable(const model::ServiceSpec& spec) {
                        "a service spec");
 }
 
-// Not inside a character: what is cut must still be text.
+// Truncates at a character boundary, so the result is still valid text.
 std::string cut(std::string text) {
   if (text.size() <= kReportTextMax) return text;
   size_t end = kReportTextMax;
@@ -85,7 +85,7 @@ bool wants_managers_beside(const store::Draft& draft, model::NodeId id) {
   bool found = false;
   draft.each_node([&](const store::Row<model::Node>& seen) {
     if (found || seen->id == id) return;
-    // A draft shows a row of the base as well as its own of the same node: the latter counts.
+    // A draft may show both the base's row and its own for the same node. Its own takes precedence.
     const store::Row<model::Node> node = draft.node(seen->id);
     found = node && node->spec.role == NodeRole::manager;
   });
@@ -156,11 +156,11 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   SKEP_TRY(resolve_networks(draft, spec.task));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
-  // A spec that never ran is nothing to go back to: what was before it stays that (decisions/0017).
+  // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
   const std::optional<model::UpdateStatus>& status = service->update_status;
   if (!status || status->reached) updated.previous_spec_version = service->spec_version;
   updated.spec_version = service->spec_version + 1;
-  // An update that has not come to a good end goes on under the new rules, whatever was changed.
+  // An update that has not succeeded continues under the new settings, whatever was changed.
   const bool goes_on = status && !(status->reached && status->completed_at);
   updated.update_status.reset();
   if (goes_on || update::replaces_tasks(present->task, spec.task)) {
@@ -209,7 +209,7 @@ Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, mode
   if (wanted == NodeRole::worker) SKEP_TRY(may_be_worker(draft, *node));
   model::Node updated = *node;
   updated.spec = std::move(spec);
-  // A manager's certificate comes before its place in the group; losing both goes the other way.
+  // Promotion changes the certificate before the group membership; demotion does the reverse.
   if (wanted == NodeRole::manager || !updated.manager) updated.role = wanted;
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node"));
   draft.put(updated);
@@ -243,7 +243,7 @@ Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::Wal
   SKEP_ASSERT(cluster != nullptr, "a cluster with nodes has its cluster object");
   model::Cluster updated = *cluster;
   std::erase_if(updated.blocked_nodes, [&](const auto& blocked) {
-    return blocked.until + identity::kBackdate < now;  // a clock that is behind would accept it yet
+    return blocked.until + identity::kBackdate < now;  // a slow clock would still accept it
   });
   updated.blocked_nodes.push_back({id, node->certificate_expires_at});
   draft.put(updated);
@@ -318,7 +318,7 @@ Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certi
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
   model::Node updated = *node;
-  // The certificate before it may be the one that lives longer, when the time set was cut down.
+  // The previous certificate may expire later if the configured lifetime was shortened.
   updated.certificate_expires_at = std::max(node->certificate_expires_at, certificate_expires_at);
   draft.put(updated);
   return {};
@@ -351,7 +351,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     }
     model::TaskStatus status = report.status;
     if (status.state < task->status.state) {
-      // The managers rejected it, and its node ended it another way. Only the release is news.
+      // The managers rejected the task and its node reports another final state. Record only the
+      // release.
       if (status.state <= TaskState::running || status.holds_addresses) continue;
       status = task->status;
       status.holds_addresses = false;
@@ -363,7 +364,7 @@ void report_status(store::Draft& draft, model::NodeId node,
           std::min(status.container->container_id.size(), kReportTextMax));
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;
-    // Since when it is in this state: a running task that reports something else runs on.
+    // applied_at is when the task entered this state, so other changes don't reset it.
     if (status.state != task->status.state) status.applied_at = now;
     model::Task updated = *task;
     updated.status = std::move(status);

@@ -1,4 +1,4 @@
-// First the tasks whose time has come, then those that are over.
+// Handles due tasks first, then terminated ones.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/restarts.hpp"
 
@@ -26,7 +26,7 @@ void Restarts::follow(const store::View& view, const store::RowChange& change) {
   }
 }
 
-// Nothing runs on a node that is down: what waits for one of its tasks may start.
+// Nothing runs on a node that is down, so tasks waiting for its tasks may start.
 void Restarts::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   if (change.after && change.after->status.state != model::NodeState::down) return;
   const model::NodeId id = change.after ? change.after->id : change.before->id;
@@ -38,7 +38,7 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
   const store::Row<Task>& after = change.after;
   const bool newly_unwanted =
       after && !after->wanted() && !(before && before->desired == after->desired);
-  // A task that waits for this one may start now, or when it should have stopped long ago.
+  // A task waiting for this one may start now, or once this one's stop is long overdue.
   if (newly_unwanted || (before && (!after || after->ended()))) {
     waiting_.over((after ? after : before)->id);
   }
@@ -87,8 +87,8 @@ void Restarts::settle(store::Draft& draft, const Task& task, model::WallTime now
   if (task.wanted()) {
     if (!task.ended()) return;
     if (task.start_at > now) {
-      // It failed while it was prepared, before its time had come. A successor now would fail as
-      // fast again and again (an image that is not there): the delay is served first.
+      // The task failed while preparing, before its start time. Wait out the delay first, or
+      // successors would fail in a tight loop (for example on a missing image).
       waiting_.set(task.id, task.start_at);
     } else {
       orchestrator::restart(draft, task, orchestrator::RestartCause::ended, now, ids_);
@@ -96,7 +96,7 @@ void Restarts::settle(store::Draft& draft, const Task& task, model::WallTime now
   } else if (task.desired == TaskState::remove) {
     if (orchestrator::may_erase(draft, task)) draft.erase(task.id);
   } else if (!task.node) {
-    draft.erase(task.id);  // never ran anywhere: not even history
+    draft.erase(task.id);  // never ran, so keep no history
   } else if (!draft.service(task.service)) {
     orchestrator::remove_task(draft, task);
   } else {

@@ -1,9 +1,8 @@
-// Replaces tasks that have ended, and starts those that waited for their time.
+// Replaces terminated tasks, and starts tasks whose delay has passed.
 //
-// A successor is made at once but held back in READY until its restart delay is over and the task
-// before it can no longer be running (core/orchestrator/restart.hpp). So this module keeps two
-// things: the tasks that have ended or are no longer wanted, and the times at which held-back tasks
-// have to be looked at.
+// A successor is created immediately but held in READY until its restart delay has passed and its
+// predecessor can no longer be running (core/orchestrator/restart.hpp). This module therefore
+// tracks the tasks that have terminated or are no longer wanted, and the deadlines of held tasks.
 //
 // The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// The set of nodes whose certificates are still of another root.
+// Tracks the nodes whose certificates are still from another root.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/root_rotation.hpp"
 

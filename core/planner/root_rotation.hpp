@@ -1,8 +1,7 @@
-// When the rotation of the cluster's root is over: as soon as no node is left with a certificate of
-// another root (core/identity/rotation.hpp says why a node that is down counts).
+// Finishes a root rotation once every node has a certificate from the new root
+// (core/identity/rotation.hpp explains why nodes that are down count).
 //
-// Keeps the nodes that are still to come in a set while a rotation goes on, so that ten thousand
-// renewals cost ten thousand look-ups.
+// During a rotation the remaining nodes are kept in a set, so each renewal costs one lookup.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +16,7 @@ class RootRotation final : public Module {
   std::string_view name() const override { return "root rotation"; }
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  // Lets the new root take the old one's place once every node has a certificate of it.
+  // Replaces the old root once every node has a certificate from the new one.
   void decide(store::Draft& draft, model::WallTime now) override;
 
  private:

@@ -1,4 +1,4 @@
-// Changed services, each reconciled once.
+// Reconciles each changed service once.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/services.hpp"
 

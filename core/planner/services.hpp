@@ -1,6 +1,6 @@
-// Keeps the number of tasks of each service at what its spec says.
+// Keeps each service's task count equal to the count in its spec.
 //
-// Only the number: which spec the tasks have is the business of the rolling update (updates.hpp).
+// It handles only the count. The rolling update (updates.hpp) decides which spec the tasks run.
 //
 // The rules: docs/semantics.md#slots
 // SPDX-License-Identifier: Apache-2.0

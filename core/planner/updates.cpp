@@ -1,4 +1,4 @@
-// Which service to look at, and when.
+// Decides which services to check, and when.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/updates.hpp"
 
@@ -54,7 +54,7 @@ void Updates::forget(model::ServiceId service) {
 }
 
 void Updates::decide(store::Draft& draft, model::WallTime now) {
-  // An older manager would drop what an update writes into the rows. What is due stays due.
+  // An older manager would drop the fields that an update writes. Due services stay due.
   const store::Row<model::Cluster> cluster = draft.cluster();
   if (!cluster || cluster->feature_level < model::FeatureLevel::rolling_updates) return;
   for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now; ++it) {

@@ -1,8 +1,8 @@
 // Drives the rolling updates of all services (core/update/rolling.hpp).
 //
-// A service is looked at when its row changes, and while an update goes on also when one of its
-// tasks changes or a time has come: the delay between two slots, the end of the monitoring, the
-// deadline of a task that doesn't start.
+// A service is checked when its row changes. During an update it is also checked when one of its
+// tasks changes or a timer expires: the delay between slots, the monitoring period, or the deadline
+// of a task that doesn't start.
 //
 // The rules: docs/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0

@@ -1,12 +1,12 @@
-// A follower's log: taking entries from the leader, and saying what is durable.
+// The follower's side of replication: appends the leader's entries and acknowledges durable ones.
 //
-// An acknowledgement says how far this log is durable and equal to the leader's. It is sent when
-// the disk has answered, not when entries arrive, and one stands for all that came before; a
-// heartbeat is answered at once with what is durable so far, so that a slow disk is not taken for a
-// dead member. `matched` is what is known to be equal, durable or not, in this term.
+// An acknowledgement reports how far this log is durable and matches the leader's. It is
+// cumulative, and is sent when the disk write completes, not when entries arrive. A heartbeat is
+// answered immediately with what is durable so far, so a slow disk is not mistaken for a dead
+// member. `matched` is the prefix known to match in this term, durable or not.
 //
-// What lies at or below the commit index is known to match whatever the request says about it: a
-// `previous` in there, or below the snapshot, is no conflict, and nothing there is ever truncated.
+// Entries at or below the commit index are known to match, whatever the request says. A `previous`
+// in that range or below the snapshot is not a conflict, and those entries are never truncated.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -14,7 +14,8 @@
 
 namespace skep::raft {
 
-// Committed entries are the same everywhere; a leader that says otherwise is none to follow.
+// Committed entries are the same everywhere, so a leader that contradicts them must not be
+// followed.
 bool Raft::contradicts_committed(const AppendRequest& request) const {
   const auto differs = [&](Index index, Term term) {
     return index <= commit_ && log_.term_at(index).value_or(term) != term;
@@ -44,9 +45,9 @@ void Raft::receive(const Sender& from, AppendRequest& request, Tick now, Output&
     return send(from.id, reply, out);
   }
   follower.matched = std::max(follower.matched, below ? commit_ : request.previous_index);
-  // While a snapshot takes the place of this log, what is added to it would be lost.
+  // Entries appended while a snapshot is replacing the log would be lost.
   if (!arrival_is_complete()) take_entries(request);
-  if (request.news) return;  // whoever sent it knows what is durable here
+  if (request.news) return;  // the sender knows what is durable here
   follower.reply_due =
       follower.reply_due || follower.matched <= log_.durable() || request.entries.empty();
 }
@@ -63,7 +64,7 @@ void Raft::take_entries(AppendRequest& request) {
   }
   const Index end{request.previous_index.value + request.entries.size()};
   follower.matched = std::max(follower.matched, end);
-  // Only what this request vouches for: a tail of an older term may lie behind it.
+  // Commit only what this request covers: entries from an older term may follow it.
   commit_ = std::max(commit_, std::min(request.commit, end));
 }
 

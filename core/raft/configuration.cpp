@@ -1,7 +1,7 @@
-// Members and their history; see the header. The bytes are: version 3, then voters, learners and
-// outgoing voters, each as a count and that many ids, then the disks, a count and that many pairs
-// of id and incarnation; each number 8 bytes, least significant first. Version 2 had no disks and
-// version 1 no outgoing voters; both are still read.
+// Members and their history; see the header. The encoding is the version (3); then voters, learners
+// and outgoing voters, each a count followed by ids; then the disks, a count followed by (id,
+// incarnation) pairs. Each number is 8 bytes, little-endian. Version 2 had no disks and version 1
+// no outgoing voters; both are still readable.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/configuration.hpp"
 

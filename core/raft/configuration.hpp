@@ -1,9 +1,9 @@
-// Who belongs to the group, and since which entry.
+// Group membership and its history in the log.
 //
-// A configuration takes effect when its entry is appended, not when it commits. The price is that
-// a truncation must give the old one back, so the history keeps every configuration whose entry is
-// in the log, on top of the snapshot's: after a restart two of them may look uncommitted, and a
-// single "previous" would not do.
+// A configuration takes effect when its entry is appended, not when it commits, so a truncation
+// must restore the earlier one. The history therefore keeps the snapshot's configuration and every
+// one in the log. A single "previous" is not enough, because two of them may look uncommitted after
+// a restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace skep::raft {
 
-// A count that can't be mistaken for another one.
+// A strongly typed counter.
 template <class Tag>
 struct Number {
   uint64_t value = 0;
@@ -28,53 +28,53 @@ struct Number {
   Number previous() const { return {value - 1}; }  // Requires: not zero.
 };
 
-// Names a member for good: an id that was removed never comes back. Zero is nobody.
+// Identifies a member permanently: a removed id is never reused. Zero means none.
 using RaftId = Number<struct RaftIdTag>;
-// Of a member's disk: another one when it is wiped. Zero: not told.
+// Identifies a member's disk and changes when the disk is wiped. Zero: unknown.
 using Incarnation = Number<struct IncarnationTag>;
 
-// On which disk a member promised what it promised.
+// The disk that holds a member's votes and acknowledged entries.
 struct MemberDisk {
   RaftId member;
   Incarnation incarnation;
   bool operator==(const MemberDisk&) const = default;
 };
 
-// Joint while `outgoing` is not empty: electing and committing then take a majority of both halves
+// Joint while `outgoing` is not empty: elections and commits then need a majority of both halves
 // (Ongaro's dissertation, 4.3).
 struct Configuration {
-  std::vector<RaftId> voters;    // sorted, without doubles
+  std::vector<RaftId> voters;    // sorted, unique
   std::vector<RaftId> learners;  // as above, and disjoint from the voters
-  std::vector<RaftId> outgoing;  // as above: the voters before; may meet the two others
-  // By member, each at most once. A member stands here from the entry on that makes it a voter, and
-  // as long as it is a member: what it votes and acknowledges counts when it comes from that disk
-  // and from no other, whoever leads and whoever was restarted (docs/decisions/0009).
+  std::vector<RaftId> outgoing;  // as above: the old voters; may overlap the other two
+  // Sorted by member, each at most once. A member is listed from the entry that makes it a voter
+  // until it leaves. Its votes and acknowledgements count only if they come from that disk, across
+  // leader changes and restarts (docs/decisions/0009).
   std::vector<MemberDisk> disks = {};
   bool operator==(const Configuration&) const = default;
 
   bool is_joint() const { return !outgoing.empty(); }
-  // Of either half.
+  // In either half.
   bool is_voter(RaftId id) const;
   bool is_learner(RaftId id) const;
   bool contains(RaftId id) const { return is_voter(id) || is_learner(id); }
-  // Everyone, sorted, without doubles.
+  // All members, sorted and unique.
   std::vector<RaftId> members() const;
-  // The disk this member is known by; zero: it is not known by one.
+  // The disk recorded for this member, or zero if there is none.
   Incarnation disk_of(RaftId id) const;
 };
 
-// Members more than these would make an entry that can't be.
+// An entry with more members than this is invalid.
 inline constexpr size_t kMembersMax = 1000;
 
-// What an entry may hold: sorted, no doubles, disjoint, bounded, at least one voter, disks of
-// members only. Error: invalid.
+// Checks that a configuration may be stored in an entry: sorted, unique, disjoint, bounded, at
+// least one voter, disks for members only. Error: invalid.
 Status check(const Configuration& configuration);
 
 std::string encode(const Configuration& configuration);
-// Checks everything. Errors: invalid, or unimplemented for a version that is not known here.
+// Decodes and fully validates. Errors: invalid, or unimplemented for an unknown version.
 Result<Configuration> decode_configuration(std::string_view bytes);
-// The same for a snapshot: the configuration of nobody is allowed. It is what a member that has
-// joined has on its disk until the entry that made it one, and in a snapshot it took before that.
+// The same for a snapshot, where an empty configuration is allowed. A joining member has one on
+// disk, and in any snapshot it takes, until it receives the entry that added it.
 Result<Configuration> decode_first_configuration(std::string_view bytes);
 
 class ConfigurationHistory {
@@ -85,18 +85,18 @@ class ConfigurationHistory {
 
   const Configuration& effective() const { return steps_.back().second; }
   Index effective_since() const { return steps_.back().first; }
-  // The one in force at `index`, which is not below the snapshot's.
+  // The configuration in effect at `index`, which must not be below the snapshot's.
   const Configuration& at(Index index) const;
-  // In the one in force at `index`, which is not below the snapshot's, or in any later one.
+  // Whether `id` is a voter at `index` or later. `index` must not be below the snapshot's.
   bool is_voter_since(Index index, RaftId id) const;
-  // The disk this member is known by in the last one that knows it by one: also after it has left,
-  // as long as that is remembered. Zero: none does.
+  // The disk most recently recorded for this member anywhere in the history, even if it has since
+  // left. Zero if there is none.
   Incarnation disk_of(RaftId id) const;
   // Requires: index is above all earlier ones.
   void append(Index index, Configuration configuration);
   // Forgets the configurations of entries from `first` on. The snapshot's always stays.
   void truncate_from(Index first);
-  // A snapshot now ends at `index`: what was in force there becomes the base.
+  // Called when a snapshot ends at `index`. The configuration in effect there becomes the base.
   void rebase(Index index);
 
  private:

@@ -1,15 +1,14 @@
-// How a leader is found, and how one that works is left alone.
+// Leader election, and protecting a working leader from disruption.
 //
-// Two rules come together, each with a hole of its own without the other. Pre-vote: a candidate
-// asks first whether it would win, which changes nobody's term, so one that is cut off does not
-// drive the term up. Check-quorum: a leader that has not heard from a majority steps down, and
-// whoever hears from a leader refuses its vote; so a member that half of the group can't reach
-// neither keeps nor takes the lead. The one exception to keeping faith is a hand-over, which the
-// leader itself wants.
+// Two rules work together; each has a gap without the other. Pre-vote: a candidate first asks
+// whether it would win, which changes no terms, so a partitioned member does not drive the term up.
+// Check-quorum: a leader that has not heard from a majority steps down, and a member that hears
+// from a leader refuses to vote. So a member that half the group can't reach neither keeps nor
+// gains leadership. The only exception to refusing votes is a transfer requested by the leader.
 //
-// A request for a vote claims a log, so it goes out only when term, vote and log are on the own
-// disk: a voter that granted to entries which a power cut then took would have granted too much.
-// Requests are repeated in the same term until they are granted, since any reply may be lost.
+// A vote request describes the candidate's log, so it is sent only once term, vote and log are on
+// the local disk. Otherwise a vote could be based on entries that a power cut then loses. Any reply
+// may be lost, so requests are resent in the same term until they are granted.
 // SPDX-License-Identifier: Apache-2.0
 #include <tuple>
 
@@ -19,8 +18,8 @@
 namespace skep::raft {
 
 Tick Raft::election_deadline(Tick now) {
-  // Modulo, not std::uniform_int_distribution: that one differs between standard libraries, and a
-  // seed has to give the same run everywhere.
+  // Uses modulo because std::uniform_int_distribution differs between standard libraries, and a
+  // seed must give the same run everywhere.
   const uint64_t spread = kElectionTicksMax - kElectionTicksMin + 1;
   return {now.value + kElectionTicksMin + options_.random() % spread};
 }
@@ -32,11 +31,11 @@ bool Raft::leader_is_alive(Tick now) const {
          now.value - follower->heard_at.value < kElectionTicksMin;
 }
 
-// Not while a snapshot is installed or a vote could not be made durable, and only a voter: also one
-// that the log votes out by entries which may not be committed. It can be the only one that has
-// those entries and so the only one that can win, if by the votes of others alone (Ongaro's
-// dissertation, 4.2.2). Whoever finds itself in the log with another disk is not that member: what
-// the other disk promised is not known here.
+// A member can't campaign while it installs a snapshot or can't persist a vote. It must be a voter,
+// which includes a voter removed by entries that may be uncommitted. It may be the only member with
+// those entries and so the only one that can win, though only with the others' votes (Ongaro's
+// dissertation, 4.2.2). If the log lists this id with another disk, this node is not that member:
+// it doesn't know what was promised on that disk.
 bool Raft::may_campaign(Tick now) const {
   const Incarnation known = log_.disk_of(options_.self);
   if (known && known != options_.incarnation) return false;
@@ -46,12 +45,12 @@ bool Raft::may_campaign(Tick now) const {
 
 void Raft::election_timeout(Tick now, Output& out) {
   if (Candidate* candidate = std::get_if<Candidate>(&role_)) {
-    // A lone candidate waits for its own disk; a new term would only ask the disk for more.
+    // A lone candidate is waiting for its own disk; a new term would only add writes.
     if (now < candidate->retry_at || alone()) return;
   } else if (now < std::get<Follower>(role_).election_at) {
     return;
   }
-  // Who may not campaign waits, but does not go on taking a silent leader for one.
+  // A member that can't campaign keeps waiting, but forgets the silent leader.
   if (!may_campaign(now)) {
     Follower* follower = std::get_if<Follower>(&role_);
     if (follower != nullptr && !follower->leader) {
@@ -73,7 +72,7 @@ void Raft::election_timeout(Tick now, Output& out) {
   out.role_changes.push_back({RoleName::candidate, hard_state_.term, {}, "no leader is known"});
 }
 
-// The pre-vote of a lone voter is its own and costs nothing, so it is not a state here.
+// A lone voter always wins its pre-vote, so it skips that state.
 void Raft::campaign(bool transfer, Tick now, Output& out) {
   const char* reason = "no leader is known";
   if (transfer) reason = "the leader hands over";
@@ -106,8 +105,8 @@ void Raft::ask_for_votes(Tick now, Output& out) {
   }
 }
 
-// At the end of every step: sends a vote that has become durable, counts the own one and those of
-// others, and asks whoever has not answered.
+// Runs at the end of every step. Sends a vote that has become durable, counts the votes including
+// its own, and asks the members that have not replied.
 void Raft::advance_election(Tick now, Output& out) {
   const bool vote_is_durable =
       durable_hard_state_.term == hard_state_.term && durable_hard_state_.vote == hard_state_.vote;
@@ -130,7 +129,7 @@ void Raft::advance_election(Tick now, Output& out) {
 
 void Raft::become_leader(Tick now, Output& out) {
   Leader leader;
-  // What the last term left uncommitted still takes room until this term's no-op commits it.
+  // Uncommitted entries from the last term count against the limit until this term's no-op commits.
   for (Index i = commit_.next(); i <= log_.last_index(); i = i.next()) {
     leader.uncommitted_bytes += log_.at(i).bytes->size();
   }
@@ -148,7 +147,8 @@ void Raft::receive(const Sender& from, VoteRequest& request, Tick now, Output& o
   const bool up_to_date = std::tie(request.last_term, request.last_index) >=
                           std::make_tuple(log_.last_term(), log_.last_index());
   if (request.pre_vote) {
-    // Of the own term or an earlier one: the candidate learns that it is behind.
+    // If the request is for the current term or an earlier one, the candidate learns that it is
+    // behind.
     const bool granted = from.term > hard_state_.term && up_to_date;
     send(from.id, VoteReply{true, granted}, out);
     if (granted) out.messages.back().term = from.term;
@@ -158,7 +158,7 @@ void Raft::receive(const Sender& from, VoteRequest& request, Tick now, Output& o
   if (!up_to_date || (hard_state_.vote != from.id && !free)) {
     return send(from.id, VoteReply{false, false}, out);
   }
-  // A pre-candidate that gives its vote away waits for what comes of it.
+  // A pre-candidate that votes for another member waits for that election's outcome.
   if (!std::holds_alternative<Follower>(role_)) {
     become_follower(hard_state_.term, {}, "it voted for another candidate", now, out);
   }

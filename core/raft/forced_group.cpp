@@ -1,4 +1,4 @@
-// One configuration above everything; see the header.
+// Appends one configuration that overrides all others; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/forced_group.hpp"
 
@@ -50,7 +50,7 @@ Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
     index = index.next();
     persist.entries.push_back(entry_of(term, index, EntryKind::normal, std::move(bytes)));
   }
-  // As if it had been elected in that term, by itself, and had led it.
+  // As if it had elected itself in that term and led it.
   persist.hard_state = {term, self.member, index};
   return persist;
 }

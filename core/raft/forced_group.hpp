@@ -1,17 +1,16 @@
-// A group begun anew with one of its members, when a majority of the old one is gone for good.
+// Forces a new group from one surviving member after a majority is lost permanently.
 //
-// Nothing the survivor holds is dropped: it can't know which of its entries the others had
-// committed when they went, so all of them count as committed. Behind them comes one entry more, of
-// a term above every term it has seen: the configuration of the survivor alone. Configuration takes
-// effect on append (docs/decisions/0007), so whatever configurations lie below, joint ones and
-// those that had removed the survivor included, have nothing more to say.
+// The survivor drops nothing. It can't know which of its entries the others had committed, so all
+// of them count as committed. It appends one more entry, in a term above any it has seen: a
+// configuration containing only itself. Configuration takes effect on append (docs/decisions/0007),
+// so this overrides all earlier ones, including joint ones and those that removed the survivor.
 //
-// What keeps the old members out is the generation: it is in every message, and another one is
-// refused (Raft::admit). Two survivors that are forced each by itself must not be taken for one
-// group, so a generation is a count and 32 random bits: 0 to 2^32 - 1 is the first one, and each
-// next has a count one higher in its upper half.
+// The generation keeps the old members out: every message carries it, and a mismatch is rejected
+// (Raft::admit). Two survivors that are forced separately must not be mistaken for one group, so a
+// generation is a counter in the upper half plus 32 random bits. Values from 0 to 2^32 - 1 are the
+// first generation, and each new one increments the counter.
 //
-// Pure: says what is to be persisted, in one transaction.
+// Pure: returns what the caller must persist in one transaction.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,19 +21,19 @@
 
 namespace skep::raft {
 
-// How often the group was begun anew before, plus one.
+// The number of times a new group was forced, plus one.
 inline uint64_t ordinal(Generation generation) {
   return (generation.value >> 32) + 1;
 }
-// One ordinal higher.
+// Returns a generation with the next ordinal.
 Generation next_generation(Generation present, uint32_t random);
-// For people: "3", or of a group that was forced "2 (9f3a12bc)".
+// For display: "3", or "2 (9f3a12bc)" for a forced group.
 std::string text(Generation generation);
 
-// What makes `self`, whose log `held` is, the only voter. `after` are entries for the state
-// machine that belong to the same decision; they follow the configuration and are committed with
-// it. Errors: as Raft::start; precondition when `held` has nothing of the group, as a joiner's that
-// was never sent anything.
+// Returns the write that makes `self` the only voter; `held` is its log. `after` holds state
+// machine entries from the same decision, which follow the configuration and commit with it.
+// Errors: as Raft::start; precondition if `held` has no group data, as on a joiner that never
+// received anything.
 Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
                                    std::vector<std::string> after);
 

@@ -1,4 +1,4 @@
-// The log's arithmetic; see the header.
+// Index bookkeeping for the log; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/log.hpp"
 

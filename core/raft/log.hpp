@@ -1,15 +1,16 @@
-// The log as the core holds it: a tail in memory on top of a snapshot, and how much of it is safe.
+// The core's view of the log: an in-memory tail on top of a snapshot, and how much of it is
+// durable.
 //
 //   base .. snapshot .. durable .. handed out .. last
 //
-// Entries up to `base` are gone from memory; those between base and the snapshot are kept for slow
-// followers; those above `durable` are not yet known to be on disk. At most one batch is on its way
-// to the disk. Its completion counts only if nothing it wrote was overwritten meanwhile: an entry
-// (i, t1) that became (i, t2) and then (i, t1) again must not be taken for durable because of the
-// first write, so a truncation into the batch voids it.
+// Entries up to `base` are no longer in memory. Those between base and the snapshot are kept for
+// slow followers. Those above `durable` are not yet known to be on disk. At most one batch is being
+// written at a time. An entry (i, t1) that became (i, t2) and then (i, t1) again must not count as
+// durable because of the first write, so a truncation into the batch shortens it to the entries
+// that remain.
 //
-// A received snapshot is such a batch too: it takes the place of the whole log, history of
-// configurations included, when it is durable; until then the old log stands and takes nothing on.
+// A received snapshot is written as a batch too. Once durable, it replaces the whole log, including
+// the configuration history. Until then the old log remains and accepts no entries.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,60 +27,60 @@ inline constexpr size_t kKeptBytesMax = 16 << 20;
 
 class Log {
  public:
-  // Refuses (ErrorKind::internal) entries that leave a gap, are out of order or don't reach the
-  // snapshot: something on disk is lost.
+  // Returns ErrorKind::internal if the entries have a gap, are out of order or don't reach the
+  // snapshot, which means that data on disk was lost.
   static Result<Log> restore(SnapshotPointer snapshot, std::vector<Entry> entries);
 
   Index last_index() const { return {base_.value + entries_.size()}; }
   Term last_term() const;
-  // nullopt: compacted away, or above the end. Index 0 has term 0.
+  // nullopt if `index` is compacted or past the end. Index 0 has term 0.
   std::optional<Term> term_at(Index index) const;
-  // Entries from `first` on can be given to a member: they and the term before them are in memory.
+  // Whether entries from `first` on can be sent: they and the preceding term are in memory.
   bool reaches_back_to(Index first) const;
-  // Entries from `first` on, at least one if there is any, else bounded for one append message.
+  // Entries from `first` on, up to the limits of one append message but at least one if any exist.
   // Requires: reaches_back_to(first).
   std::vector<Entry> slice(Index first) const;
-  // The last index not above `index` whose term is not above `term`, or the last one that is known
-  // to be there: where this log and another one, which has `term` at `index`, may agree.
+  // Finds where this log may match another that has `term` at `index`: the last index <= `index`
+  // whose term is <= `term`, or else the last one known to exist.
   Index last_not_after(Index index, Term term) const;
   // Requires: base < index <= last_index().
   const Entry& at(Index index) const;
   Index snapshot_index() const { return snapshot_.index; }
   const SnapshotPointer& snapshot() const { return snapshot_; }
   const Configuration& configuration() const { return configurations_.effective(); }
-  // Of the entry that the effective configuration came with, or of the snapshot.
+  // The index of the entry or snapshot that holds the effective configuration.
   Index configuration_index() const { return configurations_.effective_since(); }
   // Requires: index is at or above the snapshot.
   const Configuration& configuration_at(Index index) const { return configurations_.at(index); }
-  // In the configuration at `index`, or in any later one of the log. Requires: as above.
+  // Whether `id` is a voter at `index` or later in the log. Requires: as above.
   bool is_voter_since(Index index, RaftId id) const {
     return configurations_.is_voter_since(index, id);
   }
-  // The disk that the last configuration which names one for it names; zero: none does.
+  // The disk most recently recorded for this member, or zero if there is none.
   Incarnation disk_of(RaftId id) const { return configurations_.disk_of(id); }
   Index durable() const { return durable_; }
 
-  // What the disk was asked to write, whether it has answered or not.
+  // The last index submitted to the disk, whether or not the write has completed.
   Index handed_out() const { return handed_out_; }
 
   // Requires: entry.index == last_index() + 1; a configuration entry's bytes are valid; no
   // installation is in flight.
   void append(Entry entry);
-  // Drops entries from `first` on and gives back the configuration before them. Requires: first is
+  // Drops entries from `first` on and restores the preceding configuration. Requires: first is
   // above the snapshot.
   void truncate_from(Index first);
 
   bool has_batch_to_write() const { return handed_out_ < last_index() || truncated_from_; }
   bool batch_in_flight() const { return in_flight_.has_value(); }
-  // Moves the next batch (bounded by kPersistBytesMax, at least one entry) into flight. Requires:
-  // none is in flight.
+  // Marks the next batch (bounded by kPersistBytesMax, at least one entry) as in flight. Requires:
+  // no batch is in flight.
   void take_batch(Epoch epoch, Persist* into);
-  // A snapshot from elsewhere moves into flight. Requires: none is in flight; the snapshot ends
-  // above the last one.
+  // Marks a received snapshot as in flight. Requires: no batch is in flight; the snapshot ends
+  // above the current one.
   void take_installation(Epoch epoch, const SnapshotPointer& at);
   bool installing() const { return in_flight_ && in_flight_->install; }
-  // The batch of `epoch` is durable. False, and nothing counts, if another one is in flight. After
-  // an installation the log is empty and begins at its snapshot.
+  // Marks the batch of `epoch` durable. Returns false and does nothing if another batch is in
+  // flight. After an installation the log is empty and starts at its snapshot.
   bool complete_batch(Epoch epoch);
 
   // A snapshot through `index` is durable; forgets entries up to index - keep. Keeps fewer if they
@@ -103,7 +104,7 @@ class Log {
   Index durable_;
   Index handed_out_;
   std::optional<InFlight> in_flight_;
-  std::optional<Index> truncated_from_;  // not yet told to the disk
+  std::optional<Index> truncated_from_;  // not yet sent to the disk
 };
 
 }  // namespace skep::raft

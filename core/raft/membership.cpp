@@ -1,13 +1,12 @@
-// Who belongs to the group, and who leads it next: changes that the leader is asked for.
+// Membership changes and leadership transfer.
 //
-// A change of voters goes through a joint configuration, in which both halves have to agree, and is
-// ended by whoever leads once the joint one is committed; a leader that did not begin it finds it
-// in its log and ends it all the same. Learners come and go in one entry, since they count for
-// nothing.
+// A voter change goes through a joint configuration, in which both halves must agree. Once that
+// commits, the current leader completes the change, even if it did not start it and only found it
+// in its log. Learners don't count towards quorums, so one entry adds or removes them.
 //
-// A leader that is not in the new configuration leads on, without counting itself, until the final
-// entry is committed; then it hands over and steps down. Before that nobody else might know of the
-// change; after it the group is no longer its own.
+// A leader that is not in the new configuration keeps leading, without counting itself, until the
+// final entry commits; before that, no other member may know of the change. It then transfers
+// leadership and steps down.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -16,7 +15,7 @@
 namespace skep::raft {
 namespace {
 
-// How long one that was removed is still told of it.
+// How long the leader keeps notifying a member of its removal.
 constexpr uint64_t kFarewellTicks = 2 * kElectionTicksMax;
 
 Status not_yet(RaftId id, const std::string& why) {
@@ -54,8 +53,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
   if (wanted.is_joint()) return fail(ErrorKind::invalid, "raft: a joint configuration is no goal");
   const Leader& leader = std::get<Leader>(role_);
   const Configuration& present = log_.configuration();
-  // An unfinished change of an earlier leader could otherwise still come to count, beside this one
-  // and without a common quorum.
+  // Otherwise an earlier leader's unfinished change could still take effect alongside this one,
+  // with no overlapping quorum.
   if (commit_ < leader.first_index) {
     return fail(ErrorKind::precondition, "the leader has not committed anything in its term yet");
   }
@@ -70,7 +69,7 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     }
     const Progress& member = found->second;
     if (member.state() == ProgressState::refused) return not_yet(id, "has lost its data");
-    // In a short log nobody lacks much; only what it has acknowledged shows that it takes part.
+    // With a short log every member looks caught up, so require an acknowledgement too.
     if (!member.active(now) || !member.match()) return not_yet(id, "is not heard of");
     if (member.match().value + kCaughtUpEntries < log_.last_index().value) {
       return not_yet(id, "lacks " + std::to_string(log_.last_index().value - member.match().value) +
@@ -81,8 +80,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
   return {};
 }
 
-// What is known stays as long as the member does. One that becomes a voter has been heard of, or it
-// would not have caught up.
+// A recorded disk is kept as long as its member stays. A new voter's disk is known, because it must
+// have replied in order to catch up.
 std::vector<MemberDisk> Raft::disks_for(const Configuration& wanted) const {
   std::vector<MemberDisk> disks;
   for (const RaftId id : wanted.members()) {
@@ -99,8 +98,8 @@ std::vector<MemberDisk> Raft::disks_for(const Configuration& wanted) const {
   return disks;
 }
 
-// Keeps one Progress for each other member, and for a while for those that were removed: they
-// should learn of it, or they would go on asking for votes.
+// Keeps one Progress for each other member. Removed members keep theirs for a while so that they
+// learn of their removal and stop requesting votes.
 void Raft::track_members(Tick now) {
   Leader& leader = std::get<Leader>(role_);
   const Configuration& configuration = log_.configuration();
@@ -116,7 +115,7 @@ void Raft::track_members(Tick now) {
   }
 }
 
-// At the end of every step: a committed joint configuration is left.
+// Runs at the end of every step. Leaves a joint configuration once it is committed.
 void Raft::advance_membership(Tick now, Output&) {
   Leader* leader = std::get_if<Leader>(&role_);
   const Configuration& present = log_.configuration();
@@ -131,7 +130,7 @@ void Raft::advance_membership(Tick now, Output&) {
   leader->member_change.reset();
 }
 
-// --- handing over --------------------------------------------------------------------------
+// --- leadership transfer -------------------------------------------------------------------
 
 void Raft::on(const TransferLeadership& transfer, Tick now, Output&) {
   Leader* leader = std::get_if<Leader>(&role_);
@@ -142,7 +141,8 @@ void Raft::on(const TransferLeadership& transfer, Tick now, Output&) {
   leader->handover = Leader::Handover{*to, {now.value + kElectionTicksMin}, false};
 }
 
-// At the end of every step: goes once the next one has everything, or there is nothing to stay for.
+// Runs at the end of every step. Hands over once the successor has caught up, or when there is no
+// reason to keep leading.
 void Raft::advance_handover(Tick now, Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;

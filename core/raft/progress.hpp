@@ -1,18 +1,18 @@
-// One member as the leader sees it: how far its log is known to agree, and what is on its way.
+// The leader's view of one member: how far its log is known to match, and what is in flight.
 //
-//   probe      Where the logs part is not known. One append at a time; each refusal moves `next`
-//              back by whole terms.
-//   replicate  It is known: appends go out ahead of their answers, `next` moves on as they are
-//              sent, bounded in number and bytes. A refusal means that one was lost: back to probe.
-//   snapshot   What it lacks is not in the log any more; chunks of the snapshot go out instead.
-//   refused    It has lost entries it had acknowledged. It counts for nothing and gets nothing.
+//   probe      The point of divergence is unknown. One append at a time; each rejection moves
+//              `next` back by whole terms.
+//   replicate  It is known. Appends are pipelined, bounded in number and bytes, and `next`
+//              advances as they are sent. A rejection means that one was lost: back to probe.
+//   snapshot   The entries it needs have been compacted, so it is sent snapshot chunks instead.
+//   refused    It has lost entries that it had acknowledged. It is not counted and is sent nothing.
 //
-// Two rules hold in every state: `match` only grows, and `next` is above it. A late or doubled
-// refusal could otherwise push `next` below what is acknowledged, and nothing would bring it back.
+// Two invariants hold in every state: `match` only grows, and `next` is above it. Otherwise a late
+// or duplicate rejection could push `next` below the acknowledged index permanently.
 //
-// How a loss is told from a late answer: every request has a round, and the round that was the last
-// one sent when `match` became known is kept. A refusal at or below `match` of a request sent after
-// that comes from a member that had the entry on its disk and has it no more.
+// Rounds distinguish data loss from a late reply. Every request has a round, and the leader records
+// the latest round when it learns `match`. If a later request is rejected at or below `match`, the
+// member has lost an entry that was on its disk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,37 +25,38 @@ namespace skep::raft {
 
 enum class ProgressState : uint8_t { probe, replicate, snapshot, refused };
 
-// A snapshot on its way to a member, one chunk at a time.
+// A snapshot being sent to a member, one chunk at a time.
 struct Transfer {
   SnapshotPointer at;
   uint64_t offset = 0;
-  bool reading = false;  // ChunkRead is awaited; else the member's answer
+  bool reading = false;  // awaiting ChunkRead; else the member's reply
   Tick retry_at;
 };
 
 class Progress {
  public:
-  // `last` is the end of the leader's log: where a member that lacks nothing would stand.
+  // `last` is the end of the leader's log, where an up-to-date member would be.
   Progress(Index last, Tick now) : next_(last.next()), heard_at_(now) {}
 
   ProgressState state() const { return state_; }
   Index match() const { return match_; }
   Index next() const { return next_; }
   Tick heard_at() const { return heard_at_; }
-  // Heard of within the time after which a leader is doubted.
+  // Whether the member was heard from within the minimum election timeout.
   bool active(Tick now) const;
-  // The latest request it is known to have had.
+  // The latest round that the member is known to have received.
   uint64_t round() const { return round_; }
 
   void heard(uint64_t round, Tick now);
   bool may_send_entries() const;
-  // An append with entries up to `last` (or without, last == next - 1) was sent.
+  // Records a sent append with entries up to `last` (last == next - 1 if it had none).
   void sent(Index last, size_t bytes);
-  // Everything up to `match` is durable there. `rounds_sent` is the leader's last round.
+  // Records that the member's log is durable up to `match`. `rounds_sent` is the leader's last
+  // round.
   void acknowledged(Index match, uint64_t rounds_sent);
 
   enum class Refusal : uint8_t { late, backed_off, lost };
-  // `fallback` is where the logs may agree, by what the member said about terms.
+  // `fallback` is where the logs may match, judging by the terms that the member reported.
   Refusal refused_append(const AppendReply& reply, Index fallback);
 
   void probe_from_match();
@@ -64,8 +65,8 @@ class Progress {
   // Requires: state() is snapshot.
   Transfer& transfer() { return *transfer_; }
 
-  Index commit_told;              // the commit index of the last append to it
-  std::optional<Tick> leaves_at;  // not a member any more: until when it is still told so
+  Index commit_told;              // the commit index last sent to it
+  std::optional<Tick> leaves_at;  // for a removed member: when to stop notifying it
 
  private:
   void change_to(ProgressState state);
@@ -86,7 +87,7 @@ class Progress {
   std::optional<Transfer> transfer_;
 };
 
-// What the leader tells about a member.
+// A member's progress as reported by the leader.
 struct MemberProgress {
   RaftId id;
   Index match;

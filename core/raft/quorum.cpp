@@ -1,4 +1,4 @@
-// Counting; see the header.
+// Majority counting; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/quorum.hpp"
 
@@ -20,7 +20,7 @@ Index half_index(const std::vector<RaftId>& half, const std::map<RaftId, Index>&
     const auto found = match.find(id);
     indices.push_back(found == match.end() ? Index{} : found->second);
   }
-  // Of 5 sorted downwards the third, of 4 the third: that many and one more have it.
+  // In descending order, take the third of 5 or of 4: size / 2 + 1 members have that index.
   std::sort(indices.begin(), indices.end(), std::greater<>());
   return indices[half.size() / 2];
 }

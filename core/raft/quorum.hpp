@@ -1,9 +1,8 @@
-// What a majority is: pure functions on a configuration.
+// Quorum calculations: pure functions on a configuration.
 //
-// In a joint configuration both halves have to agree, each with a majority of its own, so that any
-// two quorums of neighbouring configurations share a member. Learners never count, and neither does
-// anybody who is in no half: the leader too is counted only where it is listed. A configuration of
-// nobody has no majority at all.
+// A joint configuration needs a majority in each half, so any two quorums of adjacent
+// configurations share a member. Learners never count, nor does any node that is in neither half,
+// even the leader. An empty configuration has no majority.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,10 +13,10 @@
 
 namespace skep::raft {
 
-// True if a majority of each half says yes. `says_yes` is asked about voters only.
+// True if a majority of each half says yes. `says_yes` is called only for voters.
 bool has_majority(const Configuration& configuration, const std::function<bool(RaftId)>& says_yes);
 
-// The highest index that a majority of each half has. Who is not in `match` has nothing.
+// The highest index that a majority of each half has. Members missing from `match` count as zero.
 Index majority_index(const Configuration& configuration, const std::map<RaftId, Index>& match);
 
 }  // namespace skep::raft

@@ -1,6 +1,6 @@
-// One step of consensus; see the header for the rules it keeps. Every step ends the same way:
-// commit what may be, hand it out, let the members, the reads and the election move on, ask for the
-// next persist, and answer whom the disk lets us answer.
+// One step of consensus; see the header for its rules. Every step ends the same way: advance the
+// commit index, deliver committed entries, advance members, reads and the election, request the
+// next persist, and send the replies whose state is durable.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/raft.hpp"
 
@@ -13,7 +13,7 @@
 namespace skep::raft {
 namespace {
 
-// Incarnations kept in mind: of members, and of those who were or may become one.
+// The limit on remembered incarnations of current, former and prospective members.
 constexpr size_t kIncarnationsMax = 2 * kMembersMax;
 
 std::string member(RaftId id) {
@@ -28,7 +28,8 @@ bool only_leaders_send(const MessageBody& body) {
 
 Result<Raft> Raft::start(Options options, Restored restored, Tick now) {
   if (!options.self) return fail(ErrorKind::invalid, "raft: a member needs an id");
-  // Of nobody until a joiner has the entry that made it a member, whatever it has applied by then.
+  // A joiner's configuration is empty until it gets the entry that added it, whatever it has
+  // applied.
   if (restored.snapshot.configuration != Configuration{}) {
     SKEP_TRY(check(restored.snapshot.configuration));
   }
@@ -57,7 +58,7 @@ Raft::Raft(Options options, Log log, HardState hard_state, Tick now)
   hard_state_.commit = commit_;
   wire_read_ = {options_.random()};
   Follower follower;
-  // Nobody else could win or be disturbed, so a lone voter does not wait out a timeout.
+  // A lone voter skips the timeout, since no other member could win or be disrupted.
   follower.election_at = alone() ? now : election_deadline(now);
   role_ = std::move(follower);
 }
@@ -146,7 +147,7 @@ void Raft::on(Propose proposal, Tick now, Output& out) {
 }
 
 void Raft::on(const PersistDone& done, Tick, Output& out) {
-  // Late, doubled or unasked for: it says nothing about what the log holds now.
+  // A late, duplicate or unexpected completion says nothing about the current log.
   if (broken_) return;
   const bool install = log_.installing();
   if (!log_.complete_batch(done.epoch)) return;
@@ -161,7 +162,7 @@ void Raft::on(const PersistFailed& failed, Tick now, Output& out) {
 }
 
 void Raft::on(const SnapshotTaken& taken, Tick, Output& out) {
-  // An older one than the last is late and has nothing left to free.
+  // A snapshot older than the current one is stale and frees nothing.
   if (broken_ || taken.index <= log_.snapshot_index()) return;
   SKEP_ASSERT(taken.index <= handed_out_, "only applied entries go into a snapshot");
   out.compact_through = log_.compact(taken.index, taken.keep_entries);
@@ -194,9 +195,8 @@ Status Raft::admit(const Message& message) {
   }
   SKEP_TRY(check_shape(message));
   SKEP_TRY(check_leader_claim(message));
-  // Of a voter the log knows it, also of one that is on its way out. Of whoever is none yet it is
-  // kept in mind, so that the log can be told when it becomes one, and so that a learner does not
-  // change its disk in between.
+  // The log records the incarnations of voters, including outgoing ones. Others are kept in memory,
+  // so they can be logged on promotion and a learner can't change its disk before then.
   const Incarnation logged = log_.disk_of(message.from);
   const auto heard = incarnations_.find(message.from);
   if (!logged && heard == incarnations_.end()) {
@@ -210,7 +210,7 @@ Status Raft::admit(const Message& message) {
                                        " came back with another disk; it has to join anew, under "
                                        "an id of its own");
   }
-  // One that leaves the group is still heard of for a while, as who it was.
+  // A departing member keeps sending for a while, so remember its incarnation.
   if (heard == incarnations_.end() && incarnations_.size() < kIncarnationsMax) {
     incarnations_.emplace(message.from, logged);
   }
@@ -225,15 +225,15 @@ Status Raft::check_leader_claim(const Message& message) const {
                                      ", which " + member(leader()) + " leads");
 }
 
-// Brings the terms in line. False: nothing more is to be done with the message.
+// Applies the term rules. Returns false if the message needs no further handling.
 bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   const VoteRequest* vote = std::get_if<VoteRequest>(&message.body);
   const bool from_leader = only_leaders_send(message.body);
   if (message.term < hard_state_.term) {
-    // A leader or candidate that is behind learns of the term, else it could stay cut off for ever:
-    // its messages would count for nothing here, and ours are none it has to heed. The answer names
-    // no round: if that member leads this term by the time it comes, it would take a round of its
-    // old term for one of the new, and believe a read confirmed or entries lost.
+    // Tell a stale leader or candidate the current term. Otherwise it could stay isolated forever,
+    // since we ignore its messages and it need not heed ours. The reply carries no round: if that
+    // member leads this term when the reply arrives, it would mistake an old round for a new one,
+    // and wrongly conclude that a read was confirmed or entries were lost.
     if (from_leader) {
       AppendReply reply;
       reply.rejected = true;
@@ -245,12 +245,12 @@ bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   }
   if (message.term == hard_state_.term) return true;
   if (vote != nullptr) {
-    // Whoever has a living leader keeps faith with it: one that comes back from behind a cut, or
-    // was removed, must not depose it by its term.
+    // Ignore vote requests while the leader is alive. A member that was partitioned or removed must
+    // not depose it with a higher term.
     if (!vote->transfer && leader_is_alive(now)) return false;
     if (vote->pre_vote) return true;
   }
-  // The granted pre-vote carries the term that would be, which nobody is in yet.
+  // A granted pre-vote carries the proposed term, which no member has entered yet.
   const VoteReply* reply = std::get_if<VoteReply>(&message.body);
   if (reply != nullptr && reply->pre_vote && reply->granted) return true;
   const std::string reason =
@@ -276,7 +276,7 @@ void Raft::become_follower(Term term, RaftId leader, const std::string& reason, 
   out.role_changes.push_back({RoleName::follower, hard_state_.term, leader, reason});
 }
 
-// Requires: the message is of the own term.
+// Requires: the message is from the current term.
 void Raft::hear_leader(RaftId leader, Tick now, Output& out) {
   SKEP_ASSERT(!is_leader(), "one leader in a term: this node leads and hears another");
   Follower* follower = std::get_if<Follower>(&role_);
@@ -289,7 +289,7 @@ void Raft::hear_leader(RaftId leader, Tick now, Output& out) {
   follower->election_at = election_deadline(now);
 }
 
-// Whoever waits for an answer that only the present role could give is told at once.
+// Immediately fails all pending requests that only the current role could answer.
 void Raft::abandon_waiting(const std::string& reason, Output& out) {
   const auto fail_read = [&](ReadId read) {
     out.reads.push_back({read, fail(ErrorKind::unavailable, reason)});
@@ -353,7 +353,7 @@ void Raft::ask_to_persist(Tick now, Output& out) {
   const bool install = arrival_is_complete();
   const bool vote_changed =
       hard_state_.term != durable_hard_state_.term || hard_state_.vote != durable_hard_state_.vote;
-  // The commit index alone is not worth a flush: it is found again after a restart.
+  // The commit index alone is not worth a flush: it is rediscovered after a restart.
   if (!install && !log_.has_batch_to_write() && !vote_changed) return;
   epoch_ = epoch_.next();
   persist_asked_at_ = now;
@@ -365,7 +365,8 @@ void Raft::ask_to_persist(Tick now, Output& out) {
     hard_state_.commit = arrival_->at.index;
   } else {
     log_.take_batch(epoch_, &persist);
-    // Never ahead of what this batch makes durable: after a restart that would look like a loss.
+    // Must not exceed what this batch makes durable, or it would look like data loss after a
+    // restart.
     hard_state_.commit = std::max(hard_state_.commit, std::min(commit_, log_.handed_out()));
   }
   persist.hard_state = hard_state_;

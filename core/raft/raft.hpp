@@ -1,4 +1,4 @@
-// Consensus as a function: step(input, now) says what to persist, send and apply.
+// Consensus as a function: step(input, now) returns what to persist, send and apply.
 //
 // No thread, clock, disk or socket is in here; the daemon and the simulator carry out what a step
 // asks for and hand back what became of it. The rules that hold whatever the inputs are:
@@ -44,24 +44,23 @@ struct Options {
 // One thread at a time; each call is short and never blocks.
 class Raft {
  public:
-  // Takes up what the disk holds. This node need not be a member of what it finds there: a joiner
-  // is not yet one, a removed member not any more; neither ever campaigns. Errors: invalid (no id,
-  // or a configuration that can't be), internal (the disk lost something: a gap, or a commit index
-  // above the end of the log).
+  // Starts from the persisted state. This node need not be in that configuration: it may be joining
+  // or removed, and then never campaigns. Errors: invalid (no id, or an invalid configuration),
+  // internal (data loss: a gap, or a commit index past the end of the log).
   static Result<Raft> start(Options options, Restored restored, Tick now);
 
-  // Requires: `now` never goes back.
+  // Requires: `now` never decreases.
   Output step(Input input, Tick now);
 
   RoleName role() const;
   bool is_leader() const { return std::holds_alternative<Leader>(role_); }
-  // The leader has handed out an entry of its own term: its applied state is the whole truth.
+  // Whether this leader has delivered an entry of its own term, so its applied state is up to date.
   bool leader_is_ready() const;
-  // Who leads, as far as is known here. Zero: nobody is known.
+  // The current leader as far as this node knows. Zero: unknown.
   RaftId leader() const;
-  // This leader is about to hand over and takes no proposals.
+  // Whether this leader is transferring leadership and so rejects proposals.
   bool transferring() const;
-  // Of all members, this one included, in the order of their ids. Empty unless leading.
+  // The progress of all members including this one, in id order. Empty unless leading.
   std::vector<MemberProgress> progress(Tick now) const;
   // True for the current leader, a member of the configuration, and a member whose removal is still
   // in progress.
@@ -69,19 +68,19 @@ class Raft {
   RaftId self() const { return options_.self; }
   Term term() const { return hard_state_.term; }
   Index commit() const { return commit_; }
-  // The last entry that was handed out as Committed, or that an installed snapshot covers.
+  // The last entry delivered as Committed or covered by an installed snapshot.
   Index handed_out() const { return handed_out_; }
   Index last_index() const { return log_.last_index(); }
   Index snapshot_index() const { return log_.snapshot_index(); }
   const Configuration& configuration() const { return log_.configuration(); }
-  // The log and the hard state as they stand in memory; for checkers.
+  // The in-memory log and hard state, for checkers.
   const Log& log() const { return log_; }
   const HardState& hard_state() const { return hard_state_; }
-  // Set for good once a persist has failed.
+  // Set permanently once a persist has failed.
   const std::optional<Error>& broken() const { return broken_; }
 
-  // What has to be stored with a snapshot of the state after `applied`. Requires: that entry was
-  // handed out as Committed in this run or is the snapshot that the run began with.
+  // The metadata to store with a snapshot taken after `applied`. Requires: that entry was delivered
+  // as Committed in this run or is the snapshot that the run started from.
   SnapshotPointer snapshot_pointer(Index applied) const;
 
  private:
@@ -89,10 +88,10 @@ class Raft {
     RaftId id;
     Term term;
   };
-  // A snapshot on its way in. At most one, from the present leader.
+  // An incoming snapshot. There is at most one, from the current leader.
   struct Arrival {
     SnapshotPointer at;
-    bool storing = false;   // ChunkStored is awaited
+    bool storing = false;   // awaiting ChunkStored
     bool complete = false;  // to be installed as soon as the disk is free, or being installed
   };
 
@@ -184,14 +183,14 @@ class Raft {
   HardState durable_hard_state_;
   Role role_;
   Index commit_;
-  Index handed_out_;  // last entry given out as Committed
+  Index handed_out_;  // last entry delivered as Committed
   Epoch epoch_;
   Tick persist_asked_at_;
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
-  std::map<RaftId, Incarnation> incarnations_;  // of whom the log does not know it
-  // Names reads towards the leader. Begins at random: a reply to a request of an earlier run of
-  // this process must not answer one of this run.
+  std::map<RaftId, Incarnation> incarnations_;  // those not recorded in the log
+  // The id for read requests to the leader. It starts at a random value, so a reply meant for an
+  // earlier run of this process can't match a request from this run.
   ReadId wire_read_;
   std::optional<Error> broken_;
 };

@@ -1,14 +1,14 @@
-// Reads that are as fresh as the moment of asking, without a write.
+// Linearizable reads without a log write.
 //
-// The leader notes its commit index and waits until a majority has answered an append that was sent
-// after the read came: then nobody else can have led, and committed more, before the read began.
-// Every append has a round of its own, so it is never a question which request a late answer
-// belongs to. Reads gather while a round of heartbeats for earlier ones is out; one round serves
-// all of them, and any other append that is answered serves as well.
+// The leader records its commit index and waits for a majority to answer an append sent after the
+// read arrived. This proves that no other leader committed more before the read began. Every append
+// has its own round, so a late reply is always matched to the right request. Reads are batched
+// while a heartbeat round for earlier ones is in flight. One round confirms the whole batch, and so
+// does any other answered append.
 //
-// Not before the no-op of the own term is committed: until then the leader does not know how much
-// of its log is. A follower asks the leader, one request at a time for all that gathered, and asks
-// again after silence. Its requests are named by the core itself, never by its callers.
+// Reads wait for the current term's no-op to commit; until then the leader does not know how much
+// of its log is committed. A follower sends the leader one request at a time for all its queued
+// reads, and retries on a timeout. The core assigns the ids of those requests, never its callers.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -49,7 +49,7 @@ void Raft::receive(const Sender& from, ReadIndexRequest& request, Tick, Output& 
   const auto same = [&](const Leader::Read& read) {
     return read.from == from.id && read.read == request.read;
   };
-  // Asked again because the answer takes its time: the first one still stands in line.
+  // A retry after a slow reply: the original request is still queued.
   if (std::any_of(leader->reads.begin(), leader->reads.end(), same)) return;
   if (std::any_of(leader->reads_to_start.begin(), leader->reads_to_start.end(), same)) return;
   leader->reads_to_start.push_back({from.id, request.read, {}, 0});
@@ -81,7 +81,7 @@ void Raft::serve_reads(Output& out) {
     leader->reads.pop_front();
   }
   if (leader->reads.empty()) return;
-  // The first in line has its round already, or needs one now.
+  // Start a round unless one already covers the first queued read.
   if (leader->read_round_after && leader->reads.front().after <= *leader->read_round_after) return;
   leader->read_round_after = leader->round;
   for (auto& [id, member] : leader->others) {
@@ -108,7 +108,7 @@ void Raft::ask_leader(Tick now, Output& out) {
 void Raft::receive(const Sender& from, ReadIndexReply& reply, Tick, Output& out) {
   Follower* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || follower->leader != from.id || follower->wire != reply.read) return;
-  if (!reply.index) return;  // asked again after a while
+  if (!reply.index) return;  // retried later
   for (const ReadId read : follower->asking) out.reads.push_back({read, *reply.index});
   follower->asking.clear();
 }

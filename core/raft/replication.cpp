@@ -1,9 +1,9 @@
-// A leader and its members: what goes out to whom, and what counts as committed.
+// The leader's side of replication: what to send to each member, and when entries commit.
 //
-// Appends go out while the own disk is still writing; the own acknowledgement is the durable index,
-// counted like any other, and only if this member is a voter. A message is not repeated by a timer:
-// heartbeats name the end of what was sent, so a member that lacks some of it refuses, and sending
-// begins again from what is known to match.
+// Appends are sent while the local disk is still writing. The leader's durable index counts like
+// any other acknowledgement, and only if the leader is a voter. There is no retransmission timer:
+// heartbeats carry the last index sent, so a member that missed entries rejects them, and sending
+// resumes from the known match.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -21,8 +21,8 @@ Index Raft::append(EntryKind kind, std::string bytes, Tick now) {
   return index;
 }
 
-// An entry of an older term is never counted itself; it commits under the first one of this term,
-// since until then another leader could still replace it.
+// An entry from an older term never commits by counting replicas. It commits with this term's first
+// entry, because until then another leader could still replace it.
 void Raft::advance_commit() {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;
@@ -38,7 +38,7 @@ void Raft::advance_commit() {
   commit_ = index;
 }
 
-// Once a tick: is this still a leader, and who has to be reminded of it.
+// Runs once per tick. Checks that this node may still lead, and sends the heartbeats that are due.
 void Raft::lead(Tick now, Output& out) {
   Leader& leader = std::get<Leader>(role_);
   const bool heard = has_majority(log_.configuration(), [&](RaftId id) {
@@ -80,7 +80,8 @@ void Raft::send_append(RaftId id, Progress& member, Index previous, std::vector<
   send(id, std::move(request), out);
 }
 
-// Says where its log should end by now; if that is gone from memory here, what it has for sure.
+// Sends the index at which the member's log should end by now or, if that is compacted here, one
+// that it is known to have.
 void Raft::send_heartbeat(RaftId id, Progress& member, Output& out) {
   if (member.state() == ProgressState::refused) return;
   Index previous = member.next().previous();
@@ -100,7 +101,7 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
   if (member.state() == ProgressState::refused) return;
   if (member.state() == ProgressState::snapshot) return drive_transfer(id, member, now, out);
   if (!log_.reaches_back_to(member.next())) {
-    // One that is silent gets no snapshot; its first answer to a heartbeat brings it here again.
+    // Send no snapshot to a silent member. Its next heartbeat reply leads here again.
     if (!member.active(now)) return;
     member.begin_snapshot(log_.snapshot());
     return drive_transfer(id, member, now, out);
@@ -116,15 +117,15 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
     member.sent(last, bytes);
     told = true;
   }
-  // Followers serve reads too: a commit is news even without entries.
+  // Followers serve reads too, so notify them of a commit even without entries.
   if (!told && member.state() == ProgressState::replicate &&
       member.commit_told < std::min(commit_, member.next().previous())) {
     send_append(id, member, member.next().previous(), {}, out, true);
   }
 }
 
-// Where a snapshot is on its way it goes on, unless the log alone would do by now: the member may
-// have got one from an earlier leader.
+// A snapshot transfer continues unless the log is now sufficient: the member may have received a
+// snapshot from an earlier leader.
 void Raft::acknowledged(Progress& member, Index match) {
   member.acknowledged(match, std::get<Leader>(role_).round);
   if (member.state() != ProgressState::snapshot) return;
@@ -138,7 +139,7 @@ void Raft::receive(const Sender& from, AppendReply& reply, Tick now, Output& out
   if (found == leader->others.end()) return;
   Progress& member = found->second;
   if (member.state() == ProgressState::refused) return;
-  if (reply.rejected && reply.round == 0) return;  // of an append that was not of this term
+  if (reply.rejected && reply.round == 0) return;  // reply to an append from another term
   if (reply.round == 0 || reply.round > leader->round || reply.match > log_.last_index()) {
     return refuse(from.id, ErrorKind::invalid, "it answers what was never sent", out);
   }

@@ -1,7 +1,7 @@
-// What a member is: follower, candidate or leader, with the data that exists only in that role.
+// The follower, candidate and leader roles, each with its role-specific state.
 //
-// Leaving a role throws its data away, so nothing of one term can leak into the next; whoever waits
-// for an answer from it is told first (Raft::abandon_waiting).
+// Leaving a role discards its state, so nothing leaks from one term into the next. Pending requests
+// are failed first (Raft::abandon_waiting).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,14 +20,14 @@ namespace skep::raft {
 struct Follower {
   RaftId leader;  // zero: unknown
   Tick election_at;
-  Tick heard_at;       // the leader; meaningless without one
+  Tick heard_at;       // from the leader, if there is one
   Index matched;       // equal to the leader's log up to here, durable or not
-  Index acknowledged;  // told the leader
-  uint64_t round = 0;  // the highest of this leader
+  Index acknowledged;  // sent to leader
+  uint64_t round = 0;  // highest from this leader
   bool reply_due = false;
 
-  // One request to the leader is under way for all reads in `asking`; those that come meanwhile
-  // gather for the next. The id on the wire is this process's own, see Raft::wire_read_.
+  // One in-flight request to the leader covers all reads in `asking`; later reads queue for the
+  // next. This process chooses the wire id, see Raft::wire_read_.
   ReadId wire;
   std::vector<ReadId> asking;
   std::vector<ReadId> gathering;
@@ -35,11 +35,11 @@ struct Follower {
 };
 
 struct Candidate {
-  bool pre_vote = false;  // asks only; the term has not moved
+  bool pre_vote = false;  // the term has not changed yet
   bool transfer = false;  // the leader wants it
   bool asking = false;  // requests may go out: term, vote and log are durable, or it is a pre-vote
-  Tick retry_at;        // anew, from the pre-vote
-  Tick ask_again_at;    // those that have not granted, in the same term
+  Tick retry_at;        // restart from pre-vote
+  Tick ask_again_at;    // resend ungranted requests in the same term
   std::set<RaftId> granted;
 };
 
@@ -49,7 +49,7 @@ struct Leader {
     ProposalId proposal;
   };
   struct Read {
-    RaftId from;  // zero: asked here
+    RaftId from;  // zero: local read
     ReadId read;
     Index index;         // the answer
     uint64_t after = 0;  // confirmed by a majority's replies to later rounds
@@ -57,7 +57,7 @@ struct Leader {
   struct Handover {
     RaftId to;
     Tick until;
-    bool told = false;  // TimeoutNow is sent; again with the next heartbeat
+    bool told = false;  // TimeoutNow sent; resent with the next heartbeat
   };
 
   Index first_index;                        // its no-op; reads wait until that is committed
@@ -71,7 +71,7 @@ struct Leader {
 
   std::vector<Read> reads_to_start;
   std::deque<Read> reads;                    // `after` rises
-  std::optional<uint64_t> read_round_after;  // the last round of heartbeats for reads began there
+  std::optional<uint64_t> read_round_after;  // where the last heartbeat round for reads began
 };
 
 using Role = std::variant<Follower, Candidate, Leader>;

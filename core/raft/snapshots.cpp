@@ -1,14 +1,14 @@
-// A snapshot on its way to a member that lacks more than the log still has.
+// Sends a snapshot to a member that needs entries that have been compacted.
 //
-// The bytes never come through here in one piece and are never kept: the leader's disk side is
-// asked for a chunk, the chunk goes out, the follower's disk side stores it and says how many bytes
-// it has, and that is where the leader goes on. So a transfer that was cut off is taken up where it
-// ended, and one chunk per member is all that is in flight. Heartbeats go on beside it.
+// The core never holds the whole snapshot and keeps no chunks. The leader reads a chunk from
+// storage and sends it. The follower stores it and reports how many bytes it has, and the leader
+// continues from there. So an interrupted transfer resumes where it stopped, and only one chunk per
+// member is in flight. Heartbeats continue during the transfer.
 //
-// When all of it is in, it is installed by a persist like any other. From then until that persist
-// is answered the log takes nothing on and this member does not campaign: what is appended or
-// promised in between would be gone. A member whose log already has the entry at the snapshot's end
-// installs nothing and says so: the snapshot was overtaken.
+// The complete snapshot is installed by an ordinary persist. Until that completes, the log accepts
+// no entries and this member does not campaign, because anything appended or promised would be
+// lost. If a member's log already has the snapshot's last entry, the snapshot is obsolete; the
+// member reports that and installs nothing.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -38,7 +38,7 @@ void Raft::on(const ChunkRead& chunk, Tick now, Output& out) {
       transfer.reading && transfer.at.index == chunk.snapshot && transfer.offset == chunk.offset;
   if (!asked) return;
   if (!chunk.bytes) {
-    // Not at once: if the present one can't be read either, this would turn on the spot.
+    // Delay the retry, or this would spin if the current snapshot is unreadable too.
     member.begin_snapshot(log_.snapshot());
     member.transfer().retry_at = {now.value + kHeartbeatTicks};
     return;
@@ -85,7 +85,7 @@ bool Raft::holds(const SnapshotPointer& at) const {
 
 void Raft::receive(const Sender& from, SnapshotChunk& chunk, Tick now, Output& out) {
   hear_leader(from.id, now, out);
-  // Busy: the leader asks again after a while.
+  // Busy: the leader will retry later.
   if (arrival_ && (arrival_->complete || arrival_->storing)) return;
   if (holds(chunk.at)) {
     overtake(chunk.at);
@@ -95,7 +95,7 @@ void Raft::receive(const Sender& from, SnapshotChunk& chunk, Tick now, Output& o
   out.store_chunk = StoreChunk{chunk.at, chunk.offset, chunk.bytes, chunk.checksum, chunk.last};
 }
 
-// The log has what the snapshot would bring; that it was in a snapshot says that it is committed.
+// The log already has the snapshot's entries, and the snapshot proves that they are committed.
 void Raft::overtake(const SnapshotPointer& at) {
   commit_ = std::max(commit_, at.index);
   arrival_.reset();
@@ -110,7 +110,7 @@ void Raft::on(const ChunkStored& chunk, Tick, Output& out) {
   arrival_->storing = false;
   if (holds(arrival_->at)) return overtake(arrival_->at);
   const Follower* follower = std::get_if<Follower>(&role_);
-  // A candidate's log stays as its requests say it is. The chunks are kept: it may go on later.
+  // A candidate's log must keep matching its vote requests. The chunks are kept to resume later.
   if (follower == nullptr) return arrival_.reset();
   if (chunk.complete) {
     arrival_->complete = true;

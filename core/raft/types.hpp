@@ -1,8 +1,8 @@
-// The words of consensus: numbers that don't mix, what is in the log, and what goes in and out.
+// Raft's types: strongly typed numbers, log entries, inputs and outputs.
 //
-// Everything here is a value. Payloads are shared and immutable, so that the log, the disk batch
-// and the state machine hold one copy of the bytes. The bytes of a snapshot are never in the core:
-// it names chunks to be read and stored, and whoever has the disk answers.
+// Everything here is a value. Payloads are shared and immutable, so the log, the disk batch and the
+// state machine use one copy of the bytes. The core never holds a snapshot's bytes: it requests
+// chunk reads and writes, and the storage layer responds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,18 +23,18 @@ namespace skep::raft {
 using Term = Number<struct TermTag>;              // zero: before the first election
 using Index = Number<struct IndexTag>;            // of the log; the first entry is 1
 using Tick = Number<struct TickTag>;              // 50 ms in the daemon, virtual in the simulator
-using Epoch = Number<struct EpochTag>;            // names one persist; never repeats in a run
+using Epoch = Number<struct EpochTag>;            // identifies a persist; unique in a run
 using Generation = Number<struct GenerationTag>;  // of the group: core/raft/forced_group.hpp
 using ProposalId = Number<struct ProposalTag>;    // chosen by the proposer, unique in a run
 using ReadId = Number<struct ReadTag>;            // chosen by the reader, unique in a run
 
 // --- bounds --------------------------------------------------------------------------------
 
-// A bigger decision has to be split by whoever makes it; one entry must not stall a heartbeat.
+// The proposer must split larger decisions, so that one entry can't stall a heartbeat.
 inline constexpr size_t kEntryBytesMax = 1 << 20;
-// What the leader holds in memory on promises alone; beyond it proposals are refused.
+// The limit on uncommitted data in the leader's memory; beyond it, proposals are rejected.
 inline constexpr size_t kUncommittedBytesMax = 64 << 20;
-// One persist: large enough to amortise the flush, small enough to be over in a few tens of ms.
+// One persist: large enough to amortise the flush, small enough to finish in a few tens of ms.
 inline constexpr size_t kPersistBytesMax = 4 << 20;
 inline constexpr size_t kPersistEntriesMax = 4096;
 // Reads that wait for a first commit, or for a majority to confirm the leader.
@@ -45,15 +45,15 @@ inline constexpr size_t kPendingReadsMax = 10'000;
 inline constexpr uint64_t kElectionTicksMin = 10;
 inline constexpr uint64_t kElectionTicksMax = 20;
 inline constexpr uint64_t kHeartbeatTicks = 2;
-// One append message: at least one entry, and no more than these.
+// Limits for one append message, which can always carry at least one entry.
 inline constexpr size_t kAppendBytesMax = 512 << 10;
 inline constexpr size_t kAppendEntriesMax = 1024;
-// Append messages to one member that wait for their answer.
+// Limits on unacknowledged append messages per member.
 inline constexpr size_t kInFlightMessagesMax = 64;
 inline constexpr size_t kInFlightBytesMax = 8 << 20;
-// A leader whose disk has not answered for this long gives its role to one with a better disk.
+// A leader whose disk stalls for this long yields to a member with a better disk.
 inline constexpr uint64_t kPersistStallTicks = kElectionTicksMax;
-// A learner may become a voter once it lacks no more entries than this.
+// A learner may become a voter once it is at most this many entries behind.
 inline constexpr uint64_t kCaughtUpEntries = 1000;
 inline constexpr size_t kSnapshotChunkBytes = 256 << 10;
 
@@ -72,8 +72,8 @@ struct Entry {
   std::shared_ptr<const std::string> bytes;  // never null
 };
 
-// What must survive a crash besides the entries. All of it goes to the disk in one transaction with
-// the entries it stands beside.
+// State that must survive a crash, besides the entries. It is written in the same transaction as
+// the accompanying entries.
 struct HardState {
   Term term;
   RaftId vote;   // zero: none in this term
@@ -81,7 +81,7 @@ struct HardState {
   bool operator==(const HardState&) const = default;
 };
 
-// Where a snapshot stands; its bytes are the state machine's and never come through here.
+// A snapshot's position in the log. Its bytes belong to the state machine and bypass the core.
 struct SnapshotPointer {
   Index index;  // the last entry it covers
   Term term;    // of that entry
@@ -89,21 +89,21 @@ struct SnapshotPointer {
   bool operator==(const SnapshotPointer&) const = default;
 };
 
-// What was found on disk at start.
+// The state read from disk at startup.
 struct Restored {
   HardState hard_state;
-  // In a new group: index 0 and the first configuration. In a member that has joined one and knows
-  // nothing yet: index 0 and a configuration without voters.
+  // In a new group: index 0 and the first configuration. On a joiner that has received nothing yet:
+  // index 0 and a configuration without voters.
   SnapshotPointer snapshot;
   std::vector<Entry> entries;  // in order, without gaps; may begin before the snapshot's end
 };
 
 // --- messages between members --------------------------------------------------------------
 
-// Message::term is the candidate's; of a pre-vote, the one it would campaign in.
+// Message::term is the candidate's term or, in a pre-vote, the term it would campaign in.
 struct VoteRequest {
-  bool pre_vote = false;  // asks without changing anybody's term or vote
-  bool transfer = false;  // the old leader asked for it: nobody keeps faith with him
+  bool pre_vote = false;  // changes no member's term or vote
+  bool transfer = false;  // the old leader asked for it: vote even though it's alive
   Index last_index;
   Term last_term;
 };
@@ -111,14 +111,14 @@ struct VoteReply {
   bool pre_vote = false;
   bool granted = false;
 };
-// Without entries: a heartbeat, or a probe for where the logs part.
+// Without entries, it is a heartbeat or a probe for where the logs diverge.
 struct AppendRequest {
   Index previous_index;
   Term previous_term;
   std::vector<Entry> entries;  // begin at previous_index + 1; checked by both sides
   Index commit;
-  uint64_t round = 0;  // rises with every message of a term; what a read is confirmed by
-  bool news = false;   // of a commit and nothing else: only a refusal is answered
+  uint64_t round = 0;  // increases with every message of a term; used to confirm reads
+  bool news = false;   // commit notification only: answered only if rejected
 };
 struct AppendReply {
   bool rejected = false;
@@ -132,30 +132,30 @@ struct SnapshotChunk {
   SnapshotPointer at;
   uint64_t offset = 0;
   std::shared_ptr<const std::string> bytes;
-  uint32_t checksum = 0;  // CRC-32 of `bytes`, as made by the sender's disk side
+  uint32_t checksum = 0;  // CRC-32 of `bytes`, from the sender's storage layer
   bool last = false;
 };
 struct SnapshotReply {
   Index index;
-  uint64_t received = 0;  // bytes that are stored: where to go on
+  uint64_t received = 0;  // bytes stored: the resume offset
   bool installed = false;
   bool rejected = false;  // it is not wanted (any more): probe again
 };
 struct TimeoutNow {};
 struct ReadIndexRequest {
-  ReadId read;  // of the asking member; unique for as long as its process runs
+  ReadId read;  // chosen by the requester; unique while its process runs
 };
 struct ReadIndexReply {
   ReadId read;
-  std::optional<Index> index;  // nullopt: not the leader, or too many reads wait; ask again
+  std::optional<Index> index;  // nullopt: not the leader, or too many pending reads; retry
 };
 
 using MessageBody = std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, SnapshotChunk,
                                  SnapshotReply, TimeoutNow, ReadIndexRequest, ReadIndexReply>;
 
 struct Message {
-  model::ClusterId cluster;  // one of another cluster is refused
-  Generation generation;     // so is one of a group that was given up
+  model::ClusterId cluster;  // a mismatch is rejected
+  Generation generation;     // likewise, to exclude abandoned groups
   Incarnation incarnation;   // of the sender's disk
   RaftId from;
   RaftId to;
@@ -167,29 +167,30 @@ struct Message {
 
 // Time has moved to the `now` given to step().
 struct TimePassed {};
-// Asks for one entry. The answer is a Committed or a Dropped with the same id.
+// Proposes one entry. The result is a Committed or a Dropped with the same id.
 struct Propose {
   ProposalId id;
   std::string bytes;
 };
-// Asks for other members; their disks are filled in by the leader, who has heard of them. A change
-// of voters goes through a joint configuration, which is left by itself; the answer comes with the
-// entry that leaves it. Dropped (precondition) while another change is not over, before the leader
-// has committed an entry of its own term, and when a new voter is not a learner that has caught up.
+// Requests a membership change. The leader fills in the disks, which it knows from the members'
+// messages. A voter change goes through a joint configuration that is left automatically; the
+// result comes with the entry that leaves it. Dropped (precondition) if another change is in
+// progress, the leader has not committed an entry in its term, or a new voter is not a caught-up
+// learner.
 struct ChangeConfiguration {
   ProposalId id;
-  Configuration configuration;  // as it will be in the end; not joint
+  Configuration configuration;  // the final one; not joint
 };
-// Asks a leader to hand over. What becomes of it is told by a role change; one that does not
-// succeed within an election timeout is given up. Proposals are refused meanwhile.
+// Requests a leadership transfer. The outcome is reported as a role change. The transfer is
+// abandoned if it does not succeed within an election timeout. Proposals are rejected meanwhile.
 struct TransferLeadership {
   RaftId to;  // zero: the voter whose log is the longest
 };
-// Asks for an index that, once applied, makes a read as fresh as the moment of asking.
+// Requests a read index. Once that index is applied, a local read is linearizable.
 struct ReadRequest {
   ReadId id;
 };
-// The persist of this epoch is on the disk and flushed. The rest repeats what was asked for.
+// This epoch's persist is written and flushed. The other fields echo the request.
 struct PersistDone {
   Epoch epoch;
   Term term;         // of the last entry; zero if the batch had none
@@ -201,8 +202,8 @@ struct PersistFailed {
   Epoch epoch;
   std::string reason;
 };
-// What ReadChunk asked for. `bytes` null: it can't be read any more (a newer snapshot took its
-// place); the transfer begins anew.
+// The result of ReadChunk. `bytes` is null if a newer snapshot has replaced this one; the transfer
+// then restarts.
 struct ChunkRead {
   RaftId to;
   Index snapshot;
@@ -211,14 +212,14 @@ struct ChunkRead {
   uint32_t checksum = 0;
   bool last = false;
 };
-// What became of StoreChunk: how many bytes of that snapshot are stored now, which is what it was
-// before if the chunk was damaged or did not fit.
+// The result of StoreChunk: how many bytes of that snapshot are now stored. The count is unchanged
+// if the chunk was corrupt or did not fit.
 struct ChunkStored {
   Index snapshot;
   uint64_t received = 0;
-  bool complete = false;  // the last chunk is in, and the whole was found sound
+  bool complete = false;  // all chunks are stored and the snapshot is verified
 };
-// A snapshot made at Raft::snapshot_pointer() is durable; entries it covers may go.
+// A snapshot taken at Raft::snapshot_pointer() is durable; the entries it covers may be deleted.
 struct SnapshotTaken {
   Index index;
   uint64_t keep_entries = 0;  // before that index, for slow followers
@@ -235,12 +236,12 @@ using Input =
 struct Persist {
   Epoch epoch;
   HardState hard_state;
-  // The received snapshot takes the place of the old one and of the whole log. Set: no entries.
+  // The received snapshot replaces the old one and the whole log. If set, there are no entries.
   std::optional<SnapshotPointer> install;
-  std::optional<Index> truncate_from;  // entries from here on go before the new ones are written
+  std::optional<Index> truncate_from;  // delete entries from here on before writing new ones
   std::vector<Entry> entries;
 
-  // The answer when all of it is durable.
+  // The response to send once everything is durable.
   PersistDone done() const {
     if (entries.empty()) return {epoch, {}, {}, hard_state};
     return {epoch, entries.back().term, entries.back().index, hard_state};
@@ -254,8 +255,8 @@ struct Committed {
   std::optional<ProposalId> proposal;
 };
 
-// The proposal will not be answered otherwise. Kind unknown_outcome: its entry may yet commit;
-// every other kind: it never will.
+// The final result of a proposal. With kind unknown_outcome its entry may still commit; with any
+// other kind it never will.
 struct Dropped {
   ProposalId proposal;
   Error why;
@@ -271,16 +272,15 @@ struct RefusedMessage {
   Error why;
 };
 
-// Read bytes of the snapshot that stands on the disk, at most kSnapshotChunkBytes, and answer with
-// ChunkRead.
+// Read at most kSnapshotChunkBytes of the snapshot on disk, and respond with ChunkRead.
 struct ReadChunk {
   RaftId to;
   SnapshotPointer at;
   uint64_t offset = 0;
 };
 
-// Keep a chunk of a snapshot that is on its way in, and answer with ChunkStored. One of another
-// snapshot than the last begins anew.
+// Store a chunk of an incoming snapshot, and respond with ChunkStored. A chunk of a different
+// snapshot starts a new transfer.
 struct StoreChunk {
   SnapshotPointer at;
   uint64_t offset = 0;
@@ -298,8 +298,8 @@ struct RoleChange {
   std::string reason;
 };
 
-// What a step asks for, to be carried out in this order. What is in `messages`, `committed` and
-// `reads` rests on durable state only and need not wait for `persist`.
+// The actions that a step requests, to be executed in this order. `messages`, `committed` and
+// `reads` depend only on durable state and need not wait for `persist`.
 struct Output {
   std::optional<Persist> persist;
   std::vector<Message> messages;
@@ -309,10 +309,10 @@ struct Output {
   std::optional<SnapshotPointer> load_snapshot;
   std::vector<Committed> committed;
   std::vector<Dropped> dropped;
-  std::vector<RoleChange> role_changes;  // in order of happening
+  std::vector<RoleChange> role_changes;  // chronological
   std::vector<ReadResult> reads;
   std::vector<RefusedMessage> refused;
-  std::optional<Index> compact_through;  // entries up to and with it may be deleted from disk
+  std::optional<Index> compact_through;  // entries through this may be deleted from disk
 };
 
 }  // namespace skep::raft

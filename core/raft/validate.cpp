@@ -1,4 +1,4 @@
-// Field by field; see the header.
+// Checks messages field by field; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/validate.hpp"
 

@@ -1,9 +1,9 @@
-// What a peer may say: a message is looked at once, before any rule of consensus sees it.
+// Validates each peer message once, before the consensus logic sees it.
 //
-// A peer may be old, wiped, confused or broken; none of that may end this process. So everything
-// that later code takes for granted about the shape of a message is checked here, and a message
-// that fails is refused with a sentence. What can only be judged by the state of this member
-// (terms, logs, incarnations) is judged where that state is.
+// A peer may be old, wiped, confused or broken, and must not be able to crash this process.
+// Everything that later code assumes about a message's structure is checked here, and a malformed
+// message is rejected with an error. Checks that need this member's state (terms, logs,
+// incarnations) are done where that state is kept.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Counting in and out, by the same rule.
+// Adding and removing a task share one counting rule.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/node_load.hpp"
 
@@ -71,7 +71,7 @@ void NodeLoads::note_failure(const Task& before, const Task& after) {
   if (before.ended() || (state != TaskState::failed && state != TaskState::rejected)) return;
   const auto it = loads_.find(after.node);
   if (it == loads_.end()) return;
-  // What no longer counts goes, or every spec that ever failed here would be kept.
+  // Drop expired failures, or every spec that ever failed here would be kept.
   const model::WallTime now = after.status.applied_at;
   std::erase_if(it->second.failures,
                 [&](const auto& entry) { return now - entry.second.back() >= kFailureWindow; });

@@ -1,9 +1,9 @@
-// What each node carries, kept up to date change by change.
+// Tracks each node's load incrementally.
 //
-// The scheduler asks, for thousands of nodes, how many tasks are there and what is reserved.
-// Counting anew for each decision would cost O(all tasks); so the planner feeds every row change in
-// here. The table is derived state: rebuild() from a View gives the same, and a dropped draft is
-// healed that way.
+// The scheduler needs task counts and reservations for thousands of nodes. Recounting for each
+// decision would cost O(all tasks), so the planner feeds every row change in here. The table is
+// derived state: rebuild() from a View gives the same result, which is how it recovers from a
+// dropped draft.
 //
 // A task counts as active while it is wanted (desired <= COMPLETE) and no rolling update is about
 // to stop it. It holds its reservation until it has ended, wanted or not.
@@ -20,7 +20,7 @@
 
 namespace skep::scheduler {
 
-// Failures of one service's tasks on a node, newest last; used to look elsewhere.
+// Failures of one service's tasks on a node, newest last; used to prefer other nodes.
 inline constexpr size_t kFailuresThatCount = 5;
 inline constexpr model::Nanoseconds kFailureWindow = std::chrono::minutes(5);
 
@@ -32,7 +32,7 @@ struct NodeLoad {
   std::map<model::ServiceId, size_t> active_of_service;
   std::map<model::SpecKey, std::vector<model::WallTime>> failures;
 
-  // Counts a task of this node in, or out again. `view` is asked for its spec.
+  // Adds a task to this node's counts, or removes it. Its spec is read from `view`.
   void add(const store::View& view, const model::Task& task) { count(view, task, 1); }
   void remove(const store::View& view, const model::Task& task) { count(view, task, -1); }
 
@@ -47,13 +47,13 @@ struct NodeLoad {
 class NodeLoads {
  public:
   void rebuild(const store::View& view);
-  // `view` is asked for the specs of tasks.
+  // Task specs are read from `view`.
   void follow(const store::View& view, const store::RowChange& change);
 
   const std::map<model::NodeId, NodeLoad>& all() const { return loads_; }
 
  private:
-  // Null for a task that is nowhere, or whose node is gone.
+  // Null if the task is unplaced or its node was removed.
   NodeLoad* load_of(const model::Task& task);
   void note_failure(const model::Task& before, const model::Task& after);
 

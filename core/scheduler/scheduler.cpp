@@ -1,4 +1,4 @@
-// Filters, ranking, and the sentence for tasks that fit nowhere.
+// Filters, ranking, and the error message for tasks that fit nowhere.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
@@ -20,7 +20,7 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// In the order in which the filters are asked.
+// In the order in which the filters are applied.
 enum class Refusal : uint8_t {
   not_available,
   resources,
@@ -45,12 +45,11 @@ struct Demand {
   bool publishes = false;                   // the service has ports now, whatever this spec says
 };
 
-// How many replicas of one service each node holds, for the limit on them. They count until they
-// have ended. A task that a rolling update will stop, and the next one of its slot that waits for
-// that, are one.
+// Counts one service's replicas on each node, for the per-node limit. Tasks count until they
+// terminate. A task that a rolling update will stop and the successor waiting for it count as one.
 class Copies {
  public:
-  // Empty without a limit: then nobody asks.
+  // Stays empty if there is no limit, since the counts are then unused.
   Copies(const store::View& view, const Demand& demand, model::TaskId without = {}) {
     if (demand.copies_max == 0) return;
     view.each_task_of_service(demand.key.service, [&](const store::Row<Task>& task) {
@@ -95,7 +94,7 @@ bool platform_fits(const std::vector<model::Platform>& wanted, const model::Plat
   });
 }
 
-// "nfs" is the plugin "nfs" or, as Docker's managed plugins are called, "nfs:latest".
+// "nfs" matches the plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
 bool has_volume_driver(const model::Node& node, const std::string& name) {
   const std::vector<model::EnginePlugin>& plugins = node.description.plugins;
   return std::any_of(plugins.begin(), plugins.end(), [&](const model::EnginePlugin& plugin) {
@@ -144,7 +143,7 @@ std::string nodes_text(size_t count) {
   return std::to_string(count) + (count == 1 ? " node" : " nodes");
 }
 
-// Docker's wording; tests and people read it.
+// Docker's wording; tests and users rely on it.
 std::string explain(const std::array<size_t, kRefusals>& counts) {
   const std::array<std::string, kRefusals> pieces = {
       nodes_text(counts[0]) + " not available for new tasks",
@@ -187,7 +186,7 @@ std::vector<std::string> branch_of(const Demand& demand, const model::Node& node
   return branch;
 }
 
-// How good a node is for the next task of a group: the lowest is best.
+// Ranks a node for a group's next task; lower is better.
 struct Rank {
   size_t failures = 0;    // recent ones, once they are many
   size_t of_service = 0;  // tasks of the service there
@@ -196,13 +195,13 @@ struct Rank {
   auto operator<=>(const Rank&) const = default;
 };
 
-// The nodes that can take a task of one group, the best at hand.
+// The nodes that can take a task of one group, with quick access to the best.
 //
-// While a group is placed nothing changes but the node that was chosen last: it alone is judged
-// anew, so a group of T tasks on N nodes costs (T + N) log N and not T times N. Nodes stand in one
-// heap for each branch of the spread tree; among branches, those that carry fewer tasks of the
-// service, outermost level first, come before any rank but failures. Without preferences there is
-// one branch.
+// While a group is being placed, only the node chosen last changes, so only it is re-evaluated. T
+// tasks on N nodes therefore cost (T + N) log N instead of T times N. Each branch of the spread
+// tree has one heap of nodes. Branches are compared by failures, then by their number of the
+// service's tasks (outermost level first), then by the rest of the rank. Without preferences there
+// is one branch.
 class Candidates {
  public:
   Candidates(const NodeLoads& loads, const Demand& demand, Copies copies, model::WallTime now)
@@ -229,7 +228,7 @@ class Candidates {
   }
   // Requires: any().
   model::NodeId best() const { return best_->nodes.front().node; }
-  // The task was placed on best(), and the loads know it.
+  // Call after placing the task on best() and updating the loads.
   void placed(const Task& task) {
     if (demand_.copies_max > 0) copies_.add(task);
     std::vector<Rank>& nodes = best_->nodes;
@@ -245,12 +244,12 @@ class Candidates {
 
  private:
   struct Branch {
-    // Tasks of the service in what it is part of, outermost level first; shared with its siblings.
+    // The service's task count in each enclosing subtree, outermost first; shared with siblings.
     std::vector<size_t*> totals;
     std::vector<Rank> nodes;  // a heap, the best in front
   };
 
-  // Whether it was taken up, as the last of the branch's nodes.
+  // Appends the node to the branch if it passes the filters, and returns whether it did.
   bool consider(Branch& branch, const NodeLoad& load) {
     if (const auto why = refusal(demand_, load, copies_.on(load.node->id))) {
       ++refused_[static_cast<size_t>(*why)];
@@ -285,8 +284,8 @@ class Candidates {
   const Demand& demand_;
   Copies copies_;  // empty without a limit on them
   model::WallTime now_;
-  std::map<std::vector<std::string>, Branch> branches_;  // by the values of the labels
-  std::map<std::vector<std::string>, size_t> totals_;    // of each beginning of such values
+  std::map<std::vector<std::string>, Branch> branches_;  // keyed by label values
+  std::map<std::vector<std::string>, size_t> totals_;    // keyed by prefixes of those
   std::array<size_t, kRefusals> refused_{};
   Branch* best_ = nullptr;
 };
@@ -302,14 +301,15 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   demand.copies_max = spec.task.placement->max_replicas_per_node;
   demand.platforms = spec.task.placement->platforms;
   for (const std::string& text : spec.task.placement->constraints) {
-    // Validated when the spec was accepted; one that an older version let through is never met.
+    // Constraints were validated with the spec. An invalid one that an older version accepted never
+    // matches.
     demand.constraints.push_back(
         model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
   }
   return demand;
 }
 
-// `node` none: it stays without one.
+// If `node` is none, the task stays unplaced.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   Task task = before;
   task.node = node;
@@ -340,7 +340,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   };
 
   Candidates candidates(loads, demand, Copies(draft, demand), now);
-  std::optional<std::string> reason;  // the same for all that come after the first refused
+  std::optional<std::string> reason;  // shared by all tasks after the first that fails
   for (const auto& [slot, id] : tasks) {
     const store::Row<Task> task = draft.task(id);
     if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
@@ -377,7 +377,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   return true;
 }
 
-// Whether it waits for another task of its node to end, and then has that one's room.
+// Whether the task is waiting to take over the capacity of another task on its node.
 bool shares_place(const store::View& view, const Task& task) {
   const store::Row<Task> old = task.start_after ? view.task(task.start_after) : nullptr;
   return old && !old->ended() && old->node == task.node;

@@ -1,11 +1,11 @@
-// Which node a task goes to, and, when there is none, why not in one sentence.
+// Chooses a node for each task, or explains in one sentence why none fits.
 //
-// Tasks of the same service and spec are placed as a group. A node must pass every filter (ready,
-// resources, constraints, platform, copies per node); the first that refuses is counted for the
-// explanation. Among the rest, in this order: fewer recent failures of this service, fewer tasks of
-// this service, fewer tasks at all, lower id. There is no score and no
-// bin-packing: people can predict where a replica goes. Spread preferences, when there are any,
-// divide the group over the values of a label first.
+// Tasks with the same service and spec are placed as a group. A node must pass every filter (ready,
+// resources, constraints, platform, replicas per node); the first filter that rejects it is counted
+// for the explanation. The remaining nodes are ranked by fewest recent failures of this service,
+// fewest tasks of this service, fewest tasks overall, then lowest id. There is no scoring or
+// bin-packing, so users can predict where a replica goes. Spread preferences, if any, first divide
+// the group across the values of a label.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -19,24 +19,22 @@
 
 namespace skep::scheduler {
 
-// Places as many of `tasks` as fit, low slots first; the others get the reason into status.error.
-// All must be of one service and spec, and unplaced. `loads` follows the placements, since each
-// depends on the one before. Tasks without their addresses are left as they are. Returns the rows
-// that were changed.
+// Places as many of `tasks` as fit, low slots first, and sets status.error on the rest. All must be
+// unplaced and share one service and spec. `loads` is updated after each placement, since the next
+// depends on it. Skips tasks that lack their addresses. Returns the changed rows.
 std::vector<store::Row<model::Task>> place_group(store::Draft& draft, NodeLoads& loads,
                                                  const store::TasksBySlot& tasks,
                                                  model::WallTime now);
 
-// Marks tasks REJECTED that may no longer stay where they are: the node stopped meeting their
-// constraints, or its declared resources no longer carry the reservations.
-// Each task is judged by its own spec: a task that a changed spec doesn't want here any more is
-// replaced by the rolling update, at its pace.
+// Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
+// no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
+// excludes this node, the rolling update replaces the task at its own pace.
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now);
 
-// Puts `next`, which no node can take, on the node of `old` if it would fit there without that task.
-// It can be prepared there, but waits with its start until the old one has ended. Nobody else gets
-// the room meanwhile. False: it would not fit. Costs the tasks of one node, and those of the service
-// if it has a limit for each node.
+// Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.
+// It can be prepared there, but starts only after `old` has terminated. No other task gets that
+// capacity meanwhile. Returns false if it would not fit. Scans the node's tasks, and the service's
+// too if it has a per-node limit.
 bool share_place(store::Draft& draft, const model::Task& old, const model::Task& next,
                  model::WallTime now);
 

@@ -1,7 +1,7 @@
 // What an applied transaction did to the rows.
 //
-// Whoever works from what changed (planner, dispatcher, event stream) is told each row before and
-// after. A null `before` is a creation, a null `after` an erasure.
+// Consumers (planner, dispatcher, event stream) receive each row before and after the change. A
+// null `before` is a creation, a null `after` a deletion.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

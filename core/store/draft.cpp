@@ -1,4 +1,4 @@
-// The overlay: reads fall through to the base unless the draft says otherwise.
+// The overlay: reads fall through to the base unless the draft overrides the row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/draft.hpp"
 
@@ -9,7 +9,7 @@
 namespace skep::store {
 namespace {
 
-// For what changed one row: its table and its id.
+// Returns the table and id of a changed row.
 struct Touched {
   template <class T>
   std::pair<Kind, model::IdBits> operator()(const Replaced<T>& change) const {
@@ -74,8 +74,8 @@ std::vector<Change> Draft::changes() const {
   std::vector<Change> out;
   std::vector<Change> gone;
   std::set<model::SpecKey> brought;
-  // A spec stands right before the first row that refers to it: apply() drops one without any. That
-  // may be a task alone, of a spec that this same draft has replaced.
+  // A spec goes right before the first row that refers to it, because apply() drops unreferenced
+  // specs. That row may be a task, if this same draft has replaced the spec.
   const auto bring = [&](const model::SpecKey& key) {
     const auto spec = specs_.find(key);
     if (spec == specs_.end() || !brought.insert(key).second) return;
@@ -88,7 +88,7 @@ std::vector<Change> Draft::changes() const {
         if constexpr (std::is_same_v<T, model::Task>) bring({row->service, row->spec_version});
         out.emplace_back(Upsert<T>{row});
       } else if (base_.get(id)) {
-        // A row that was made and erased within the draft never existed for the base.
+        // A row created and erased within the draft never existed in the base.
         gone.emplace_back(store::erase(Noun<T>::kind, id));
       }
     }

@@ -1,14 +1,13 @@
-// A change in the making: an overlay on a View that requests and the planner's modules read and
-// write.
+// An uncommitted change: an overlay on a View that requests and planner modules read and write.
 //
-// A Draft looks like the state as it will be. transaction() is the whole difference, for one
-// proposal; a draft that is dropped has changed nothing. A journal tells what was changed since it
-// was last read, which is how the planner carries one module's decision to the next.
+// A Draft shows the state as it will be. transaction() returns the whole difference for one
+// proposal; dropping a draft changes nothing. A journal records the changes since it was last read,
+// which is how the planner passes one module's decisions to the next.
 //
-// Rows put into a Draft have no valid Meta yet: apply() stamps it. Their version is the last
-// committed one if they still have that one's spec, and 0 if not. The base must outlive the Draft
-// and must not change under it. Tasks of a service, slot or node are visited as the base's first
-// and then the draft's own; a caller that needs one order sorts.
+// Rows put into a Draft have no valid Meta until apply() stamps it. Their version is the last
+// committed one if the spec is unchanged, and 0 otherwise. The base must outlive the Draft and must
+// not change under it. The tasks of a service, slot or node are visited base first, then draft;
+// callers that need a single order must sort.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,33 +35,34 @@ class Draft final : public View, private DraftOfNouns {
  public:
   explicit Draft(const View& base) : DraftOfNouns(base), base_(base) {}
 
-  // A no-op when the row equals the one that is there.
+  // A no-op if the row equals the existing one.
   template <class T>
   void put(T row);
-  void put(model::Cluster row);  // there is one: another takes its place
+  void put(model::Cluster row);  // replaces the single cluster row
   void put_spec(const model::SpecKey& key, model::ServiceSpec spec);
-  // A no-op when there is none.
+  // A no-op if the row doesn't exist.
   template <class Id>
   void erase(Id id);
 
-  // The request `id` has done its part and is answered so; called right after it did it. Requires:
-  // it was not answered before; the outcome has at most kAnswerBytesMax.
+  // Records the outcome of request `id`. Call it right after the request has made its changes.
+  // Requires: it was not answered before; the outcome is at most kAnswerBytesMax.
   void answer(model::RequestId id, Result<std::string> outcome);
 
-  // What was put or erased since the last call.
+  // Returns the rows put or erased since the last call.
   std::vector<RowChange> take_journal();
 
   bool empty() const;
-  // The difference to the base, in an order in which every prefix that does not part a spec from
-  // the service behind it is a valid state.
+  // The difference from the base. Every prefix is a valid state, unless it separates a spec from
+  // the service that follows it.
   std::vector<Change> changes() const;
-  // An answer, and the rows without which it would not be true.
+  // An answer and the rows it depends on.
   struct Answer {
     Row<AnsweredRequest> request;
     std::vector<std::pair<Kind, model::IdBits>> rests_on;
   };
   const std::vector<Answer>& answers() const { return answers_; }
-  // The whole difference as one transaction of that time (core/store/split.hpp makes several).
+  // The whole difference as one transaction stamped with `time` (core/store/split.hpp creates
+  // several).
   Transaction transaction(model::WallTime time) const;
 
   Row<model::Cluster> cluster() const override;
@@ -89,17 +89,17 @@ class Draft final : public View, private DraftOfNouns {
   template <class T>
   void change(IdOf<T> id, Row<T> before, Row<T> after);
   template <class T>
-  void index(const Row<T>&, const Row<T>&) {}  // most nouns have no index
+  void index(const Row<T>&, const Row<T>&) {}  // most types have no index
   void index(const Row<model::Task>& before, const Row<model::Task>& after);
 
   const View& base_;
   std::map<model::SpecKey, Row<model::ServiceSpec>> specs_;
-  // The draft's own living tasks.
+  // The draft's own tasks, excluding erased ones.
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::map<model::NodeId, std::set<model::TaskId>> tasks_by_node_;
   std::vector<RowChange> journal_;
   std::vector<Answer> answers_;
-  size_t journal_answered_ = 0;  // what of the journal the last answer has covered
+  size_t journal_answered_ = 0;  // journal prefix covered by the last answer
 };
 
 template <class T>

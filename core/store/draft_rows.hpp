@@ -1,4 +1,4 @@
-// The rows of one noun as a Draft shows them: its own, and the base's where it has none.
+// A Draft's rows of one object type: its own, falling back to the base's.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ class DraftRows : public virtual RowsOf<T> {
     return it == own.end() ? base_.find(id) : it->second;
   }
 
-  // The base's rows and the draft's own in one order.
+  // Merges the base's rows and the draft's in order.
   void walk_from(IdOf<T> from, const Walk& visit) const final {
     auto next = own.lower_bound(from);
     bool more = true;

@@ -1,4 +1,4 @@
-// The one list of the cluster's nouns: the kinds of rows that the store keeps.
+// The single list of the cluster's "nouns": the object types that the store keeps as rows.
 //
 // State, Store, Draft and the codecs are made from `Nouns`; none of them names a
 // noun unless it has an index of its own (tasks by service, slot and node; names of nodes). Adding
@@ -7,8 +7,8 @@
 // its place in the list. It also takes a feature level (core/model/feature_level.hpp), because an
 // older manager can't read the new rows.
 //
-// A service's specs are no noun: they have no id, and live as long as a service or task refers to
-// them.
+// Service specs are not in the list: they have no id, and live as long as a service or task refers
+// to them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -57,7 +57,7 @@ struct Noun<model::Cluster> {
   static constexpr Kind kind = Kind::cluster;
   using Message = proto::Cluster;
   static size_t heap_bytes(const model::Cluster& row);
-  // The trust too: keys and tokens are made ready from what they are at the quoted version.
+  // Includes the trust state: new keys and tokens are prepared from its value at the given version.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
       return std::tie(c.spec, c.ca_certificate_pem, c.root_rotation, c.worker_token,
@@ -113,8 +113,8 @@ struct Noun<model::Task> {
 template <class... T>
 struct NounList {};
 
-// In the order in which a transaction puts rows: a noun stands behind those it refers to. Rows are
-// erased in the opposite order.
+// In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
+// erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Node, model::Service,
                        model::Task>;
 
@@ -131,7 +131,7 @@ concept HasSpec = requires(const T& row) {
   { Noun<T>::same_spec(row, row) } -> std::same_as<bool>;
 };
 
-// each_noun([&]<class T>() { ... }) runs once for every noun, in the order of the list.
+// each_noun([&]<class T>() { ... }) runs once for every object type, in list order.
 template <class Visit, class... T>
 void each_noun(NounList<T...>, Visit& visit) {
   (visit.template operator()<T>(), ...);
@@ -150,7 +150,7 @@ template <class Id, class... T>
 typename std::disjunction<HasId<Id, T>...>::Type noun_with(NounList<T...>);
 }  // namespace detail
 
-// The noun that an id is of: NounOf<model::TaskId> is model::Task.
+// The object type for an id type: NounOf<model::TaskId> is model::Task.
 template <class Id>
 using NounOf = decltype(detail::noun_with<Id>(Nouns()));
 
@@ -163,7 +163,7 @@ struct OfEach<All, Each, NounList<T...>, More...> {
 };
 }  // namespace detail
 
-// All<Each<A>, Each<B>, ..., More...> for the nouns A, B, ...
+// All<Each<A>, Each<B>, ..., More...> for the object types A, B, ...
 template <template <class...> class All, template <class> class Each, class... More>
 using OfEachNoun = typename detail::OfEach<All, Each, Nouns, More...>::Type;
 

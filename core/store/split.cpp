@@ -1,4 +1,4 @@
-// Weighs every row once, then fills parts from the front.
+// Measures every row once, then fills the parts in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/split.hpp"
 
@@ -20,7 +20,7 @@ struct KeyOf {
   Key operator()(const Erase& c) const { return {c.kind, c.id}; }
 };
 
-// An answer, and the number of changes that must have come before it.
+// An answer and the number of changes that must precede it.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;
@@ -33,7 +33,7 @@ std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Change>
   for (const Draft::Answer& answer : draft.answers()) {
     size_t after = 0;
     for (const KeyOf::Key& key : answer.rests_on) {
-      const auto it = places.find(key);  // made and erased in one draft: it is not there at all
+      const auto it = places.find(key);  // absent if created and erased in the same draft
       if (it != places.end()) after = std::max(after, it->second);
     }
     due.push_back({after, answer.request});
@@ -64,7 +64,7 @@ class Filling {
   }
 
  private:
-  // Of the transaction's own time.
+  // Space for the transaction's timestamp.
   static constexpr size_t kHeadBytes = 16;
 
   void make_room(size_t bytes) {

@@ -1,13 +1,12 @@
-// One decision as the transactions that each fit a raft entry.
+// Splits one decision into transactions that each fit in a raft entry.
 //
-// Nearly always it is one. A bigger one is cut between rows, and every prefix of what comes out is
-// a valid state from which a new leader can carry on, should the rest be lost: a spec is never
-// parted from the service that refers to it, and a request is answered in no part before the last
-// of the rows that it asked for. (What the planner adds, the tasks, may come later: it would add
-// them again.)
+// One is almost always enough. A larger decision is split between rows, and every prefix of the
+// result is a valid state from which a new leader can continue if the rest is lost. A spec is never
+// separated from the service that refers to it, and a request's answer never precedes the last row
+// it requested. (Tasks added by the planner may come later, since it would add them again.)
 //
-// An answer in the first part would forget half a request; one in the last would refuse a service
-// that is there, as "already exists", to the client who made it.
+// With the answer in the first part, half of a request could be lost. With it in the last part, the
+// client that created a service could get "already exists" on a retry.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,8 +22,8 @@ struct Part {
   std::string bytes;  // encoded
 };
 
-// In the order in which they are to be proposed. A part is larger than `bytes_max` only if one row
-// alone (or a service with its spec) is; whether that is refused is the caller's to decide.
+// Returns the parts in proposal order. A part exceeds `bytes_max` only if a single row (or a
+// service with its spec) does; the caller decides whether to reject it.
 std::vector<Part> split(const Draft& draft, model::WallTime time, size_t bytes_max);
 
 }  // namespace skep::store

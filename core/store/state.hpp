@@ -1,9 +1,8 @@
-// Everything the cluster knows at one index, as a value.
+// The cluster's entire state at one index, as a value.
 //
-// A State is what a snapshot holds and what every manager that applied the same entries has equal,
-// byte for byte. Copying one takes a moment however big it is (core/store/table.hpp), so the thread
-// that applies hands a copy to the thread that writes it down. Indexes are not in it: they follow
-// from the rows, and the Store makes them.
+// A snapshot holds a State, and managers that applied the same entries have byte-identical ones.
+// Copying is cheap at any size (core/store/table.hpp), so the applying thread passes a copy to the
+// thread that persists it. Indexes are not included; the Store derives them from the rows.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,8 +13,8 @@
 
 namespace skep::store {
 
-// Requests are remembered this long after their answer, by the time of the entries, and no more of
-// them than this, the oldest forgotten first. A client that repeats itself does so within seconds.
+// How long answered requests are remembered (by entry time), and how many; the oldest are dropped
+// first. Clients retry within seconds.
 inline constexpr model::Nanoseconds kAnswersKept = std::chrono::minutes(10);
 inline constexpr size_t kAnswersMax = 65'536;
 
@@ -25,7 +24,7 @@ using TableOf = Table<IdOf<T>, Row<T>>;
 struct State {
   OfEachNoun<std::tuple, TableOf> nouns;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs;
-  // In order of answering. The numbers are this manager's own and are not kept in snapshots.
+  // In the order answered. The keys are local to this manager and are not stored in snapshots.
   Table<uint64_t, Row<AnsweredRequest>> answered;
 
   template <class T>

@@ -1,4 +1,4 @@
-// Frames out, frames in.
+// Writes and reads a snapshot's frames.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/state_codec.hpp"
 
@@ -9,8 +9,8 @@ namespace {
 
 constexpr std::string_view kMark = "skep state ";
 constexpr size_t kHeadBytes = kMark.size() + sizeof(uint32_t);
-// Rows of one frame; a bound for protobuf's memory, and so small that a frame of the biggest rows
-// stays far below its limit.
+// Limits for one frame. They bound protobuf's memory and keep a frame of the largest rows far below
+// its size limit.
 constexpr size_t kFrameRows = 512;
 constexpr size_t kFrameBytes = 4 << 20;
 
@@ -45,7 +45,7 @@ class Writer {
   }
   Status finish() {
     close_frame();
-    put_number(0, piece_);  // the end: bytes cut short between two frames must not pass
+    put_number(0, piece_);  // end marker: detects truncation between frames
     if (status_) status_ = sink_(piece_);
     return status_;
   }

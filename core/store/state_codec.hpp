@@ -1,11 +1,11 @@
-// A whole State as bytes, and back: what a snapshot on a disk or on its way to a member holds.
+// Encodes and decodes a whole State: the content of a snapshot, on disk or sent to a member.
 //
-// The bytes are a short head with the number of the format, then frames, each a length and a
-// transaction (core/model/codec/transaction.proto) of some hundred rows. So neither side ever holds
-// more of protobuf's form than one frame, and there is no limit of 2 GiB. Equal states give equal
-// bytes, whatever way each manager came to its own.
+// The encoding is a short header with the format version, followed by frames. Each frame is a
+// length and a transaction (core/model/codec/transaction.proto) of a few hundred rows. So neither
+// side holds more than one frame as protobuf, and there is no 2 GiB limit. Equal states encode to
+// equal bytes, however each manager arrived at them.
 //
-// Checksums are the storage's. Any thread; a State is immutable to who did not make it.
+// The storage layer adds checksums. Any thread; only its creator may modify a State.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,19 +18,18 @@
 
 namespace skep::store {
 
-// Grows when an older program could not read it any more.
+// Incremented when older binaries could no longer read the format.
 inline constexpr uint32_t kStateFormat = 1;
 
-// In pieces of about kStatePieceBytes, for who writes them out; a sink's error ends it.
+// Streams the encoding in pieces of about kStatePieceBytes. Stops if the sink returns an error.
 inline constexpr size_t kStatePieceBytes = 256 << 10;
 using Sink = std::function<Status(std::string_view)>;
 Status encode(const State& state, const Sink& sink);
 
-// All in one.
+// Returns the whole encoding as one string.
 std::string encode(const State& state);
 
-// `invalid` for bytes that are cut short or hold what no state holds, `unimplemented` for those of
-// a newer version.
+// Errors: `invalid` for truncated or malformed data, `unimplemented` for data from a newer version.
 Result<State> decode_state(std::string_view bytes);
 
 }  // namespace skep::store

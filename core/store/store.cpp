@@ -82,8 +82,8 @@ void Store::erase(IdOf<T> id, Applied& out) {
   out.changes.emplace_back(Replaced<T>{std::move(before), nullptr});
 }
 
-// The first answer stands: an id that comes again in a later entry has been asked of a leader that
-// did not know of it yet, and nothing but the order of the entries can say which one was true.
+// The first answer wins. An id reappears in a later entry if it was sent to a leader that did not
+// know it yet, and only the log order can decide between the two.
 void Store::remember(const Transaction& transaction) {
   for (const Row<AnsweredRequest>& request : transaction.answered) {
     if (!answer_numbers_.emplace(request->id, next_answer_).second) continue;
@@ -173,7 +173,8 @@ void Store::index(const Row<model::Task>& before, const Row<model::Task>& after)
   if (before) refer({before->service, before->spec_version}, -1);
 }
 
-// One by one, each task would look for its place in a set of many; in order, each goes to the end.
+// Sorting first lets each task be appended to its set instead of searching a large set for its
+// position.
 void Store::index_all_tasks() {
   std::vector<std::tuple<model::ServiceId, uint64_t, model::TaskId>> by_slot;
   std::vector<std::pair<model::NodeId, model::TaskId>> by_node;

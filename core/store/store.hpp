@@ -1,4 +1,4 @@
-// The replicated state machine: tables of immutable rows, changed by apply() alone.
+// The replicated state machine: tables of immutable rows, changed only by apply().
 //
 // apply() decides nothing and can't fail: it puts rows in place, stamps the raft index as their
 // version, keeps the indexes (names, tasks by service, by slot and by node), counts who refers to a
@@ -6,7 +6,7 @@
 // long as the time in the entries says. The same entries give the same state everywhere, byte for
 // byte; dump() and load() carry all of it but the indexes.
 //
-// Not thread-safe; lives on the thread that owns it. Rows handed out stay valid for ever.
+// Not thread-safe; use it on its owning thread. Returned rows stay valid forever.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -60,9 +60,9 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
     return *this;
   }
 
-  // What the indexes below do when a row comes (before null), changes, or goes (after null).
+  // Updates the indexes below when a row is added (before null), changed or removed (after null).
   template <class T>
-  void index(const Row<T>&, const Row<T>&) {}  // most nouns have none
+  void index(const Row<T>&, const Row<T>&) {}  // most types have none
   void index(const Row<model::Node>& before, const Row<model::Node>& after);
   void index(const Row<model::Service>& before, const Row<model::Service>& after);
   void index(const Row<model::Task>& before, const Row<model::Task>& after);
@@ -87,12 +87,12 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::map<model::NodeId, std::set<model::TaskId>> tasks_by_node_;
   std::map<model::SpecKey, uint64_t> spec_references_;
-  // Ids of requests are random, so any of their bits are a hash. Never walked through: its order is
-  // not the same on every manager.
+  // Request ids are random, so any of their bits serve as a hash. Never iterate over the map: its
+  // order differs between managers.
   struct HashOfId {
     size_t operator()(model::RequestId id) const { return id.bits.low; }
   };
-  // Where each stands in answered_.
+  // Each request's key in answered_.
   std::unordered_map<model::RequestId, uint64_t, HashOfId> answer_numbers_;
   uint64_t first_answer_ = 0;
   uint64_t next_answer_ = 0;

@@ -1,7 +1,7 @@
-// The committed rows of one noun: its table, and for a Named noun the index of its names.
+// The committed rows of one object type: its table and, for a Named type, its name index.
 //
-// The Store has one of these for each noun, as private bases, and changes them in apply() alone.
-// Further indexes are the Store's own.
+// The Store has one per type as a private base and changes them only in apply(). It keeps any other
+// indexes itself.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +28,7 @@ class StoredRows : public virtual RowsOf<T> {
     return it == ids_.end() ? nullptr : find(it->second);
   }
 
-  // The row comes (before null), changes, or goes (after null).
+  // Called when a row is added (before null), changed or removed (after null).
   void index_name(const Row<T>& before, const Row<T>& after) {
     if constexpr (Named<T>) {
       if (before && after && Noun<T>::name(*before) == Noun<T>::name(*after)) return;

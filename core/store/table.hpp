@@ -1,16 +1,16 @@
-// An ordered table that can be copied in a moment, however much it holds.
+// An ordered copy-on-write table that is cheap to copy at any size.
 //
-// Rows stand in pages, sorted by key, and a page is shared by all copies of its table until one of
-// them writes to it: then that copy first makes a page of its own. So a copy for a snapshot costs
-// one pointer per page, and what it costs later is spread over the writes that touch old pages.
+// Rows are stored in pages, sorted by key. All copies of a table share a page until one of them
+// writes to it, which clones the page first. So a copy for a snapshot costs one pointer per page,
+// and the remaining cost is spread over later writes to old pages.
 //
-// Whether a page may be written in place is told by its epoch, not by counting its owners: a copy
-// gives both tables a new epoch, and only pages of a table's present epoch are its alone. That is
-// the same on every machine, and needs no agreement with a thread that lets its copy go.
+// A page's epoch, not its reference count, determines whether it may be written in place. Copying
+// gives both tables a new epoch, and a table exclusively owns only the pages of its current epoch.
+// This is deterministic and needs no synchronisation with a thread that releases its copy.
 //
-// Copies may be read and destroyed on any thread; copying is for the thread that owns the original.
-// References and visits are invalidated by any change of the table. Order is that of the keys: how
-// the rows are divided into pages depends on history and is never visible.
+// Copies may be read and destroyed on any thread, but only the original's owning thread may copy
+// it. Any change invalidates references and visits in progress. Iteration is in key order; the
+// division into pages depends on history and is never visible.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace skep::store {
 
-// Small enough that a page is copied in microseconds, large enough that a million rows are some ten
+// Small enough to copy a page in microseconds, large enough that a million rows take about ten
 // thousand pages.
 inline constexpr size_t kPageRows = 128;
 
@@ -51,7 +51,7 @@ class Table {
     return it != items.end() && it->first == key ? &it->second : nullptr;
   }
 
-  // The value under `key`, made if there is none; valid until the next change.
+  // The value for `key`, created if absent; valid until the next change.
   Value& at(const Key& key) {
     if (pages_.empty()) {
       pages_.push_back(new_page());
@@ -64,7 +64,8 @@ class Table {
     if (it != page.items.end() && it->first == key) return it->second;
     ++size_;
     if (page.items.size() < kPageRows) return page.items.emplace(it, key, Value())->second;
-    // Keys that come in order, as from a snapshot, fill their pages; others find half-full ones.
+    // Keys inserted in order, as from a snapshot, fill their pages. Other inserts split a page in
+    // half.
     const bool appended = it == page.items.end() && number + 1 == pages_.size();
     split(number, appended ? kPageRows : kPageRows / 2);
     if (pages_[number]->items.back().first < key) ++number;
@@ -111,13 +112,13 @@ class Table {
 
  private:
   using Item = std::pair<Key, Value>;
-  // Never empty between two calls.
+  // Never empty between calls.
   struct Page {
     uint64_t epoch = 0;
     std::vector<Item> items;
   };
 
-  // For const and other items alike.
+  // Works for const and non-const items.
   template <class Items>
   static auto place_of(Items& items, const Key& key) {
     return std::lower_bound(items.begin(), items.end(), key,
@@ -140,7 +141,7 @@ class Table {
     return page;
   }
 
-  // The page, made this table's alone.
+  // Returns the page for writing, cloning it first if it may be shared.
   Page& own(size_t number) {
     std::shared_ptr<Page>& page = pages_[number];
     if (page->epoch != epoch_) {
@@ -151,8 +152,8 @@ class Table {
     return *page;
   }
 
-  // What stands from `keep` on moves to a page of its own behind this one. Nothing moves when
-  // `keep` is all there is: the new page then waits for its first row.
+  // Moves the items from `keep` on to a new page after this one. If `keep` covers all items, the
+  // new page is empty until its first row is inserted.
   void split(size_t number, size_t keep) {
     std::shared_ptr<Page> behind = new_page();
     std::vector<Item>& items = pages_[number]->items;

@@ -1,9 +1,9 @@
-// What is decided in one go and committed as one raft entry: rows as they will be.
+// One decision, committed as one raft entry: the new values of the rows.
 //
-// The leader decides; applying a transaction decides nothing and can't fail, so it carries the
-// leader's time and every id. Order matters: a later change of the same row wins. Rows are shared
-// and immutable: a draft, the entry in flight and the store hold the same pointer. Meta.version of
-// the rows is stamped with the raft index by whoever applies, so what stands here is ignored.
+// The leader decides. Applying a transaction involves no decisions and can't fail, so it carries
+// the leader's time and every id. Order matters: the last change to a row wins. Rows are shared and
+// immutable: a draft, the entry in flight and the store hold the same pointer. The rows'
+// Meta.version is ignored here, because applying stamps it with the raft index.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::store {
 
-// A service's spec of one version. Never changes under its key.
+// One version of a service's spec. Immutable for a given key.
 struct SpecRow {
   model::SpecKey key;
   std::shared_ptr<const model::ServiceSpec> spec;  // never null
@@ -31,7 +31,7 @@ struct Upsert {
   std::shared_ptr<const T> row;
 };
 
-// The row goes; erasing what is not there is no error.
+// Deletes a row. Erasing a missing row is not an error.
 struct Erase {
   Kind kind = Kind::task;
   model::IdBits id;      // the service's, for a spec
@@ -41,17 +41,17 @@ struct Erase {
 
 using Change = OfEachNoun<std::variant, Upsert, SpecRow, Erase>;
 
-// Of what a request is answered with, so that remembering many is cheap.
+// The size limit for a request's outcome, so that remembering many is cheap.
 inline constexpr size_t kAnswerBytesMax = 1024;
 
-// A client's request whose outcome the cluster knows. It is answered the same when it is asked
-// again, and does nothing then: what makes it safe to repeat a request whose answer was lost.
+// A client request whose outcome the cluster has recorded. A retry gets the same response and has
+// no effect, so it is safe to retry a request whose response was lost.
 struct AnsweredRequest {
   model::RequestId id;
   // The transaction's own time; apply() sets it.
   model::WallTime at;
-  // A few bytes that mean something to who asked, such as the id of the object that was made. An
-  // error is kept only for a request that changed something all the same.
+  // A few bytes for the requester, such as the created object's id. An error is stored only if the
+  // request changed something despite failing.
   Result<std::string> outcome;
   bool operator==(const AnsweredRequest&) const = default;
 };
@@ -62,7 +62,7 @@ struct Transaction {
   std::vector<std::shared_ptr<const AnsweredRequest>> answered;  // none is null
 };
 
-// upsert(task): one change from a value.
+// upsert(task) builds a change from a value.
 template <class T>
 Upsert<T> upsert(T row) {
   return Upsert<T>{std::make_shared<const T>(std::move(row))};

@@ -29,7 +29,7 @@ constexpr codec::EnumTable<ErrorKind, proto::StoredErrorKind, 15> kErrorKinds = 
     {ErrorKind::plugin_lost, proto::STORED_ERROR_PLUGIN_LOST},
 }};
 
-// The field of a Change that holds a noun: the one of its message's type.
+// Finds the Change field for an object type by its message type.
 template <class T>
 const google::protobuf::FieldDescriptor* field_of() {
   static const google::protobuf::FieldDescriptor* const found = [] {
@@ -133,7 +133,7 @@ Result<std::shared_ptr<const AnsweredRequest>> decode_answer(const proto::Answer
   return std::make_shared<const AnsweredRequest>(std::move(to));
 }
 
-// With the tag and the length before it: both numbers of fields are below 16.
+// Includes the tag and the length prefix. Both field numbers are below 16.
 size_t field_bytes(size_t message) {
   size_t bytes = 2 + message;
   for (size_t rest = message >> 7; rest != 0; rest >>= 7) ++bytes;

@@ -1,9 +1,9 @@
-// A transaction as the bytes of one raft entry, and back.
+// Encodes and decodes a transaction as the payload of one raft entry.
 //
-// `decode` reads what this or another version wrote to a log or snapshot: bytes that are cut short
-// or wrong are ErrorKind::invalid with the number of the change and the name of the field, never a
-// crash. What only a newer version knows, a kind of change or the cluster's feature level, is
-// ErrorKind::unimplemented: ignoring it would let two managers hold different states.
+// `decode` reads what any version wrote to a log or snapshot, and never crashes. Truncated or
+// malformed data is ErrorKind::invalid, with the change's number and the field's name. A kind of
+// change or a cluster feature level that only a newer version knows is ErrorKind::unimplemented,
+// since ignoring it would let the managers' states diverge.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@ namespace skep::store {
 std::string encode(const Transaction& transaction);
 Result<Transaction> decode_transaction(std::string_view bytes);
 
-// What each adds to the bytes of its transaction.
+// The number of bytes that each adds to its encoded transaction.
 size_t encoded_bytes(const Change& change);
 size_t encoded_bytes(const AnsweredRequest& request);
 

@@ -1,12 +1,12 @@
-// How every module of the planner, and every reader, sees the cluster's state.
+// The read interface to cluster state, for planner modules and all other readers.
 //
-// A View is the committed Store itself or a Draft laid over one. Rows are immutable and shared, so
-// a pointer taken from a View stays valid as long as its holder likes; it just may be out of date.
-// Visiting order is fixed by the ids, never by addresses or hashes: the same state gives the same
-// order on every machine, which the simulator and replay rely on.
+// A View is either the committed Store or a Draft on top of one. Rows are immutable and shared, so
+// a pointer from a View stays valid as long as it is held, though it may become stale. Iteration
+// order depends on ids, never on addresses or hashes. The same state gives the same order on every
+// machine, which the simulator and replay rely on.
 //
-// Every noun of core/store/nouns.hpp is read by get(), walk(), each() and by_name(). The functions
-// that carry a noun's name (node(), walk_tasks(), service_by_name()) say the same and read better.
+// get(), walk(), each() and by_name() read any type in core/store/nouns.hpp. The type-specific
+// functions (node(), walk_tasks(), service_by_name()) are more readable equivalents.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,9 +31,8 @@ using TasksBySlot = std::set<std::pair<uint64_t, model::TaskId>>;
 // ASCII lower case: names are DNS labels.
 std::string lower_case(std::string_view text);
 
-// What a View has to answer about each noun; View::get() and so on are how it is asked. Store and
-// Draft inherit it twice, from View and from what implements it (StoredRows, DraftRows), hence the
-// virtual inheritance.
+// The per-type interface behind View::get() and its siblings. Store and Draft inherit it twice,
+// from View and from its implementation (StoredRows, DraftRows), hence the virtual inheritance.
 template <class T>
 class RowsOf {
  public:
@@ -42,7 +41,7 @@ class RowsOf {
   using Walk = std::function<bool(const Row<T>&)>;
   virtual Row<T> find(IdOf<T> id) const = 0;
   virtual void walk_from(IdOf<T> from, const Walk& visit) const = 0;
-  // Always null for a noun that isn't Named.
+  // Always null for a type that isn't Named.
   virtual Row<T> find_named(std::string_view name) const = 0;
 };
 
@@ -56,24 +55,25 @@ class View : public OfEachNoun<Showing, RowsOf> {
   template <class T>
   using Visit = std::function<void(const Row<T>&)>;
 
-  // The row of any noun by its id.
+  // Looks up a row of any type by id.
   template <class Id>
   Row<NounOf<Id>> get(Id id) const {
     return rows<NounOf<Id>>().find(id);
   }
-  // Names are compared without regard to case, as Docker does. Null if there is none.
+  // Names are case-insensitive, as in Docker. Null if there is no match.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
     return rows<T>().find_named(name);
   }
-  // From the first id that is not less than `from`, in order of id, until the visitor returns
-  // false. Costs the rows that are visited, so a reader may take a table in parts, in several turns
-  // of a loop, and begin where it stopped: what changed meanwhile is seen or not, never half.
+  // Visits rows in id order from the first id >= `from` until the visitor returns false. The cost
+  // is linear in the rows visited, so a reader may scan a table over several event loop turns and
+  // resume where it stopped. It may or may not see a row changed in between, but never sees a
+  // partial change.
   template <class Id>
   void walk(Id from, const Walk<NounOf<Id>>& visit) const {
     rows<NounOf<Id>>().walk_from(from, visit);
   }
-  // All of them, in order of id.
+  // Visits all rows in id order.
   template <class T>
   void each(const Visit<T>& visit) const {
     walk(IdOf<T>(), [&visit](const Row<T>& row) {
@@ -84,16 +84,15 @@ class View : public OfEachNoun<Showing, RowsOf> {
 
   // The one cluster object; null before `swarm init` has committed it.
   virtual Row<model::Cluster> cluster() const = 0;
-  // A service's spec of one version.
+  // One version of a service's spec.
   virtual Row<model::ServiceSpec> spec(const model::SpecKey& key) const = 0;
-  // What a client's request was answered with, if it was and is still remembered.
+  // The recorded answer to a client request, if there is one and it has not expired.
   virtual Row<AnsweredRequest> answered(model::RequestId id) const = 0;
-  // Those whose spec or hostname has this name, in order of id: two machines may call themselves
-  // the same.
+  // The nodes whose spec name or hostname is `name`, in id order. Node names need not be unique.
   virtual std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const = 0;
   // In order of slot.
   virtual void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const = 0;
-  // Costs what the slot holds, not what the service does.
+  // Linear in the slot's tasks, not the service's.
   virtual void each_task_of_slot(model::ServiceId id, uint64_t slot,
                                  const Visit<model::Task>& visit) const = 0;
   virtual void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const = 0;
@@ -131,11 +130,11 @@ class View : public OfEachNoun<Showing, RowsOf> {
   void each_task(const Visit<model::Task>& visit) const { each<model::Task>(visit); }
   void each_network(const Visit<model::Network>& visit) const { each<model::Network>(visit); }
 
-  // The spec a service has now; null only for a service that isn't there.
+  // A service's current spec; null only if the service doesn't exist.
   Row<model::ServiceSpec> spec_of(const model::Service& s) const {
     return spec({s.id, s.spec_version});
   }
-  // The spec that a task was made from.
+  // The spec that a task was created from.
   Row<model::ServiceSpec> spec_of(const model::Task& t) const {
     return spec({t.service, t.spec_version});
   }

@@ -1,4 +1,4 @@
-// Templates are compared as a whole, then without what may change under a running task.
+// Compares templates in full, then without the fields that may change under a running task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/match.hpp"
 
@@ -59,7 +59,7 @@ Match::Verdict Match::judge(const model::Task& task) {
     case Difference::none:
       return Verdict::current;
     case Difference::constraints_or_credentials: {
-      // One that failed is no reason to go without a new try: the new login may be what it needs.
+      // A failed task should be retried, because the new credentials may fix it.
       const bool has_image =
           task.status.state >= TaskState::ready && task.status.state <= TaskState::complete;
       const bool stays = has_image && meets_constraints(view_, task, present_->task);

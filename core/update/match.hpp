@@ -1,9 +1,9 @@
-// Whether a task still is what its service's spec says, or has to be replaced.
+// Decides whether a task still matches its service's spec or must be replaced.
 //
-// Only the task template counts: another number of replicas, another label of the service or
-// another way of updating replaces nothing. Two parts of the template can
-// change under a running task: placement constraints that its node still meets, and the credentials
-// for a registry once the image is here. Such a task takes over the new spec as it is.
+// Only the task template matters: changing the replica count, service labels or update settings
+// replaces nothing. Two parts of the template can change under a running task: placement
+// constraints that its node still meets, and registry credentials once the image is pulled. Such a
+// task adopts the new spec in place.
 //
 // Compares each version of the spec once, however many tasks have it.
 //
@@ -17,7 +17,7 @@
 
 namespace skep::update {
 
-// Whether tasks of one template have to be replaced to get the other, wherever they are.
+// Whether changing from one template to the other replaces tasks on any node.
 bool replaces_tasks(const model::TaskSpec& before, const model::TaskSpec& after);
 
 class Match {
@@ -27,7 +27,7 @@ class Match {
 
   enum class Verdict : uint8_t {
     current,     // nothing to do
-    takes_over,  // may go on under the new spec: only its spec_version has to change
+    takes_over,  // can adopt the new spec: only its spec_version has to change
     outdated,    // has to be replaced
   };
   Verdict judge(const model::Task& task);

@@ -1,4 +1,4 @@
-// One new version with old content.
+// Creates a new spec version with the old content.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rollback.hpp"
 
@@ -31,7 +31,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   changed.update_status = model::UpdateStatus{};
   changed.update_status->state = model::UpdateState::rollback_started;
   changed.update_status->message = std::move(message);
-  // What an update set out from had run before. What a rollback set out from need not have.
+  // The spec before an update had already run. The spec before a rollback may not have.
   changed.update_status->reached =
       !service.update_status || service.update_status->state < model::UpdateState::rollback_started;
   draft.put_spec({service.id, changed.spec_version}, *previous);

@@ -1,5 +1,5 @@
-// One look at one service: take stock of the slots, let prepared tasks take over, count failures,
-// begin further slots, and notice the end.
+// One pass over one service: collect the slots, let prepared tasks take over, count failures, start
+// more slots, and detect completion.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rolling.hpp"
 
@@ -29,10 +29,10 @@ constexpr std::string_view kCompleted = "update completed";
 constexpr std::string_view kRollbackCompleted = "rollback completed";
 
 struct Slot {
-  std::vector<TaskRow> all;  // as they were when this look began
-  TaskRow next;              // wanted, of the present spec; null: none yet
+  std::vector<TaskRow> all;  // as of the start of this pass
+  TaskRow next;              // wanted, of the current spec; null: none yet
   std::vector<TaskRow> old;  // wanted, to be replaced
-  bool tried = false;        // this update has made a task here
+  bool tried = false;        // this update created a task here
 };
 
 bool serves(const Task& task) {
@@ -112,12 +112,12 @@ class Look {
   model::Nanoseconds deadline_;
 
   std::map<uint64_t, Slot> slots_;
-  size_t without_ = 0;  // slots whose old task was stopped, and whose next one doesn't run yet
+  size_t without_ = 0;  // slots whose old task was stopped and whose next isn't running yet
   Watch watch_;
-  // Of the tasks that this update has made:
-  size_t busy_ = 0;                     // don't run yet, or not for the delay
-  size_t nowhere_ = 0;                  // wait for a node, in slots that serve nobody
-  std::vector<model::TaskId> overdue_;  // don't run though their deadline has passed
+  // These describe the tasks that this update created:
+  size_t busy_ = 0;                     // have not yet run for the delay
+  size_t nowhere_ = 0;                  // awaiting a node, in non-serving slots
+  std::vector<model::TaskId> overdue_;  // not running and past their deadline
   model::WallTime last_settled_;        // when the newest of the others ran or failed
   std::optional<model::TaskId> last_failed_;
 };
@@ -134,14 +134,14 @@ void Look::add(const TaskRow& row) {
   TaskRow task = row;
   const bool nowhere = !task->node && task->status.state <= TaskState::pending;
   const bool other_version = task->spec_version != service_->spec_version;
-  // What runs nowhere yet loses nothing by following the present spec at once, whether the update
-  // is paused or not: the old one may be what kept it from finding a node.
+  // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
+  // spec may be why it found no node.
   const bool follows = nowhere && match_.judge(*task) != Match::Verdict::current;
   const bool takes_over = other_version && match_.judge(*task) == Match::Verdict::takes_over;
   if (task->wanted() && (follows || takes_over)) {
     Task changed = *task;
     changed.spec_version = service_->spec_version;
-    if (nowhere) changed.status.error.clear();  // what kept it waiting was said of the other spec
+    if (nowhere) changed.status.error.clear();  // the error referred to the old spec
     draft_.put(std::move(changed));
     task = draft_.task(row->id);
   }
@@ -158,7 +158,7 @@ void Look::add(const TaskRow& row) {
   } else if (!slot.next) {
     slot.next = task;
   } else {
-    // Two of one spec: the one that serves stays, else the newer one.
+    // Of two up-to-date tasks, keep the serving one, otherwise the newer one.
     const auto rank = [](const Task& t) {
       return std::tuple(serves(t), !t.ended(), t.spec_version, t.id);
     };
@@ -168,8 +168,8 @@ void Look::add(const TaskRow& row) {
   }
 }
 
-// Whether one more slot may serve nobody until its next task runs. Tasks that failed at first (a
-// registry that was away) may all be ready at the same moment.
+// Whether one more slot may stop serving until its next task runs. Tasks that failed at first (say,
+// during a registry outage) may all become ready at the same moment.
 bool Look::one_more_without() {
   return config_.parallelism == 0 || without_ < config_.parallelism;
 }
@@ -183,7 +183,7 @@ bool frees_room_soon(const store::View& view, const Task& next) {
   return soon;
 }
 
-// Whether the old task may be stopped by now. One that serves nobody never has to be waited for.
+// Whether the old task may be stopped now. A task that isn't serving always may.
 bool Look::makes_way(const Task& old, const Task& next) {
   if (!serves(old)) return true;
   if (next.start_at > now_) {
@@ -191,15 +191,15 @@ bool Look::makes_way(const Task& old, const Task& next) {
     return false;
   }
   if (is_paused(status_)) {
-    // Nothing is taken from what serves. Two that run side by side are one again in a while.
+    // While paused, stop a serving task only after its successor has run for the monitoring period.
     const model::WallTime proven = next.status.applied_at + config_.monitor;
     if (!serves(next) || proven <= now_) return serves(next);
     earliest(watch_.time, proven);
     return false;
   }
   if (next.status.state >= TaskState::running) return true;
-  // One that waits for the old task to end was made for stop-first, any other starts by itself,
-  // whatever the order is now.
+  // A task that waits for the old one was created for stop-first. Any other starts on its own,
+  // regardless of the current order.
   const bool held = next.desired == TaskState::ready && next.start_after == old.id;
   if (next.status.state >= TaskState::ready) {
     if (!held || !one_more_without()) return false;
@@ -215,7 +215,7 @@ bool Look::makes_way(const Task& old, const Task& next) {
   return false;
 }
 
-// One that was held back has never run, and would only hide in the history what has.
+// A task that was held back never ran. Remove it so that it doesn't crowd out real history.
 void Look::dismiss(const Task& old) {
   if (old.desired == TaskState::ready) {
     orchestrator::remove_task(draft_, old);
@@ -226,7 +226,7 @@ void Look::dismiss(const Task& old) {
   }
 }
 
-// Of several outdated tasks, left by updates that overtook each other, one can serve meanwhile.
+// Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
 void Look::keep_one(Slot& slot) {
   if (slot.old.size() < 2) return;
   const auto kept =
@@ -239,8 +239,8 @@ void Look::keep_one(Slot& slot) {
   slot.old.resize(1);
 }
 
-// A failed task that will be tried again follows the order of now: changed to stop-first, it gets
-// what the old one kept from it.
+// The retry of a failed task uses the current order. After a switch to stop-first, it gets the
+// resources that the old task was holding.
 void Look::hold_back(Slot& slot) {
   const bool by_itself = slot.next->desired == TaskState::ready && !slot.next->start_after;
   if (config_.order != UpdateOrder::stop_first || !by_itself) return;
@@ -254,7 +254,7 @@ void Look::hold_back(Slot& slot) {
 void Look::let_take_over(Slot& slot) {
   keep_one(slot);
   if (!slot.next) return;
-  if (slot.next->outgoing) {  // the spec is back to what this task has
+  if (slot.next->outgoing) {  // the spec reverted to this task's
     Task stays = *slot.next;
     stays.outgoing = false;
     draft_.put(std::move(stays));
@@ -280,12 +280,12 @@ bool Look::is_without(const Slot& slot) {
 bool Look::to_change(const Slot& slot) {
   if (slot.next || slot.tried) return false;
   if (!slot.old.empty()) return true;
-  // Nothing is wanted here any more: the slot ended for good, and does so anew with another spec.
+  // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
   return match_.outdated(orchestrator::newest(slot.all));
 }
 
-// Since when nothing but its node keeps the task from running: what it waited for takes its time to
-// stop. None: it still waits.
+// The time since which the task has depended only on its node, which excludes waiting for its
+// predecessor to stop. None: it is still waiting.
 model::WallTime Look::free_since(const Slot& slot, const Task& task) {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : now_;
   model::WallTime since = std::max(made, status_->started_at);
@@ -298,8 +298,8 @@ model::WallTime Look::free_since(const Slot& slot, const Task& task) {
   return since;
 }
 
-// A task that lost its node, say, and finds no other. It waits like any task, and says nothing about
-// the update.
+// For example, a task that lost its node and finds no other. It waits like any other task and
+// doesn't count for or against the update.
 bool Look::waits_for_a_node(const Slot& slot, const Task& task) {
   return !task.node && !task.status.error.empty() && slot.old.empty();
 }
@@ -307,9 +307,9 @@ bool Look::waits_for_a_node(const Slot& slot, const Task& task) {
 void Look::count_progress() {
   for (const auto& [number, slot] : slots_) {
     for (const TaskRow& seen : slot.all) {
-      const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this look
+      const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
       if (!task || !task->by_update || match_.outdated(*task)) continue;
-      // One that an earlier update made is part of this one only if it is wanted again.
+      // A task from an earlier update counts towards this one only if it is wanted again.
       const model::WallTime made = task->meta.created_at ? task->meta.created_at : now_;
       if (!task->wanted() && made < status_->started_at) continue;
       if (task->status.state >= TaskState::running) {
@@ -366,9 +366,8 @@ void Look::give_up() {
   keep_status();
 }
 
-// Slots that the update before this one has begun, and not finished, are part of this one: their
-// new tasks are tried at once, and their failures count, under the rules that are given now.
-// Returns how many there are.
+// Adopts the slots that the previous update started but didn't finish. Their new tasks are tried
+// immediately, and their failures count under the current settings. Returns the number of slots.
 size_t Look::adopt() {
   size_t count = 0;
   for (auto& [number, slot] : slots_) {
@@ -379,7 +378,7 @@ size_t Look::adopt() {
     const TaskRow task = draft_.task(slot.next->id);
     if (task->ended()) {  // and would be tried again after its delay
       orchestrator::stop(draft_, *task, now_);
-      slot.next = nullptr;  // beside an old task it is one of those that are due
+      slot.next = nullptr;  // with an old task, the slot is now due
       if (slot.old.empty()) {
         begin(slot);
         ++busy_;
@@ -395,7 +394,7 @@ size_t Look::adopt() {
   return count;
 }
 
-// Slots whose task doesn't serve come first: they have nothing to lose.
+// Non-serving slots go first, since they have nothing to lose.
 void Look::begin_slots(size_t due_count) {
   const size_t at_once =
       config_.parallelism == 0 ? due_count + busy_ : static_cast<size_t>(config_.parallelism);
@@ -410,7 +409,7 @@ void Look::begin_slots(size_t due_count) {
   });
   const auto idle = static_cast<size_t>(serving - due.begin());
   size_t count = at_once - busy_;
-  // Where no node takes such tasks, one at a time would be a round of the planner for each.
+  // If no node accepts these tasks, starting them one at a time would cost a planner round each.
   if (count < idle) count = std::min(idle, count + nowhere_);
   due.resize(std::min(due.size(), count));
   for (const Slot* slot : due) begin(*slot);
@@ -420,21 +419,20 @@ void Look::begin(const Slot& slot) {
   Task next =
       orchestrator::make_task(*service_, slot.all.front()->slot, model::TaskId{ids_.next()}, now_);
   next.by_update = true;
-  // Of what may still run in this slot, the task that is wanted is the one to wait for.
+  // Among this slot's tasks that may still be running, prefer to wait for the wanted one.
   TaskRow runs;
   for (const TaskRow& seen : slot.all) {
-    const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this look
+    const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
     const bool never_started = seen->desired == TaskState::ready;
     if (!task || never_started || orchestrator::surely_over(draft_, *task)) continue;
     if (!runs || task->wanted()) runs = task;
   }
   const bool start_first = config_.order == UpdateOrder::start_first;
   if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, now_);
-  // With start-first the two run side by side, which a limit of replicas for each node has to
-  // count.
+  // With start-first both tasks run side by side, so both count against a per-node replica limit.
   const bool both_count =
       start_first && spec_->task.placement && spec_->task.placement->max_replicas_per_node > 0;
-  // An update before this one may have had another order.
+  // The previous update may have used a different order.
   if (runs && runs->wanted() && runs->outgoing == both_count) {
     Task old = *runs;
     old.outgoing = !both_count;
@@ -443,16 +441,16 @@ void Look::begin(const Slot& slot) {
   draft_.put(std::move(next));
 }
 
-// `stuck` slots keep their old task because the new one fails again and again. They are given the
-// progress deadline; then the update ends and says so.
+// `stuck` slots keep their old task because the new one keeps failing. After the progress deadline,
+// the update completes and reports them.
 void Look::finish(size_t stuck) {
   const bool long_delay = config_.delay >= config_.monitor;
   const model::Nanoseconds watched =
       stuck + without_ > 0
           ? deadline_
           : (long_delay ? config_.delay + std::chrono::seconds(1) : config_.monitor);
-  // Also when no task had to change: clients that follow a rollback have to see it begin, or they
-  // report it as a failure (moby 35312).
+  // Wait even if no task had to change: clients that follow a rollback must see it begin, or they
+  // report a failure (moby 35312).
   const model::WallTime end = std::max(last_settled_, status_->started_at) + watched;
   if (end > now_) return earliest(watch_.time, end);
   const bool rolled_back = is_rollback(status_);
@@ -466,8 +464,8 @@ void Look::finish(size_t stuck) {
   status_->reached = stuck == 0 && keeps_running();
 }
 
-// Whether any task of the present spec has run for as long as an update watches it, or has done all
-// that its slot had to do.
+// Whether any task of the current spec has run for the monitoring period or completed its slot's
+// work.
 bool Look::keeps_running() {
   bool does = false;
   for (const auto& [number, slot] : slots_) {
@@ -485,8 +483,8 @@ bool Look::keeps_running() {
   return does;
 }
 
-// An update may have ended with slots that kept their old task, or before anything ran. What came
-// right later has been reached all the same.
+// An update may complete while slots keep their old task, or before anything ran. If the service
+// converges later, the spec still counts as reached.
 void Look::look_again(size_t due_count) {
   if (!status_ || status_->reached) return;
   watch_.tasks = true;
@@ -526,7 +524,8 @@ Watch Look::run(const std::vector<Failure>& failures) {
     status_->message = "update in progress";
   }
   if (status_->slots == 0) {
-    // One slot that goes on failing is one of all: the others have come that far already.
+    // When continuing an earlier update, measure failures against all slots, since the others are
+    // already updated.
     status_->slots = adopt() == 0 && count != 0 ? count : slots_.size();
     count = due();
   }

@@ -1,5 +1,4 @@
-# The nouns on the wire and on disk. skep_proto is what protoc makes; skep_codec turns it into model
-# values and back.
+# The wire and disk format of the model. skep_proto is protoc's output; skep_codec converts it to and from model values.
 skep_proto_library(skep_proto PROTOS common.proto cluster.proto node.proto service.proto task.proto
   network.proto config.proto transaction.proto)
 set(SKEP_HEADERS proto)

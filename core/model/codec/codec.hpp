@@ -1,11 +1,11 @@
-// Model values to protobuf messages and back: the one place where the two forms meet.
+// Converts model values to and from protobuf messages. No other code does this.
 //
-// `encode` cannot fail and clears what the message held. `decode` trusts nothing: a wrong id
-// length, an unknown enum value or a repeated map key is ErrorKind::invalid with the path of the
-// field ("task: node: an id is 16 bytes, this is 3"), never a crash. Unknown fields are ignored, so
-// that a newer writer can be read; an absent sub-message reads as its zero values, not as the
-// defaults of the C++ struct. Bytes to message is protobuf's ParseFromArray, done by the caller.
-// Any thread.
+// `encode` cannot fail and clears the message first. `decode` treats its input as untrusted and
+// never crashes: a wrong id length, an unknown enum value or a duplicate map key returns
+// ErrorKind::invalid with the field's path ("task: node: an id is 16 bytes, this is 3"). Unknown
+// fields are ignored, so data from newer versions stays readable. An absent sub-message decodes to
+// zero values, not to the C++ struct's defaults. The caller parses bytes into a message with
+// protobuf's ParseFromArray. Any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -52,7 +52,7 @@ Result<model::Cluster> decode(const proto::Cluster& from);
 Result<model::Node> decode(const proto::Node& from);
 Result<model::NodeDescription> decode(const proto::NodeDescription& from);
 Result<model::NodeStatus> decode(const proto::NodeStatus& from);
-model::NodeTrust decode(const proto::NodeTrust& from);  // nothing in it can be wrong
+model::NodeTrust decode(const proto::NodeTrust& from);  // cannot fail
 Result<model::Service> decode(const proto::Service& from);
 Result<model::ServiceSpec> decode(const proto::ServiceSpec& from);
 Result<model::TaskSpec> decode(const proto::TaskSpec& from);

@@ -1,4 +1,4 @@
-// The shared parts of the nouns' codecs; see common.hpp.
+// Helpers shared by the codecs; see common.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/common.hpp"
 

@@ -1,6 +1,6 @@
-// The small conversions every noun needs: ids, maps, lists, times, enums, and errors that name the
-// field. Includes generated headers, so only codecs include it (a codec for another .proto, such as
-// the node protocol's, is welcome to).
+// Conversions shared by all object types: ids, maps, lists, times, enums, and errors that name the
+// field. It includes generated headers, so only codecs should include it. Codecs for other .proto
+// files, such as the node protocol, may use it too.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +28,7 @@ std::string id_bytes(model::IdBits bits);
 // Exactly 16 bytes and not all zero, else an error that names `field`.
 Result<model::IdBits> decode_id_bits(const std::string& from, std::string_view field);
 
-// None is written as no bytes at all.
+// "None" is encoded as an empty string.
 template <class Tag>
 std::string encode_id(model::Id<Tag> id) {
   return id.none() ? std::string() : id_bytes(id.bits);
@@ -38,7 +38,7 @@ Result<I> decode_id(const std::string& from, std::string_view field) {
   SKEP_TRY_ASSIGN(const model::IdBits bits, decode_id_bits(from, field));
   return I{bits};
 }
-// Where "none" is allowed: no bytes are none.
+// For optional ids: an empty string decodes to "none".
 template <class I>
 Result<I> decode_id_or_none(const std::string& from, std::string_view field) {
   if (from.empty()) return I{};
@@ -49,7 +49,7 @@ void encode(const std::vector<std::string>& from, Texts* to);
 std::vector<std::string> decode_texts(const Texts& from);
 
 void encode(const std::map<std::string, std::string>& from, KeyValues* to);
-// A key that stands twice is an error that names `field`.
+// A duplicate key is an error that names `field`.
 Result<std::map<std::string, std::string>> decode_map(const KeyValues& from,
                                                       std::string_view field);
 
@@ -93,14 +93,14 @@ Result<Model> decode_enum(const EnumTable<Model, Proto, N>& table, Proto value,
               std::string(field) + ": unknown value " + std::to_string(static_cast<int>(value)));
 }
 
-// result.within(where) for a Result that may be fine.
+// Applies within(where) to the result's error, if it has one.
 template <class T>
 Result<T> within(Result<T> result, std::string_view where) {
   if (!result) return fail(result.error().within(where));
   return result;
 }
 
-// A list of anything that has a decode() here or in codec.hpp. An error names `field`.
+// Decodes a list of any type that has a decode() here or in codec.hpp. Errors name `field`.
 template <class Model, class Message>
 Status decode_list(const google::protobuf::RepeatedPtrField<Message>& from, std::string_view field,
                    std::vector<Model>* to) {

@@ -55,7 +55,7 @@ Result<model::Network> decode(const proto::Network& from) {
   to.last_address = {from.last_address()};
   to.subnet = model::Cidr::parse(from.subnet()).value_or(model::Cidr{});
   to.gateway = model::Ipv4::parse(from.gateway()).value_or(model::Ipv4{});
-  // Older versions made the ingress subnet from unchecked text, and their logs must stay readable.
+  // Older versions built the ingress subnet from unchecked text, and their logs must stay readable.
   if (!to.ingress && !(to.subnet && to.gateway)) {
     return fail(ErrorKind::invalid, "network: the subnet or the gateway is not IPv4");
   }

@@ -1,7 +1,7 @@
 // Service, its spec and the task template to protobuf and back.
 //
-// Absent optional messages stay absent: "the default" and "set to what the default is now" are
-// different wishes.
+// Absent optional messages stay absent: "use the default" differs from "set to the current default
+// value".
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/service.pb.h"
 

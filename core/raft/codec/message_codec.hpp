@@ -1,8 +1,8 @@
-// Messages of the group to bytes and back.
+// Encodes and decodes raft messages.
 //
-// What comes in was sent by another manager and is checked as any outside bytes are: after decode()
-// every number is in its bounds, entries follow each other without gaps, and every configuration
-// can be read, so that the core may rely on the shape and has to judge the content alone.
+// Messages from other managers are validated like any external input. After decode(), every number
+// is in range, entries are consecutive and every configuration parses. The core can rely on the
+// structure and only has to check the content.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +14,7 @@
 namespace skep::raft {
 
 std::string encode(const Message& message);
-// Errors are `invalid` and say which field.
+// Errors are `invalid` and name the field.
 Result<Message> decode_message(std::string_view bytes);
 
 }  // namespace skep::raft
