@@ -1,11 +1,10 @@
-// skepd: one process per machine. Reads its configuration, assembles the rooms, runs the loop.
+// skepd: one process per machine. Reads its configuration, assembles the modules and runs the loop.
 //
-//   configuration -> one lock on the data directory -> drivers, agent, membership (Node) -> Engine
-//   API
+//   configuration -> data directory lock -> drivers, agent, membership (Node) -> Engine API
 //
-// One thread runs everything that decides or talks (the loop); the disk has one thread, drivers
-// have theirs. SIGTERM and SIGINT stop the daemon in good order: containers go on, the managers are
-// told.
+// One thread, the loop, does all decision-making and communication. Disk I/O has one thread, and
+// drivers have their own. SIGTERM and SIGINT shut down gracefully: containers keep running and the
+// managers are notified.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/file.h>
@@ -54,8 +53,7 @@ Status make_folder(const std::string& path, mode_t mode) {
   return {};
 }
 
-// Held until the process ends: two daemons on one data directory would each believe themselves
-// alone.
+// Held until the process exits, because a daemon assumes exclusive use of its data directory.
 Status lock_data(const std::string& data_dir) {
   const std::string path = data_dir + "/skepd.lock";
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -92,7 +90,7 @@ api::Options api_options(const base::Config& config, const std::string& hostname
   return options;
 }
 
-// The whole life of the daemon as one coroutine.
+// The daemon's main coroutine, from startup to shutdown.
 asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
   asio::signal_set signals(loop, SIGTERM, SIGINT);
   membership::Node node(loop, config);
@@ -111,8 +109,8 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
     server.stop();
     co_await node.stop();
     loop.stop();
-    // The server and the node are destroyed with this frame, after the loop has stopped:
-    // connections that still had something to say are closed by the kernel.
+    // The server and the node are destroyed with this frame, after the loop has stopped. The kernel
+    // closes any connections with pending output.
   }
   co_return served;
 }

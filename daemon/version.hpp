@@ -1,4 +1,4 @@
-// The version of this build, from the one place that has it: project() in CMakeLists.txt.
+// This build's version, which is defined only by project() in CMakeLists.txt.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

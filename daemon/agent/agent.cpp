@@ -1,5 +1,5 @@
-// The set of tasks, and the three things that go on beside them: the runtime's health, the sweeper
-// that removes what no task wants, and the reports of this turn of the loop.
+// The set of tasks and three background activities: monitoring the runtime's health, sweeping
+// resources that no task needs, and batching the reports of each loop iteration.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
@@ -34,7 +34,7 @@ namespace asio = boost::asio;
 
 namespace {
 
-// Which volumes the containers of these tasks have, or are about to have.
+// The volumes that these tasks' containers hold or are about to hold.
 VolumeHolders holders_of(const std::vector<StoredTask>& tasks) {
   VolumeHolders holders;
   for (const StoredTask& task : tasks) {
@@ -127,21 +127,21 @@ class Agent::Core {
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
-  std::map<model::TaskId, AssignedTask> wanted_again_;  // listed anew while being removed
+  std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
-  // The database named no task: it may have been lost, so nothing is known of what is here until
-  // the first assignment has come and stock was taken.
+  // The database had no tasks and may have been lost. The local state is unknown until the first
+  // assignment has arrived and the agent has taken inventory.
   bool adoption_pending_ = false;
   std::optional<AssignmentSet> first_wanted_;  // while adoption_pending_
-  // Containers that no task wants and that could not be removed: they go on, with their volumes.
-  // Nothing before the runtime was asked for the first time. What it was asked last is good enough:
-  // all that comes later belongs to a task.
+  // Containers that belong to no task and could not be removed. They remain, and so do their
+  // volumes. Unset until the runtime is first queried. The last listing is recent enough, because
+  // any later container belongs to a task.
   std::optional<std::set<std::string>> strays_;
   std::vector<TaskReport> collected_;
   RuntimeStatus runtime_status_;
   bool stopped_ = false;
   async::CoroutineGroup group_;
-  std::shared_ptr<bool> alive_;  // false once *this is gone: for what was posted to the loop
+  std::shared_ptr<bool> alive_;  // false once *this is destroyed; for posted handlers
 };
 
 asio::awaitable<Status> Agent::Core::start() {
@@ -177,14 +177,14 @@ asio::awaitable<Status> Agent::Core::start() {
   co_return Status();
 }
 
-// At a start, and the same again whenever a driver's process was started anew.
+// Runs at startup. The same restore is repeated whenever a driver process restarts.
 asio::awaitable<void> Agent::Core::restore() {
   drivers::RestoreSource containers = [this] { return known_containers(); };
   const Status back = co_await runtime_.restore_from(std::move(containers));
   if (!back) base::log_warning("agent", "containers are not restored yet: " + back.error().message);
 }
 
-// A container that is only intended is named as well: it may have been made.
+// Includes containers that are only intended, since they may have been created.
 drivers::RestorePlan Agent::Core::known_containers() const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids;
@@ -197,14 +197,15 @@ drivers::RestorePlan Agent::Core::known_containers() const {
   }
   if (!adoption_pending_) plan.ids = std::move(ids);
   plan.told = [](const std::string& id, const Status& back) {
-    // Gone, or the runtime is away: the task's own coroutine finds out and says so.
+    // The container is gone or the runtime is unavailable. The task's coroutine detects and reports
+    // that.
     if (!back) base::log_info("agent", "container " + id + ": " + back.error().message);
   };
   return plan;
 }
 
-// Beside what the agent remembers stands what is: a container that exists has its volumes, though
-// the database may have been lost. Then nobody else knows of it, and it is waited for.
+// Adds the actual state to the stored one: an existing container holds its volumes even if the
+// database was lost. In that case only the runtime knows about it, so we wait for the runtime.
 asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
   const bool lost = adoption_pending_ && volumes_->inventory_incomplete();
   Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
@@ -233,7 +234,7 @@ void Agent::Core::add_task(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
   auto task = std::make_unique<TaskController>(*context_, std::move(stored), adopted);
   if (!adopted && task->stored().container_intended) {
-    // Taken over on the managers' word: the next start shall know it again.
+    // Adopted because the managers assigned it. Persist it for the next start.
     const Status kept = db_->put(task->stored());
     if (!kept) base::log_error("agent", kept.error().message);
   }
@@ -244,7 +245,7 @@ asio::awaitable<void> Agent::Core::adopt_existing() {
   const std::vector<AssignedTask> first = first_wanted_->tasks;
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
-  // From here on the drivers may clear away what was not named.
+  // From here on the drivers may remove anything that was not listed.
   const Status done = co_await runtime_.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
     base::log_warning("agent",
@@ -254,7 +255,7 @@ asio::awaitable<void> Agent::Core::adopt_existing() {
   adoption_pending_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();
-  // A task that was taken over needs a controller to remove it, also if it isn't listed any more.
+  // An adopted task needs a controller to remove it, even if it is no longer assigned.
   for (const AssignedTask& task : first) {
     if (networks_->knows(task.task.id)) begin({.assigned = task}, /*adopted=*/false);
   }
@@ -388,7 +389,7 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
     co_await sweep();
     co_await images_->recount();
     co_await checkpoint_database();
-    // Also when the runtime is back: what it could not list before is looked at then.
+    // Also wake when the runtime recovers, to check what it could not list before.
     co_await runtime_back_.changed_within(options_.sweep_period);
   }
 }
@@ -401,7 +402,7 @@ asio::awaitable<void> Agent::Core::checkpoint_database() {
 
 asio::awaitable<void> Agent::Core::sweep() {
   if (adoption_pending_) co_return;
-  // Listed before the wanted set is taken: what a task makes meanwhile is in the set.
+  // List before building the desired set, so the set covers anything a task creates meanwhile.
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   std::set<std::string> containers;
   for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
@@ -417,7 +418,7 @@ asio::awaitable<void> Agent::Core::sweep() {
       strays.insert(container.id);
     }
     strays_ = std::move(strays);
-    // Tasks may have begun while those were removed.
+    // Tasks may have started during the removals.
     for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
     sweep_folders(options_.data_dir + "/logs", containers);
   }
@@ -425,7 +426,7 @@ asio::awaitable<void> Agent::Core::sweep() {
   swept_.notify();
 }
 
-// Apart from the other sweeping, because drivers of volumes may take minutes to answer.
+// Separate from the main sweep, because volume drivers may take minutes to respond.
 asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
   while (true) {
     co_await volumes_->settle();

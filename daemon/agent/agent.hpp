@@ -1,17 +1,19 @@
-// The part of a node that runs its tasks: what the managers assigned goes in, reports come out.
+// The part of a node that runs its tasks. It takes assignments from the managers and produces
+// status reports.
 //
-// Level-triggered: assign() takes the full wanted state each time, and whatever isn't in it is
-// stopped and removed from the node. Until the first assign() after a start the agent goes on with
-// what its database says; a worker without a manager keeps its containers. Stopping the agent
-// leaves every container running, and the next start adopts them. A database without any task may
-// be one that was lost: then nothing is removed before the first assign() has said what is wanted,
-// and what is there of that is adopted.
+// Level-triggered: assign() takes the full desired state each time, and any task not in it is
+// stopped and removed from the node. Until the first assign() after startup the agent follows its
+// database, so a worker without a manager keeps its containers. Stopping the agent leaves all
+// containers running, and the next start adopts them. A database with no tasks may have been lost.
+// In that case nothing is removed before the first assign(), and existing containers of assigned
+// tasks are adopted.
 //
 // Everything runs on one loop (a single-threaded executor); drivers do the blocking work. Reports
-// of one turn of the loop come as one call, the last one of each task, right after that turn.
+// from one loop iteration are delivered in a single call right after it, with only the latest
+// report for each task.
 //
-// Order of life: construct, start(), assign()..., then stop(), and destroy before the drivers and
-// before the loop.
+// Lifecycle: construct, start(), assign()..., stop(). Destroy the agent before the drivers and the
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,39 +49,39 @@ class Agent {
   Agent(const Agent&) = delete;
   Agent& operator=(const Agent&) = delete;
 
-  // Opens the database, hands the drivers what they had, and goes on with every stored task. Once,
-  // before anything else. A runtime that is away is no error. Errors: the database can't be used.
+  // Opens the database, restores the drivers' state and resumes every stored task. Call once,
+  // before anything else. An unavailable runtime is not an error. Errors: the database is unusable.
   boost::asio::awaitable<Status> start();
 
-  // The full wanted state. Requires: start() has succeeded.
+  // Sets the full desired state. Requires: start() has succeeded.
   void assign(const AssignmentSet& wanted);
-  // What has changed in the networks. Requires: start() has succeeded.
+  // Applies network changes. Requires: start() has succeeded.
   void take(const NetworkNews& news);
-  // Audits the networks now and begins their repair. Requires: start() has succeeded.
+  // Audits the networks now and starts repairing them. Requires: start() has succeeded.
   boost::asio::awaitable<netcheck::NodeReport> check_networks();
-  // Moves the traffic to the balancer that NetworkDrivers::balancer gives now, and releases the
-  // previous one. Errors: conflict if only the release failed, else the new one is incomplete.
-  // The agent goes on trying in both cases.
+  // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the
+  // previous one. Errors: conflict if only the release failed; any other error means the new
+  // balancer is incomplete. The agent keeps retrying in both cases.
   boost::asio::awaitable<Status> swap_balancer();
 
-  // What was last observed of every task here: to be told to a manager that is new to us.
+  // The last observed status of every local task, for sending to a new manager.
   std::vector<TaskReport> reports() const;
 
-  // The node is in no cluster: begins to remove all tasks and cluster networks.
+  // Starts removing all tasks and cluster networks. For a node that is not in a cluster.
   void assign_nothing();
-  // Stops and removes everything (the node leaves the cluster). Returns when nothing is left, or
-  // with unavailable after `limit`, when the runtime could not do it; it is then tried on.
+  // Stops and removes everything, for leaving the cluster. Returns when nothing is left. If the
+  // runtime hasn't finished within `limit`, returns unavailable and keeps trying.
   boost::asio::awaitable<Status> remove_all(std::chrono::seconds limit);
 
-  // Ends all coroutines; containers go on. Nothing is reported any more.
+  // Stops all coroutines and all reporting. Containers keep running.
   boost::asio::awaitable<void> stop();
 
-  // `plugins` are the drivers in use, as the managers shall see them.
+  // `plugins` are the drivers in use, as reported to the managers.
   model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const;
 
-  // Valid from start() on, while the agent lives.
+  // Valid from start() until the agent is destroyed.
   NodeResources resources();
-  // Takes a driver that appeared after start(). It must outlive the agent.
+  // Adds a driver that appeared after start(). It must outlive the agent.
   void add_volume_driver(NamedVolumeDriver driver);
 
  private:

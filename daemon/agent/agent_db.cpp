@@ -1,5 +1,5 @@
-// SQLite and protobuf stay in here. Tasks and specs are stored in their wire form, the rest as
-// text.
+// SQLite and protobuf are confined to this file. Tasks and specs are stored in wire format, the
+// rest as text.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent_db.hpp"
 
@@ -24,13 +24,12 @@ namespace {
 
 using json = nlohmann::json;
 
-constexpr int kBusyMs = 2000;  // a daemon that is being killed still has the file
-// Keeps the index of the write-ahead log in memory that the connections of this process share. In
-// its usual place, a mapped file, it is a bus error when the disk is full: the page is promised and
-// can't be had.
+constexpr int kBusyMs = 2000;  // a dying daemon may still hold the file
+// Keeps the WAL index in memory shared by this process's connections. By default it is in a mapped
+// file, where a full disk causes a bus error because a page can't be allocated.
 constexpr const char* kVfs = "unix-excl";
-// In this mode only a checkpoint waits for the disk: it is asked for by checkpoint(), elsewhere
-// than on the loop, where a slow disk would cost the node its lease.
+// In this mode only a checkpoint waits for the disk. checkpoint() runs off the loop, because a slow
+// disk there would cost the node its lease.
 constexpr const char* kSchema =
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
@@ -39,10 +38,10 @@ constexpr const char* kSchema =
     "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume_driver(name TEXT PRIMARY KEY) WITHOUT ROWID;";
-// Generations that one write reserves.
+// Number of generations reserved per write.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
-// A prepared statement for one use.
+// A single-use prepared statement.
 class Statement {
  public:
   Statement(sqlite3* connection, const char* text) : connection_(connection) {
@@ -67,7 +66,7 @@ class Statement {
     return *this;
   }
   int64_t integer_column(int at) const { return sqlite3_column_int64(statement_, at); }
-  // True: a row is there; false: the end.
+  // Returns true if a row is available, false when done.
   Result<bool> step() {
     const int code = sqlite3_step(statement_);
     if (code == SQLITE_ROW) return true;
@@ -132,7 +131,7 @@ std::map<std::string, std::string> texts(const json& object, const char* name) {
   return all;
 }
 
-// Whether a member is of this kind, or not there; anything else was not written by us.
+// Whether the member is absent or of this kind. We never write anything else.
 bool is_kind(const json& object, const char* name, json::value_t kind) {
   const auto at = object.find(name);
   const bool whole = kind == json::value_t::number_integer;
@@ -216,7 +215,7 @@ Result<StoredTask> read_task(const Statement& row) {
 }  // namespace
 
 Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
-  // It holds the environment of tasks and credentials for registries: nobody else's to read.
+  // The file holds task environments and registry credentials, so only its owner may read it.
   const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   const bool closed_to_others = file >= 0 && ::fchmod(file, 0600) == 0;
   const int why = errno;
@@ -239,7 +238,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
 Status AgentDb::checkpoint(const std::string& path) {
   sqlite3* connection = nullptr;
   int code = sqlite3_open_v2(path.c_str(), &connection, SQLITE_OPEN_READWRITE, kVfs);
-  // Passive: it waits for nobody but the disk.
+  // A passive checkpoint waits only for the disk.
   if (code == SQLITE_OK) {
     code =
         sqlite3_wal_checkpoint_v2(connection, nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, nullptr);

@@ -1,12 +1,12 @@
-// What this node must remember over a restart of its agent: its tasks and volumes, how far they
-// are, and the handles the drivers gave for them.
+// The state that must survive an agent restart: this node's tasks and volumes, their progress, and
+// their driver handles.
 //
-// One row per task or volume, written before a driver is asked to make anything for it (so that
-// nothing is made that nobody knows), and again with what the driver answered. One SQLite file in
-// WAL mode, synchronous=NORMAL: the row survives a crash of the agent, and after a loss of power
-// the managers and the runtime know better anyway; so no start of a task waits for a disk flush.
+// There is one row per task or volume. It is written before a driver creates anything, so that no
+// resource goes untracked, and again with the driver's response. The database is one SQLite file in
+// WAL mode with synchronous=NORMAL, so starting a task never waits for a disk flush. Rows survive
+// an agent crash; after a power loss the managers and the runtime are authoritative anyway.
 //
-// Blocking, for tens of microseconds; on the loop. Errors: internal, with SQLite's reason.
+// Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,11 +25,11 @@ struct sqlite3;
 
 namespace skep::agent {
 
-// A task's place in a network of this node.
+// A task's endpoint in one of this node's networks.
 struct StoredEndpoint {
   std::string network;
   std::string endpoint;
-  std::string handle;   // the driver's; empty until it answered
+  std::string handle;   // empty until the driver returns it
   std::string address;  // CIDR
   std::string mac;
   std::string gateway;
@@ -37,16 +37,16 @@ struct StoredEndpoint {
 };
 
 struct StoredTask {
-  AssignedTask assigned;                  // as last handed over
+  AssignedTask assigned;                  // as last assigned
   model::TaskStatus status;               // as last observed here
-  std::vector<StoredEndpoint> endpoints;  // the first one on the bridge; none once released
-  // The runtime was, or was going to be, asked to make the container.
+  std::vector<StoredEndpoint> endpoints;  // the first is on the bridge; empty once released
+  // The runtime was asked, or was about to be asked, to create the container.
   bool container_intended = false;
-  std::string container_handle;  // the driver's; empty until it answered
+  std::string container_handle;  // empty until the driver returns it
 };
 
 struct StoredNetwork {
-  std::string id;  // 64 hex for the bridge, else the id of a network of the cluster
+  std::string id;  // 64 hex for the bridge, otherwise a cluster network's id
   std::string name;
   std::string handle;
   std::string subnet;
@@ -54,66 +54,66 @@ struct StoredNetwork {
   model::WallTime created_at;
 };
 
-// How far a volume is. A row is written before its driver is asked for anything, so that a crash in
-// between is found: what was to be made is made at the next start, what was to go goes.
+// A volume's lifecycle stage. The row is written before each driver call, so the next start can
+// finish a creation or removal that a crash interrupted.
 enum class VolumeStage : uint8_t { intended, made, leaving };
 
 struct StoredVolume {
   std::string name;
-  std::string driver;  // Docker's name of it: "local", else the plugin's id
+  std::string driver;  // Docker's name: "local" or the plugin's id
   std::map<std::string, std::string> options;
   model::Labels labels;
   model::WallTime created_at;
   VolumeStage stage = VolumeStage::intended;
-  std::string handle;  // the driver's; empty until it answered
-  std::string path;    // where its data are on the node; empty: not known before it is published
-  std::string owner;   // the one container it was made for and goes with; empty: it has a name
-  std::set<std::string> holders;  // containers that have it, or are about to
+  std::string handle;             // empty until the driver returns it
+  std::string path;               // data location on the node; empty if unknown until published
+  std::string owner;              // the container it is created and removed with; empty if named
+  std::set<std::string> holders;  // containers using it or about to
   bool operator==(const StoredVolume&) const = default;
 };
 
 class AgentDb {
  public:
-  // Makes the file and its tables when they are missing. A row that can't be read (of a newer
-  // version, or damaged) is an error that names the task, network or volume.
+  // Creates the file and its tables if missing. An unreadable row (corrupt, or from a newer
+  // version) causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
   ~AgentDb();
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
 
-  // Moves what was written from the log file into the database file, and waits for the disk. On a
-  // connection of its own, because the other calls never wait for the disk. [any thread]
+  // Checkpoints the write-ahead log into the database file and waits for the disk. Uses its own
+  // connection, because the other calls never wait for the disk. [any thread]
   static Status checkpoint(const std::string& path);
 
   Result<std::vector<StoredTask>> tasks();
   Status put(const StoredTask& task);
-  // The status alone, of a task that was put.
+  // Updates only the status of a stored task.
   Status put_status(model::TaskId id, const model::TaskStatus& status);
   Status remove(model::TaskId id);
 
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
   Status remove_network(const std::string& id);
-  // A number for a state that is handed to a driver: higher than `above`, and than all that this
-  // file has given. Rarely writes. When that fails it is logged, and the count goes on in memory:
-  // traffic must not depend on the disk.
+  // Returns a generation for a state sent to a driver. It is greater than `above` and than any
+  // generation this file has issued. Rarely writes. A failed write is logged and counting continues
+  // in memory: traffic must not depend on the disk.
   int64_t next_generation(int64_t above);
 
   Result<std::vector<StoredVolume>> volumes();
   Status put(const StoredVolume& volume);
   Status remove_volume(const std::string& name);
 
-  // The volume drivers that have told once which volumes they have, so that the rows name them all.
+  // The volume drivers that have listed their volumes once, so that all of those have rows.
   Result<std::set<std::string>> volume_drivers();
   Status put_volume_driver(const std::string& name);
 
  private:
   explicit AgentDb(sqlite3* connection) : connection_(connection) {}
-  Result<int64_t> reserve_generations();  // gives the last one
+  Result<int64_t> reserve_generations();  // returns the last
 
   sqlite3* connection_;
-  int64_t generation_ = 0;           // given last
-  int64_t generation_reserved_ = 0;  // the file has this one
+  int64_t generation_ = 0;           // last used
+  int64_t generation_reserved_ = 0;  // persisted in the file
 };
 
 }  // namespace skep::agent

@@ -1,14 +1,14 @@
-// What the managers want of this node, and what this node tells them: the values that pass
-// between the session with the managers and the part of the agent that runs tasks.
+// Assignments from the managers and this node's reports to them. These values pass between the
+// manager session and the part of the agent that runs tasks.
 //
-// An AssignmentSet is always the FULL state: a task that is not in it is not this node's any more
-// and is to be stopped and forgotten. (Differences exist on the wire only; the session applies
-// them.) Sets arrive in order; within one session the generation grows. It may start again at a
-// lower number when another manager took over, so it is good for logs and for "have I seen this
-// one", never for deciding which of two sets is newer: the one handed over last is.
+// An AssignmentSet is always the FULL state: a task missing from it no longer belongs to this node
+// and must be stopped and forgotten. (Deltas exist only on the wire; the session applies them.)
+// Sets arrive in order, and the generation increases within a session. It may restart lower when
+// another manager takes over. Use it for logs and for detecting duplicates, never for ordering: the
+// set delivered last is the newest.
 //
-// An empty set that was handed over means "run nothing"; not having been handed one means "not
-// told yet: go on as you are".
+// An empty set means "run nothing". Until the first set is delivered, the agent keeps running what
+// it has.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,26 +23,26 @@
 
 namespace skep::agent {
 
-// One task of this node with all that is needed to run it.
+// A task assigned to this node, with everything needed to run it.
 struct AssignedTask {
-  model::Task task;                             // desired state included; its status may be old
+  model::Task task;                             // includes desired state; status may be stale
   std::shared_ptr<const model::TaskSpec> spec;  // never null; shared by tasks of one spec version
-  model::Labels service_labels;                 // of the service the task belongs to
+  model::Labels service_labels;                 // of the task's service
 };
 
 struct AssignmentSet {
   uint64_t generation = 0;
-  std::vector<AssignedTask> tasks;  // by task id, each id once
+  std::vector<AssignedTask> tasks;  // by task id; ids unique
 };
 
-// What has changed in the networks. It is handed over before the tasks that depend on it.
+// Network changes. They are delivered before the tasks that depend on them.
 struct NetworkNews {
   model::NodeId self;                      // this node
   std::set<endpoints::Topic> followed;     // all topics that the managers keep up to date here
   std::vector<endpoints::Change> changes;  // in order; a topic's first one is full
 };
 
-// What the node observed of one task. Of several reports of one task the last one counts.
+// A task's status as observed by the node. The latest report for a task wins.
 struct TaskReport {
   model::TaskId id;
   model::TaskStatus status;  // timestamp is this node's clock; applied_at stays zero

@@ -1,5 +1,5 @@
-// OpenSSL for digests and random bytes; RFC 3339 by hand, because no library here reads
-// nanoseconds.
+// Digests and random bytes come from OpenSSL. RFC 3339 is parsed by hand, because none of our
+// libraries handles nanoseconds.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/identity_text.hpp"
 

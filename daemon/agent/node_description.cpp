@@ -1,4 +1,4 @@
-// The size is that of the machine; a limit set by a cgroup around skepd is not considered.
+// Reports the whole machine's resources, ignoring any cgroup limit on skepd.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/node_description.hpp"
 

@@ -1,4 +1,4 @@
-// What this node says of itself to the managers: name, platform, size, routes.
+// The description that this node reports to the managers: name, platform, resources, routes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,7 +8,7 @@
 
 namespace skep::agent {
 
-// From uname and sysconf; `plugins` stays empty. Never fails: what can't be found out is zero.
+// Uses uname and sysconf; `plugins` is left empty. Never fails: unknown values are zero.
 model::NodeDescription describe_node(const std::string& hostname);
 
 }  // namespace skep::agent

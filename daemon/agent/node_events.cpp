@@ -20,7 +20,7 @@ void NodeEvents::unsubscribe(uint64_t subscription) {
 
 void NodeEvents::publish(NodeEvent event) {
   if (!event.time) event.time = clock_();
-  // By number and by copy: a sink may unsubscribe itself or others.
+  // Iterate over a copy of the ids: a sink may unsubscribe itself or others.
   std::vector<uint64_t> numbers;
   for (const auto& [number, sink] : sinks_) numbers.push_back(number);
   for (const uint64_t number : numbers) {

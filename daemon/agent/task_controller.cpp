@@ -1,4 +1,4 @@
-// Decisions stand in step(); each *_step does one state's work and moves on at most once.
+// step() makes the decisions. Each *_step does one state's work and makes at most one transition.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_controller.hpp"
 
@@ -25,9 +25,9 @@ using namespace asio::experimental::awaitable_operators;  // && and || on awaita
 
 namespace {
 
-// How long a stopped container's exit may take to be told after stop() has returned.
+// How long to wait for the exit notification after stop() returns.
 constexpr std::chrono::seconds kExitEventWaitMax{2};
-// Between two looks at whether a task listens; the pause doubles.
+// Interval for polling whether a task is listening. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
 
@@ -55,13 +55,13 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       changed_(context.loop),
       removed_(context.loop) {
   if (!adopted_) {
-    // The managers may know more than our database, when that was lost: trust them, and find out.
+    // If our database was lost, the managers may know more. Start from their status and verify it.
     stored_.status = stored_.assigned.task.status;
     const TaskState state = stored_.status.state;
     if (state >= TaskState::preparing && state <= TaskState::running) {
       adopted_ = true;
       stored_.container_intended = true;
-      // Nobody knows how far it came: it may have run, so it is not taken for a half-made one.
+      // Its progress is unknown and it may have run, so don't treat it as half-created.
       if (!was_prepared()) stored_.status.container = model::ContainerStatus{container_id_, 0, 0};
     }
     if (adopted_ || stored_.status.holds_addresses || context_.networks.knows(id()))
@@ -79,7 +79,7 @@ void TaskController::reserve_endpoints() {
 }
 
 void TaskController::assign(const AssignedTask& assigned) {
-  // Desired never goes backwards, whatever an old leader says.
+  // The desired state never goes backwards, even if a stale leader says so.
   const TaskState desired = std::max(stored_.assigned.task.desired, assigned.task.desired);
   const bool same = listed_ && desired == stored_.assigned.task.desired;
   stored_.assigned = assigned;
@@ -174,7 +174,7 @@ asio::awaitable<void> TaskController::prepare_step() {
 
 asio::awaitable<Status> TaskController::prepare() {
   const AssignedTask& assigned = stored_.assigned;
-  // Refused before anything is made.
+  // Reject a bad name before creating anything.
   SKEP_CO_TRY(normalize_image_name(assigned.spec->container.image));
   reserve_endpoints();
   stored_.container_intended = true;
@@ -182,12 +182,12 @@ asio::awaitable<Status> TaskController::prepare() {
   const ContainerFiles files{container_files_folder(context_.options, container_id_)};
   SKEP_CO_TRY(write_container_files(files, *assigned.spec, container_hostname(assigned)));
   SKEP_CO_TRY(co_await context_.networks.open(id()));
-  // The interface goes in while the runtime unpacks and sets up: neither needs the other.
+  // Attach the network while the runtime unpacks and sets up. The two are independent.
   std::tuple<Status, Status> both = co_await (attach() && make_container());
   SKEP_CO_TRY(std::move(std::get<1>(both)));
   SKEP_CO_TRY(std::move(std::get<0>(both)));
   const std::vector<ContainerNetwork> networks = context_.networks.shown(stored_.endpoints);
-  // Programs announce the address of their hostname to their peers: the first overlay's, if any.
+  // Programs advertise their hostname's address to peers, so use the first overlay's, if any.
   const std::string& address = networks[networks.size() > 1 ? 1 : 0].address;
   SKEP_CO_TRY(rewrite_hosts(files, stored_.assigned.spec->container,
                             container_hostname(stored_.assigned), address,
@@ -234,7 +234,7 @@ asio::awaitable<Result<drivers::CreatedContainer>> TaskController::create(
 }
 
 asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mounts() {
-  // A share of it, not a reference, as in pull().
+  // Copy the shared_ptr, as in pull().
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
   SKEP_CO_TRY(co_await check_sources());
   std::vector<drivers::ContainerMount> all;
@@ -253,7 +253,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mo
 }
 
 asio::awaitable<Status> TaskController::check_sources() {
-  // A share of it, not a reference, as in pull().
+  // Copy the shared_ptr, as in pull().
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
   for (const model::Mount& mount : spec->container.mounts) {
     if (mount.type != model::MountType::bind) continue;
@@ -274,7 +274,7 @@ Container TaskController::shown_container() const {
 }
 
 asio::awaitable<Status> TaskController::pull() {
-  // A share of it, not a reference: while the pull waits, assign() may put another in its place.
+  // Copy the shared_ptr: assign() may replace the spec during the pull.
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
   SKEP_CO_TRY_ASSIGN(std::string image, normalize_image_name(spec->container.image));
   std::optional<drivers::RegistryAuth> auth = registry_auth(spec->registry_auth);
@@ -351,7 +351,7 @@ asio::awaitable<void> TaskController::await_listening() {
   }
 }
 
-// The transaction that stops a task also withdraws it. This is the time for all nodes to follow.
+// The transaction that stops a task also withdraws it. This wait lets all nodes catch up.
 asio::awaitable<void> TaskController::drain() {
   if (std::exchange(drained_, true) || stored_.status.state != TaskState::running) co_return;
   if (!context_.networks.is_backend(stored_.assigned.task)) co_return;
@@ -389,7 +389,7 @@ asio::awaitable<bool> TaskController::watch_once() {
     co_return true;
   }
   if (state->state == drivers::ContainerState::State::created) {
-    // It was running once: the machine was restarted, and its process with it.
+    // It was running before, so a reboot must have ended its process.
     exit.vanished = true;
     note_exit(exit);
     co_return true;
@@ -471,7 +471,7 @@ void TaskController::end_by_exit() {
 asio::awaitable<Status> TaskController::stop_container() {
   if (!stored_.container_intended) co_return Status();
   co_await drain();
-  // A share of it, not a reference, as in pull().
+  // Copy the shared_ptr, as in pull().
   const std::shared_ptr<const model::TaskSpec> task = stored_.assigned.spec;
   const model::ContainerSpec& spec = task->container;
   if (const auto row = context_.table.get(container_id_);
@@ -481,7 +481,7 @@ asio::awaitable<Status> TaskController::stop_container() {
   Status stopped =
       co_await context_.runtime.stop(container_id_, spec.stop_signal, stop_grace_ms(spec));
   if (!stopped && stopped.error().kind == ErrorKind::invalid) {
-    // The runtime doesn't know the stop signal of the service or of its image.
+    // The runtime doesn't recognize the service's or image's stop signal.
     stopped = co_await context_.runtime.stop(container_id_, "SIGTERM", stop_grace_ms(spec));
   }
   if (!stopped && stopped.error().kind != ErrorKind::not_found) co_return stopped;
@@ -550,7 +550,7 @@ asio::awaitable<Status> TaskController::drop_container() {
 asio::awaitable<Status> TaskController::release_network() {
   SKEP_CO_TRY(co_await context_.networks.release(id()));
   stored_.endpoints.clear();
-  // The managers may give its addresses to others now.
+  // The managers may now reuse its addresses.
   if (std::exchange(stored_.status.holds_addresses, false)) publish_status();
   co_return context_.db.put(stored_);
 }
@@ -571,7 +571,7 @@ asio::awaitable<Status> TaskController::erase_once() {
     const Status removed = co_await context_.runtime.remove(container_id_, /*force=*/true);
     if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
   }
-  // Neither a network nor a volume whose driver is away keeps the other.
+  // Release both the network and the volumes, even if one's driver is unavailable.
   Status detached;
   if (!stored_.endpoints.empty()) detached = co_await release_network();
   SKEP_CO_TRY(co_await context_.volumes.release(container_id_));
@@ -584,7 +584,7 @@ asio::awaitable<Status> TaskController::erase_once() {
   };
   SKEP_CO_TRY(co_await context_.disk.run(std::move(remove_folders)));
   SKEP_CO_TRY(context_.db.remove(stored_.assigned.task.id));
-  // What runs in the background must not outlive us; the removal above ends its waits.
+  // Background work must not outlive this object. The removal above ends its waits.
   removed_.notify();
   while (watching_ || describing_) co_await changed_.changed();
   if (const auto row = context_.table.get(container_id_)) {
@@ -623,7 +623,7 @@ void TaskController::publish_status() {
 asio::awaitable<void> TaskController::pause() {
   delay_ = delay_.count() == 0 ? context_.options.retry_first
                                : std::min(delay_ * 2, context_.options.retry_max);
-  // Whichever comes first: the delay, the runtime being back, or other wishes.
+  // Wait until the delay passes, the runtime recovers or the desired state changes.
   co_await (context_.runtime_back.changed_within(delay_) || changed_.changed());
 }
 

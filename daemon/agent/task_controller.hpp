@@ -1,24 +1,24 @@
-// One task on this node, from its assignment to its last trace: a coroutine that walks the states.
+// A coroutine that drives one task through its states, from assignment to final cleanup.
 //
 //   ACCEPTED -> PREPARING (namespace, network, volumes, container; the image is pulled only if it
 //   is not here) -> READY (waits for desired > READY) -> STARTING -> RUNNING -> COMPLETE | FAILED
 //   any -> SHUTDOWN when that is desired;  before STARTING a final error is REJECTED
 //
-// Invariants: the observed state never goes backwards; every change is stored, shown and reported
-// before the next step. A step that failed for a passing reason (runtime or registry away) leaves
-// the state as it is, says why in status.error, and is tried again with a growing delay, or at once
-// when the runtime is back. A running task is never touched because something is away.
+// Invariants: the observed state never goes backwards, and every change is stored, shown and
+// reported before the next step. A transient failure (runtime or registry unavailable) leaves the
+// state unchanged and sets status.error. The step is retried with backoff, or as soon as the
+// runtime recovers. An outage never causes a running task to be touched.
 //
-// RUNNING means that the task takes connections. One with published TCP ports stays STARTING until
-// it listens, so balancers and rolling updates wait for that. Before its stop signal a task gets a
-// moment in which all nodes withdraw it.
+// RUNNING means that the task accepts connections. A task with published TCP ports stays STARTING
+// until it listens, so balancers and rolling updates wait for that. The stop signal is delayed
+// briefly so that all nodes can withdraw the task.
 //
-// What it deliberately does not do: restart anything. An ended task stays, its container stopped
-// and readable, its network freed, until the managers don't list it any more or want it removed.
+// It deliberately never restarts anything. A finished task is kept until the managers unassign it
+// or request its removal. Its container is stopped but can be inspected, and its network is
+// released.
 //
-// The surprise: the image isn't looked up before the container is made. Asking for the container
-// and pulling on "no such image" saves a round trip on every start whose image is here. All on the
-// loop.
+// Note that the image isn't looked up first. Creating the container and pulling only on "no such
+// image" saves a round trip whenever the image is present. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -44,45 +44,45 @@
 
 namespace skep::agent {
 
-// What all tasks of a node share. Owned by the Agent, which outlives its tasks.
+// State shared by all tasks on a node. Owned by the Agent, which outlives its tasks.
 struct TaskContext {
   boost::asio::any_io_executor loop;
   const AgentOptions& options;
   drivers::RuntimeDriver& runtime;
   TaskNetworks& networks;
   NodeVolumes& volumes;
-  async::BlockingWork& disk;  // of this node's own folders; users' paths are looked at by `paths`
+  async::BlockingWork& disk;  // for the node's own folders; user paths are checked by `paths`
   PathProbes& paths;
   AgentDb& db;
   ContainerTable& table;
   NodeEvents& events;
   async::CoroutineGroup& background;
-  async::Signal& runtime_back;                   // notified when the runtime is well again
-  std::function<std::string()> runtime_problem;  // "" when it is well
+  async::Signal& runtime_back;                   // notified when the runtime recovers
+  std::function<std::string()> runtime_problem;  // "" if healthy
   std::function<void(TaskReport)> report;
 };
 
-// What became of a container's main process.
+// How a container's main process exited.
 struct TaskExit {
-  bool vanished = false;  // the container is gone, nobody knows how it ended
+  bool vanished = false;  // the container is gone; exit status unknown
   int64_t exit_code = 0;
   bool oom_killed = false;
-  std::string lost;  // why the exit code is not the real one; empty: it is
+  std::string lost;  // why the real exit code is unknown; empty if known
   model::WallTime finished_at;
 };
 
 class TaskController {
  public:
-  // `adopted`: the task was stored by an earlier life of the agent.
+  // `adopted`: the task was stored by a previous run of the agent.
   TaskController(TaskContext& context, StoredTask stored, bool adopted);
   TaskController(const TaskController&) = delete;
   TaskController& operator=(const TaskController&) = delete;
 
-  // Ends when nothing of the task is left on this node. Run once; *this must outlive it.
+  // Returns once the task is fully removed from this node. Run once; *this must outlive it.
   boost::asio::awaitable<void> run();
 
-  void assign(const AssignedTask& assigned);  // as it is wanted now
-  void unlist();                              // not wanted at all any more
+  void assign(const AssignedTask& assigned);  // new desired state
+  void unlist();                              // no longer assigned
 
   const StoredTask& stored() const { return stored_; }
   const std::string& container_id() const { return container_id_; }
@@ -99,12 +99,13 @@ class TaskController {
   boost::asio::awaitable<Status> prepare();
   boost::asio::awaitable<Status> attach();
   boost::asio::awaitable<Status> make_container();
-  // The runtime's, for as long as the task is wanted: one that fills a volume takes minutes.
+  // Calls the runtime's create, but gives up if the task is no longer wanted: populating a volume
+  // can take minutes.
   boost::asio::awaitable<Result<drivers::CreatedContainer>> create(
       const drivers::ContainerRequest& request);
   // The task's mounts, with every volume published to the container.
   boost::asio::awaitable<Result<std::vector<drivers::ContainerMount>>> mounts();
-  boost::asio::awaitable<Status> check_sources();  // of its binds
+  boost::asio::awaitable<Status> check_sources();  // bind sources
   Container shown_container() const;
   boost::asio::awaitable<Status> pull();
   boost::asio::awaitable<void> stop_wanted();
@@ -112,18 +113,18 @@ class TaskController {
   boost::asio::awaitable<void> drain();
   boost::asio::awaitable<Status> stop_container();
   boost::asio::awaitable<Status> release_network();
-  // Of an ended task: its container was never whole, so nobody can look at it, and nobody would
-  // know what holds its volumes.
+  // Whether a finished task has a container that was never fully prepared. Users can't see such a
+  // container, so they couldn't tell what holds its volumes.
   bool has_unseen_container() const;
   boost::asio::awaitable<Status> drop_container();
   boost::asio::awaitable<Status> erase_once();
-  // Follows the running container until it ended, through absences of the runtime.
+  // Watches the running container until it exits, across runtime outages.
   boost::asio::awaitable<void> watch();
   boost::asio::awaitable<bool> watch_once();  // true: ended
-  boost::asio::awaitable<void> describe();    // fills the table's row of an ended container
+  boost::asio::awaitable<void> describe();    // fills the table row of an exited container
 
   void advance(model::TaskState state, std::string_view message, std::string error);
-  void trouble(const Error& error);  // the state stays, the text is told
+  void trouble(const Error& error);  // reports it; the state is kept
   void publish_status();
   void reserve_endpoints();
   void end_by_exit();
@@ -133,10 +134,10 @@ class TaskController {
   bool unwanted() const;
   boost::asio::awaitable<void> pause();  // before the next try
   boost::asio::awaitable<void> background_pause(std::chrono::milliseconds delay);
-  // Its container was whole once, in this life or an earlier one: people may look at it, and what
-  // it left belongs to the task's history. Stored with the status.
+  // Whether the container was ever fully prepared, in this run or an earlier one. If so, users may
+  // inspect it, and what it left is part of the task's history. Stored with the status.
   bool was_prepared() const { return stored_.status.container.has_value(); }
-  void show_known_container();  // if it was whole
+  void show_known_container();  // if prepared
 
   TaskContext& context_;
   StoredTask stored_;
@@ -151,7 +152,7 @@ class TaskController {
   bool shown_ = false;  // the table has, or had, our row
   std::optional<TaskExit> exit_;
   std::chrono::milliseconds delay_{0};
-  async::Signal changed_;  // wanted state, exit, or the end of what runs in the background
+  async::Signal changed_;  // desired state changed, exited, or background work finished
   async::Signal removed_;  // the container is gone: background work need not wait any longer
 };
 

@@ -9,7 +9,7 @@
 
 namespace skep::agent {
 
-// Whether trying again later may help.
+// Whether a retry may succeed.
 inline bool is_temporary(ErrorKind kind) {
   return kind == ErrorKind::unavailable || kind == ErrorKind::busy || kind == ErrorKind::deadline ||
          kind == ErrorKind::plugin_lost || kind == ErrorKind::unknown_outcome ||

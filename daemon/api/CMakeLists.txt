@@ -1,7 +1,7 @@
 # The Engine API. Beast is in connection.cpp alone, RE2 in filters.cpp.
 find_package(nlohmann_json REQUIRED)
 find_package(fmt REQUIRED)
-# Not by pkg-config: what it adds (-pthread) doesn't go with the precompiled headers.
+# Avoid pkg-config: it adds -pthread, which conflicts with the precompiled headers.
 find_library(SKEP_RE2 re2 REQUIRED)
 add_subdirectory(docker_json)
 skep_library(skep_api

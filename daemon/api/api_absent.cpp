@@ -1,8 +1,8 @@
-// Docker's endpoints that skep doesn't have (yet): each says so in a sentence.
+// Docker endpoints that skep doesn't implement (yet). Each returns a message saying so.
 //
-// `docker inspect NAME` probes secrets and configs by name one after the other
-// and goes on only after a proper 404, so those aren't 501. Lists of what can't exist are empty.
-// What isn't here at all is not Docker's, and gets "page not found".
+// `docker inspect NAME` probes secrets and configs in turn and continues only after a proper 404,
+// so those don't return 501. Lists of unsupported objects are empty. Any other path is not a Docker
+// endpoint and gets "page not found".
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/context.hpp"
 
@@ -11,7 +11,8 @@ namespace {
 
 using Answer = asio::awaitable<Result<Response>>;
 
-// Secrets and configs belong to the cluster: elsewhere the answer is that of every such endpoint.
+// Secrets and configs are cluster objects, so a non-manager returns the usual error for cluster
+// endpoints.
 Answer empty_cluster_list(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   co_return Response::json("[]");
@@ -32,7 +33,7 @@ Answer not_yet(Context&, const Request& request, Exchange&) {
                  "not implemented yet: " + request.method + " " + request.path);
 }
 
-// Only a cluster volume can be changed after it was made.
+// Only cluster volumes can be updated after creation.
 Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
   co_return fail(ErrorKind::unimplemented, "not implemented yet: cluster volumes (volume update)");
 }

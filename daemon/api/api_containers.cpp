@@ -1,8 +1,7 @@
-// This node's containers: list, look, read logs, stop, kill, wait, remove. Making and starting them
-// by hand isn't built: skep's containers are tasks.
+// This node's containers: list, inspect, logs, stop, kill, wait, remove. Manual create and start
+// aren't implemented, because skep's containers are tasks.
 //
-// `wait` sends its headers before there is an answer, since clients wait for those before they go
-// on.
+// `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <charconv>
@@ -28,7 +27,7 @@ bool same_image(const agent::Container& container, const std::string& wanted) {
          (image.starts_with(wanted + ":") && wanted.find(':') == std::string::npos);
 }
 
-// `named`: by the filter of names, made once for all.
+// `named` is the name filter, compiled once for all containers.
 bool listed(const Filters& filters, const std::function<bool(std::string_view)>& named,
             const agent::Container& container) {
   return filters.allows_prefix("id", container.id) &&
@@ -59,7 +58,7 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
                                                       mount.target == wanted;
                                              });
                         }) &&
-         // Health checks and published ports don't exist yet.
+         // Health checks and host-mode ports don't exist yet.
          filters.allows_equal("health", "none") && !filters.has("publish") &&
          !filters.has("expose");
 }
@@ -119,7 +118,7 @@ Result<agent::LogQuery> parse_log_query(const Context& context, const Request& r
   }
   query.follow = request.query_flag("follow");
   const std::string_view tail = request.query_value("tail");
-  // A tail that is no number means all, as in the original.
+  // As in Docker, a non-numeric tail means all lines.
   uint64_t lines = 0;
   const auto [end, error] = std::from_chars(tail.data(), tail.data() + tail.size(), lines);
   if (error == std::errc() && end == tail.data() + tail.size()) query.tail = lines;
@@ -141,7 +140,7 @@ std::string log_bytes(const agent::LogLine& line, LogFormat format) {
   return format.tty ? text : framed(line.is_stderr, text);
 }
 
-// A coroutine of its own with everything by reference from the handler's frame, which waits for it.
+// A separate coroutine. The references point into the frame of the handler, which waits for it.
 asio::awaitable<void> send_logs(Context& context, const std::string& id,
                                 const agent::LogQuery& query, LogFormat format,
                                 Exchange& exchange) {
@@ -150,7 +149,7 @@ asio::awaitable<void> send_logs(Context& context, const std::string& id,
   };
   const Status read = co_await context.containers.logs(id, query, sink);
   if (read) co_return;
-  // The headers are gone: what went wrong can only be told as one more line of stderr.
+  // The headers are already sent, so the error can only be reported as an extra stderr line.
   std::string frame = framed(true, "error from daemon in stream: " + read.error().message + "\n");
   co_await exchange.write(format.tty ? frame.substr(8) : std::move(frame));
 }
@@ -170,7 +169,7 @@ asio::awaitable<Result<Response>> logs(Context& context, const Request& request,
 
 asio::awaitable<Result<Response>> stop(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  // A negative number asks for a stop without any kill: a day is as good, and a call that ends.
+  // A negative number means never kill. One day is close enough, and keeps the call bounded.
   constexpr int64_t kGraceMax = 3600 * 24;
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> seconds, request.query_number("t"));
   std::optional<model::Nanoseconds> grace;

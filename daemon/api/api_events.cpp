@@ -1,4 +1,4 @@
-// The event stream: what is kept, then what comes.
+// The event stream: retained events first, then live ones.
 // SPDX-License-Identifier: Apache-2.0
 #include <charconv>
 #include <nlohmann/json.hpp>
@@ -15,7 +15,7 @@ std::string line_of(const Event& event) {
   using Json = nlohmann::ordered_json;
   Json json = Json::object();
   if (event.type == "container") {
-    // What clients older than the actor form read.
+    // Legacy fields for clients that predate the actor format.
     json["status"] = event.action;
     json["id"] = event.id;
     const auto image = event.attributes.find("image");
@@ -41,7 +41,7 @@ bool named(const Filters& filters, std::string_view type, const Event& event) {
 }
 
 bool wanted(const Filters& filters, const Event& event) {
-  // "exec_start: sh" is of the action exec_start.
+  // The action of "exec_start: sh" is exec_start.
   const std::string_view action = std::string_view(event.action).substr(0, event.action.find(':'));
   if (!filters.allows("event",
                       [&](const std::string& w) { return w == action || w == event.action; })) {
@@ -78,7 +78,7 @@ asio::awaitable<Result<Response>> events(Context& context, const Request& reques
   Span span;
   SKEP_CO_TRY_ASSIGN(span.since, time_query(request, "since", now));
   SKEP_CO_TRY_ASSIGN(span.until, time_query(request, "until", now));
-  // Reading begins before the kept events are copied, so none falls between the two.
+  // Subscribe before copying the retained events, so that none is missed.
   EventLog::Reader reader(context.events);
   const auto kept = context.events.kept();
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();

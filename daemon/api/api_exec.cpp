@@ -1,8 +1,9 @@
-// A command in a running container: create, start with its streams, resize, look.
+// Exec endpoints, for running a command in a container: create, start with streams, resize,
+// inspect.
 //
-// Start takes the connection over. Output and input run side by side; the client's half-close is
-// end of input for the process and no more. The exit code is known before the connection closes,
-// because that is when clients ask for it.
+// Start hijacks the connection. Input and output run concurrently, and a client half-close only
+// means EOF on the process's input. The exit code is known before the connection closes, because
+// that is when clients ask for it.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -58,12 +59,12 @@ asio::awaitable<void> send_output(agent::ExecStreams& streams, bool raw, Exchang
 asio::awaitable<void> take_input(agent::ExecStreams& streams, Exchange& exchange) {
   while (auto bytes = co_await exchange.read_raw()) {
     const Status written = co_await streams.write(std::move(*bytes));
-    if (!written) co_return;  // the process has closed its input, or ended
+    if (!written) co_return;  // the process closed its input or exited
   }
   co_await streams.close_input();
 }
 
-// Input nobody asked for is read and dropped, so that the client never blocks on sending it.
+// Discards unwanted input, so that the client never blocks sending it.
 asio::awaitable<void> discard_input(Exchange& exchange) {
   while (co_await exchange.read_raw()) {
   }
@@ -81,14 +82,14 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
     SKEP_CO_TRY(co_await context.containers.exec_resize(id, console.rows, console.columns));
   }
   if (asked.detach) {
-    // Leaving the streams detaches the process.
+    // Dropping the streams detaches the process.
     SKEP_CO_TRY(co_await context.containers.exec_start(id));
     co_return Response::empty(200);
   }
-  // What the client reads is what it says now, whatever the process was given.
+  // This request selects the stream format, regardless of how the exec was created.
   const bool raw = asked.tty;
-  // The process starts after the headers are out, as Docker has it: docker-py loses output that
-  // comes in one piece with them. So a start that fails is told in the stream.
+  // As in Docker, the process starts after the headers are sent, because docker-py loses output
+  // that arrives together with them. A failed start is therefore reported in the stream.
   if (!co_await exchange.hijack(raw ? kRawStream : kMultiplexed)) co_return Response::sent();
   const Result<std::unique_ptr<agent::ExecStreams>> started =
       co_await context.containers.exec_start(id);

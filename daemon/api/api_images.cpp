@@ -1,7 +1,7 @@
-// This node's images: list, pull with progress, look, remove.
+// This node's images: list, pull with progress, inspect, remove.
 //
-// A pull answers 200 at once and tells of failure in the stream, as clients expect; a reference
-// that can't be one is refused before.
+// A pull returns 200 immediately and reports failures in the stream, as clients expect. An invalid
+// reference is rejected before that.
 // SPDX-License-Identifier: Apache-2.0
 #include <fnmatch.h>
 
@@ -42,7 +42,7 @@ model::Labels as_map(const Json& labels) {
   return map;
 }
 
-// "httpd" fits all tags of httpd; "http*" and "*/httpd:2.[45]" are patterns, as for a shell.
+// "httpd" matches all tags of httpd. "http*" and "httpd:2.[45]" are shell patterns.
 bool has_reference(const agent::Image& image, const std::string& wanted) {
   const auto fits = [&](const std::string& text) {
     return fnmatch(wanted.c_str(), text.c_str(), FNM_PATHNAME) == 0;
@@ -52,7 +52,7 @@ bool has_reference(const agent::Image& image, const std::string& wanted) {
   });
 }
 
-// When the image that before= or since= names was made; nothing when the filter isn't used.
+// The creation time of the image named by before= or since=, or nullopt if the filter isn't used.
 asio::awaitable<Result<std::optional<model::WallTime>>> made_at(Context& context,
                                                                 const Filters& filters,
                                                                 std::string_view filter) {
@@ -120,7 +120,7 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
   co_return Response::json(image_text(json));
 }
 
-// The X-Registry-Auth header; nothing when it is absent, empty or names nobody.
+// Parses the X-Registry-Auth header. Returns nullopt if it is absent, empty or anonymous.
 Result<std::optional<agent::RegistryAuth>> parse_auth(const std::string& header) {
   SKEP_TRY_ASSIGN(docker_json::RegistryLogin login, docker_json::parse_registry_login(header));
   if (login.anonymous()) return std::optional<agent::RegistryAuth>{};
@@ -129,7 +129,7 @@ Result<std::optional<agent::RegistryAuth>> parse_auth(const std::string& header)
                                            std::move(login.identity_token)});
 }
 
-// What isn't built yet must not become another image without a word.
+// Rejects unimplemented options instead of silently pulling a different image.
 Status can_be_pulled(const Request& request) {
   if (!request.query_value("fromSrc").empty()) {
     return fail(ErrorKind::unimplemented, "not implemented yet: importing an image (fromSrc)");

@@ -1,4 +1,4 @@
-// skep's own endpoints for looking into the networks. Both are POST, because asking starts repairs.
+// skep's own endpoints for network diagnostics. Both are POST, because they trigger repairs.
 //
 //   POST /skep/v1/net/check             {"nodes": [{"id", "name", "findings": [FINDING..]}..]}
 //   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
@@ -26,7 +26,7 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
 
 namespace {
 
-// Texts from drivers and from the query need not be UTF-8.
+// Strings from drivers and from the query may not be valid UTF-8.
 Response net_response(const nlohmann::json& body) {
   return Response::json(
       body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace));

@@ -59,7 +59,7 @@ std::vector<NetworkView> all_networks(const Context& context) {
   return views;
 }
 
-// The ids of the networks that services ask for. Only a manager knows any.
+// The ids of the networks that services use. Empty except on a manager.
 std::set<std::string> networks_of_services(const Context& context) {
   std::set<std::string> ids;
   const store::View* store = context.control.store();
@@ -105,7 +105,7 @@ asio::awaitable<Result<Response>> list_networks(Context& context, const Request&
 
 Result<NetworkView> find_view(const Context& context, const std::string& reference,
                               std::string_view scope) {
-  // Docker's CLI resolves a service's --network this way, so this is where its user learns why not.
+  // Docker's CLI resolves a service's --network this way, so explain the rejection here.
   if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
   std::vector<NetworkView> views = all_networks(context);
   if (!scope.empty()) {
@@ -165,7 +165,7 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
   co_return Response::empty(204);
 }
 
-// The cluster networks that no service asks for and that the request's filters allow.
+// The cluster networks that no service uses and that match the request's filters.
 Result<std::vector<model::Network>> prunable_networks(const Context& context,
                                                       const Request& request) {
   SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));

@@ -1,4 +1,4 @@
-// Nodes: list, look, change availability, labels and role, remove.
+// Nodes: list, inspect, update (availability, labels, role), remove.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
@@ -20,7 +20,7 @@ bool listed(const Filters& filters, const model::Node& node) {
          filters.allows_label("label", node.description.engine_labels) &&
          filters.allows_label("node.label", node.spec.labels) &&
          filters.allows_equal("role", role_name(node.role)) &&
-         // Every node of ours has been accepted by its token.
+         // Every node is accepted, since it joined with a token.
          filters.allows_equal("membership", "accepted");
 }
 

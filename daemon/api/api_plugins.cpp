@@ -1,21 +1,20 @@
-// Ours, not Docker's: the drivers of this node.
+// skep's own endpoints for this node's drivers.
 //
 //   GET  /skep/v1/plugins                    {"plugins": [PLUGIN..], "lb": {"used": NAME | null,
 //                                            "passed_over": [{"name", "reason"}..]}}
-//   POST /skep/v1/plugins/reload             takes up `balancers` as it is now -> the same list
-//   GET  /skep/v1/plugins/{name}             PLUGIN with more, see below
-//   POST /skep/v1/plugins/{name}/reload      file and configuration as they are now -> PLUGIN; 409
-//   when
-//                                            that needs a restart of skepd
+//   POST /skep/v1/plugins/reload             rereads `balancers` -> the same list
+//   GET  /skep/v1/plugins/{name}             PLUGIN with details, see below
+//   POST /skep/v1/plugins/{name}/reload      rereads file and configuration -> PLUGIN;
+//                                            409 if that requires restarting skepd
 //   POST /skep/v1/plugins/{name}/log-level   {"level": "debug"|"info"|"warning"|"error"} -> PLUGIN
 //
-// PLUGIN: name, id, version, path, interfaces, isolation ("process"|"in-process"), pid (null: none
-// of its own), state ("serving"|"restarting"|"unhealthy"|"ended"), reason, probe {"state",
-// "reason"}, restarts, recent_losses, breaker ("open"|"closed"), log_level. More: config_schema,
-// options_schema (objects or null), config (secrets hidden; null: its schema is not known yet),
-// operations [{"interface", "operation", "ended", "in_flight", "errors": {KIND: N}, "p50_ns",
-// "p99_ns"}..] as the host counts them, metrics [{"name", "kind": "counter"|"gauge", "value"}..] of
-// the driver's own.
+// PLUGIN: name, id, version, path, interfaces, isolation ("process"|"in-process"), pid (null
+// without its own process), state ("serving"|"restarting"|"unhealthy"|"ended"), reason, probe
+// {"state", "reason"}, restarts, recent_losses, breaker ("open"|"closed"), log_level. Details:
+// config_schema, options_schema (objects or null), config (secrets hidden; null until its schema is
+// known), operations [{"interface", "operation", "ended", "in_flight", "errors": {KIND: N},
+// "p50_ns", "p99_ns"}..] counted by the host, metrics [{"name", "kind": "counter"|"gauge",
+// "value"}..] reported by the driver.
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <nlohmann/json.hpp>
@@ -109,7 +108,7 @@ Json figures(const drivers::Plugin& plugin) {
   return all;
 }
 
-// A driver's own text; null when it carries none, or one that is no JSON.
+// Parses a driver-supplied document. Returns null if it is missing or not JSON.
 Json document(const std::string& text) {
   Json json = Json::parse(text, nullptr, false);
   return json.is_discarded() ? Json() : json;

@@ -28,13 +28,13 @@ using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;
 
 constexpr size_t kSocketPathMax = 107;    // sun_path without its zero byte
-constexpr size_t kConnectionsMax = 1024;  // of all clients together
+constexpr size_t kConnectionsMax = 1024;  // across all clients
 
 tl::unexpected<Error> system_failure(const std::string& what, int error) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(error));
 }
 
-// Makes room for the socket: a file left behind by a daemon that died is removed.
+// Removes a stale socket file left by a dead daemon.
 Status clear_path(asio::io_context& loop, const std::string& path) {
   struct stat found {};
   if (::lstat(path.c_str(), &found) != 0) return {};
@@ -49,7 +49,7 @@ Status clear_path(asio::io_context& loop, const std::string& path) {
   return {};
 }
 
-// root:GROUP 0660. A group that doesn't exist leaves the socket to its owner.
+// root:GROUP 0660. If the group doesn't exist, only the owner has access.
 Status grant(const std::string& path, const std::string& group) {
   const struct group* found = group.empty() ? nullptr : ::getgrnam(group.c_str());
   if (found && ::chown(path.c_str(), static_cast<uid_t>(-1), found->gr_gid) != 0) {
@@ -108,7 +108,7 @@ asio::awaitable<void> ApiServer::Impl::serve(Protocol::socket socket) {
   try {
     co_await connection->run();
   } catch (const std::exception&) {
-    // The top of the coroutine: no memory, most likely. It costs this connection alone.
+    // Top-level catch, most likely out of memory. Only this connection is lost.
   }
   connections.erase(connection.get());
 }
@@ -131,7 +131,7 @@ Status ApiServer::listen() {
   error_code error;
   impl_->acceptor.open(Protocol(), error);
   if (error) return system_failure("open a Unix socket", error.value());
-  // The mode of the descriptor becomes that of the file, so that it is never open to others.
+  // The file inherits the descriptor's mode, so it is never accessible to others.
   if (::fchmod(impl_->acceptor.native_handle(), 0600) != 0) {
     return system_failure("set the mode of the socket", errno);
   }

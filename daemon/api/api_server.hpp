@@ -1,12 +1,11 @@
 // The Docker Engine API of this node, on a Unix socket.
 //
-// One coroutine per connection on the daemon's loop; nothing here blocks it. The server borrows its
-// doors, Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on
-// the loop.
-// Everything about HTTP is inside; what the answers mean is in the api_*.cpp of each noun.
+// Runs one coroutine per connection on the daemon's loop and never blocks it. The server borrows
+// Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on the
+// loop. It handles all of HTTP; the handlers are in one api_*.cpp per resource.
 //
-// Life: construct, listen(), run the loop; stop() closes the socket and all connections, after
-// which the loop must run until idle before the server is destroyed.
+// Lifecycle: construct, listen(), run the loop. stop() closes the socket and all connections. The
+// loop must then run until idle before the server is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,8 +33,8 @@ class ApiServer {
   ApiServer(const ApiServer&) = delete;
   ApiServer& operator=(const ApiServer&) = delete;
 
-  // Makes the socket (0660, group of the options) and begins to accept. A socket file that nobody
-  // listens on is replaced; one that answers is a conflict.
+  // Creates the socket (0660, with the configured group) and starts accepting. A stale socket file
+  // is replaced; a live one is a conflict.
   Status listen();
   // Idempotent. Call on the loop's thread.
   void stop();

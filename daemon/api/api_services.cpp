@@ -1,7 +1,7 @@
-// Services: create, list, look, update, roll back, remove.
+// Services: create, list, inspect, update, roll back, remove.
 //
-// What a changed spec does to the tasks is the planner's business (core/update/rolling.hpp). Here
-// the client's spec only gets the form in which it is stored.
+// The planner decides how a spec change affects the tasks (core/update/rolling.hpp). This file only
+// converts the client's spec to its stored form.
 // SPDX-License-Identifier: Apache-2.0
 #include <utility>
 
@@ -15,8 +15,8 @@
 namespace skep::api {
 namespace {
 
-// A login of a kind that no node can use yet is refused by name. One that can't be read at all is
-// kept: some clients send anything.
+// Rejects, by name, a type of login that nodes don't support yet. An unparseable login is kept,
+// because some clients send arbitrary data.
 Status login_is_usable(const Request& request) {
   const auto login = docker_json::parse_registry_login(request.registry_auth.value_or(""));
   if (!login && login.error().kind == ErrorKind::unimplemented) return fail(login.error());
@@ -74,8 +74,8 @@ asio::awaitable<Result<Response>> inspect_service(Context& context, const Reques
   co_return Response::json(docker_json::service_to_json(view));
 }
 
-// A template that means the same is stored as it was, so that no task looks out of date because of
-// how a client spells a default.
+// Keeps the stored template if the new one is equivalent, so that the way a client spells a default
+// never makes tasks look outdated.
 void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   if (docker_json::first_template_difference(before, spec.task)) return;
   docker_json::reorder_mounts(spec, before.container.mounts);
@@ -88,8 +88,8 @@ void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   same.registry_auth = std::move(after.registry_auth);
 }
 
-// The credentials that come with the request, which may say that there are none any more; else
-// those of the spec that the client names.
+// Returns the request's credentials (empty ones clear them), or else those of the spec that the
+// client names.
 Result<std::string> credentials(const store::View& store, const model::Service& service,
                                 const Request& request) {
   if (request.registry_auth) return *request.registry_auth;
@@ -112,7 +112,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
   const std::string_view rollback = request.query_value("rollback");
-  if (rollback == "previous") {  // the body is what the client saw, and means nothing
+  if (rollback == "previous") {  // the body only echoes what the client saw
     SKEP_CO_TRY(co_await context.control.rollback_service(service->id, version));
     co_return Response::json("{\"Warnings\":null}");
   }

@@ -1,12 +1,11 @@
-// Ours, not Docker's: the cluster's state as a file, and a cluster from such a file.
+// skep's own endpoints for saving the cluster state to a file and restoring a cluster from it.
 //
 //   POST /skep/v1/snapshot/save      {"passphrase": "..."} or {"plain": true}; answers the file
 //   POST /skep/v1/snapshot/restore   one line of JSON, then the file; answers {"node": ID}:
 //        {"passphrase": "...", "listen_addr": "0.0.0.0:2377", "advertise_addr": "10.0.0.1"}
 //
-// The file is made before the first byte of it is sent, so that what goes wrong is an answer like
-// any other. It ends in bytes by which the asker sees that it is whole
-// (daemon/storage/archive.hpp).
+// The file is built before its first byte is sent, so failures are ordinary error responses. A
+// trailer lets the client verify that it is complete (daemon/storage/archive.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -61,7 +60,7 @@ asio::awaitable<Result<Response>> save(Context& context, const Request& request,
   }
   for (uint64_t offset = 0; offset < file.size(); offset += kPieceBytes) {
     Result<std::string> piece = file.read(offset, kPieceBytes);
-    // The asker finds the file without its end.
+    // The client detects the missing trailer.
     if (!piece || !co_await exchange.write(std::move(*piece))) break;
   }
   co_return Response::sent();

@@ -1,4 +1,4 @@
-// The cluster itself: init, join, leave, look, rotate tokens and the unlock key, unlock.
+// Cluster endpoints: init, join, leave, inspect, rotate tokens and the unlock key, unlock.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"

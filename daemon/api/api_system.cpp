@@ -1,6 +1,6 @@
-// _ping, version, info, auth, distribution: what clients ask before they ask for anything.
+// _ping, version, info, auth, distribution: the calls that clients make before their real request.
 //
-// /info is asked twice by `node ls` and once by nearly every command: it reads only memory.
+// /info reads only memory, because nearly every command calls it (`node ls` twice).
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -175,8 +175,8 @@ asio::awaitable<Result<Response>> auth(Context&, const Request&, Exchange&) {
   co_return fail(ErrorKind::unimplemented, "not implemented yet: checking a registry login");
 }
 
-// Asked before each service create; any error lets the client go on without a digest. Looking at
-// the registry here would make every create wait for it.
+// Called before each service create. On any error the client continues without a digest. Querying
+// the registry here would slow down every create.
 asio::awaitable<Result<Response>> distribution(Context&, const Request& request, Exchange&) {
   co_return fail(ErrorKind::not_found, "no distribution information for " +
                                            request.parameter("name") +

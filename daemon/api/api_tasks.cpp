@@ -1,9 +1,8 @@
-// Tasks: list with all filters, look.
+// Tasks: list with all filters, inspect.
 //
-// `_up-to-date` is what the waiting clients use: only tasks made from the service's present spec.
-// Since an update here never changes what a task runs, a task of an older spec version whose
-// template means the same is up to date too: a scale must not make running tasks disappear from
-// the count.
+// Waiting clients use `_up-to-date` to select tasks created from the service's current spec. A task
+// with an older spec version but an equivalent template also matches, so that scaling doesn't drop
+// running tasks from the count.
 // SPDX-License-Identifier: Apache-2.0
 #include <set>
 
@@ -16,7 +15,7 @@
 namespace skep::api {
 namespace {
 
-// What the service and node filters name, resolved once; unknown names match nothing.
+// The service and node filters, resolved once. Unknown names match nothing.
 struct Selection {
   std::set<model::ServiceId> services;
   std::set<model::NodeId> nodes;

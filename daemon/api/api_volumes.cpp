@@ -1,9 +1,9 @@
-// Volumes of this node: create, list, look, remove, prune. Nothing here knows the cluster: as with
-// Docker, each node has volumes of its own.
+// This node's volumes: create, list, inspect, remove, prune. The cluster isn't involved: as in
+// Docker, each node has its own volumes.
 //
-// Lists come from the agent's table; only making, removing and counting bytes wait for a driver.
-// `prune` removes what it can: what stays, or could not be counted, is told in `Warnings`, which
-// Docker's answer doesn't have and its clients don't read, and in the log.
+// Lists come from the agent's table; only create, remove and size queries wait for a driver.
+// `prune` removes what it can. Volumes that it couldn't remove or measure are logged and reported
+// in `Warnings`, an extension that Docker's clients ignore.
 // SPDX-License-Identifier: Apache-2.0
 
 #include <algorithm>
@@ -17,7 +17,7 @@
 namespace skep::api {
 namespace {
 
-// From this version on `prune` leaves volumes alone that have a name, unless it is told otherwise.
+// From this API version on, `prune` skips named volumes by default.
 constexpr unsigned kPruneSparesNamedSince = 42;
 
 docker_json::VolumeView view_of(const agent::Volume& volume) {
@@ -77,7 +77,7 @@ asio::awaitable<Result<Response>> remove_volume(Context& context, const Request&
   co_return Response::empty(204);
 }
 
-// What `all` says: a boolean as Go reads them, once.
+// Parses the `all` filter: a single boolean in Go syntax.
 Result<bool> takes_named(const Filters& filters, const Request& request) {
   std::vector<std::string> given = filters.values("all");
   const bool old = request.minor_version && *request.minor_version < kPruneSparesNamedSince;
@@ -97,8 +97,8 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
                                       given.front() + "\": invalid syntax");
 }
 
-// Docker's choice: nobody has it, it is local, nothing was said about how to make it, and nobody
-// named it unless all are to go.
+// Docker's rule: the volume is unused, local, has no options, and is anonymous (unless
+// `named_too`).
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
   const bool spared = filters.has("label!") && filters.allows_label("label!", volume.labels);
@@ -113,8 +113,8 @@ struct Pruned {
   std::vector<std::string> warnings;
 };
 
-// One volume's trouble holds up no other. `may_go` is asked again after the counting, which may
-// take long: somebody could have taken the volume away meanwhile, and made another of its name.
+// A failure on one volume doesn't block the others. `may_go` is checked again after measuring the
+// size, which can be slow: the volume may have been removed and recreated meanwhile.
 asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
                                 const std::function<bool(const agent::Volume&)>& may_go,
                                 Pruned& pruned) {
@@ -123,7 +123,7 @@ asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
   if (!may_go(volume)) co_return;
   const Status gone = co_await context.volumes.remove(name, /*force=*/false);
   if (!gone) {
-    // If not, it was taken into use or away in this moment, which is nobody's trouble.
+    // Otherwise it has just been mounted or removed, which needs no warning.
     if (may_go(volume)) pruned.warnings.push_back(gone.error().message);
     co_return;
   }

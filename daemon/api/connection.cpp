@@ -1,14 +1,14 @@
-// HTTP/1.1 on one socket, by Beast: the only file that knows it.
+// HTTP/1.1 on one socket. This is the only file that uses Beast.
 //
-// A request's body is read whole (bounded) before its handler runs, also the one that is a file.
-// What the client sent beyond the body stays in the buffer; it is the next request,
-// or, after a hijack, standard input. That a client has gone for good (not merely shut its sending
-// side) shows as a hang-up on the socket, which `async_wait(wait_error)` reports.
+// A request body is read completely (up to a limit) before its handler runs, even a file upload.
+// Bytes after the body stay in the buffer: they are the next request or, after a hijack, standard
+// input. A full disconnect, unlike a half-close, shows as a hang-up that `async_wait(wait_error)`
+// reports.
 //
-// The surprise is at the end. A socket that is closed with input in it resets the connection, and
-// the client gets an error for the last of the answer, or after it. Input is often left: a program
-// in a container reads one line of many, a request is refused before its end. So the sending side
-// is closed first, and what still comes is dropped until the client closes too.
+// Closing needs care. Closing a socket with unread input resets the connection, and the client gets
+// an error at or after the end of the response. Unread input is common: a container program reads
+// only one line, or a request is rejected early. So we shut down the sending side first and discard
+// input until the client closes too.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/connection.hpp"
 
@@ -30,20 +30,19 @@ namespace http = beast::http;
 using boost::system::error_code;
 using Socket = asio::local::stream_protocol::socket;
 
-constexpr uint64_t kBodyMax = 4 * 1024 * 1024;  // the largest spec is far below
-// A snapshot of the whole cluster: a million tasks take about half of it.
+constexpr uint64_t kBodyMax = 4 * 1024 * 1024;  // far above the largest spec
+// Limit for a cluster snapshot. A million tasks take about half of it.
 constexpr uint64_t kRestoreMax = 1024 * 1024 * 1024;
 constexpr std::string_view kRestorePath = "/skep/v1/snapshot/restore";
-// As Go's servers have it. dockerode puts a service's whole spec into the request line of an
-// update.
+// Same as Go's servers. dockerode puts a service's whole spec into the request line of an update.
 constexpr uint32_t kHeaderMax = 1024 * 1024;
-constexpr size_t kFieldMax = 60 * 1024;  // of one header field that Beast keeps
+constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
 constexpr size_t kRawRead = 32 * 1024;   // one piece of a hijacked stream
-// A client that was told everything and does not close is cut off after this.
+// A client that doesn't close after the full response is disconnected after this long.
 constexpr std::chrono::seconds kLingerMax{10};
 
-// Beast keeps the length of a header field in 16 bits, and throws for a longer one where none of
-// our handlers can catch it. Of those that may be long one is read, and kept here: dockerode's
+// Beast stores a header field's length in 16 bits, and for a longer field it throws where we can't
+// catch it. We need only one field that may be that long, and store it here: dockerode's
 // createService(spec) sends the whole spec as its login.
 class Parser final : public http::request_parser<http::string_body> {
  public:
@@ -60,8 +59,8 @@ class Parser final : public http::request_parser<http::string_body> {
   }
 };
 
-// The header as it was sent, or nothing when it names nobody: it is kept with a service's spec.
-// One that can't be read is passed on as it is, and refused where it is needed.
+// Returns the header to store with a service's spec: as sent, or empty if anonymous. An unparseable
+// header is passed through and rejected when it is used.
 std::string login_of(std::string header) {
   const Result<docker_json::RegistryLogin> login = docker_json::parse_registry_login(header);
   return login && login->anonymous() ? std::string() : header;
@@ -106,7 +105,7 @@ class HttpConnection final : public Connection, public Exchange {
   const Dispatcher& dispatcher_;
   Context& context_;
 
-  // Of the request being answered.
+  // State of the current request.
   unsigned http_version_ = 11;
   bool keep_alive_ = true;
   bool upgrade_ = false;
@@ -130,7 +129,7 @@ asio::awaitable<void> HttpConnection::run() {
     while (socket_.is_open() && co_await serve_one()) {
     }
   } catch (const boost::system::system_error&) {
-    // The socket broke or was closed under us: nobody is left to tell.
+    // The socket failed or was closed, so we can't respond.
   }
   co_await linger();
   error_code ignored;  // the peer may have gone first
@@ -156,15 +155,15 @@ asio::awaitable<void> HttpConnection::drop_input() {
   }
 }
 
-// False when the connection must end.
+// Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::serve_one() {
   Parser parser;
-  parser.body_limit(kRestoreMax);  // until it is known what is asked
+  parser.body_limit(kRestoreMax);  // until the path is known
   parser.header_limit(kHeaderMax);
   if (!co_await read_request(parser)) co_return false;
   http::request<http::string_body>& message = parser.get();
   http_version_ = message.version();
-  // A client of HTTP/1.0 reads to the end of the connection.
+  // An HTTP/1.0 client reads until the connection closes.
   keep_alive_ = message.keep_alive() && http_version_ >= 11;
   upgrade_ = beast::iequals(message[http::field::upgrade], "tcp");
   streaming_ = hijacked_ = false;
@@ -243,7 +242,7 @@ asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string conte
   http::response<http::empty_body> message(static_cast<http::status>(status), 11);
   add_common_headers(message);
   message.set(http::field::content_type, content_type);
-  // HTTP/1.0 knows no chunks: there the end of the connection is the end of the answer.
+  // HTTP/1.0 has no chunked encoding. Closing the connection ends the response.
   chunked_ = http_version_ >= 11;
   keep_alive_ = keep_alive_ && chunked_;
   message.keep_alive(keep_alive_);

@@ -1,7 +1,7 @@
-// One client's connection: requests in, answers out, one after the other.
+// A client connection. Serves requests sequentially.
 //
-// Owns the socket. Lives on the loop as long as its coroutine; the server keeps a list of them only
-// to be able to close them.
+// Owns the socket and lives on the loop as long as its coroutine. The server tracks connections
+// only so that it can close them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@ class Connection {
   virtual ~Connection() = default;
   // Serves requests until the client closes, breaks the protocol, or close() is called.
   virtual asio::awaitable<void> run() = 0;
-  // Ends all waiting on the socket; run() returns soon after.
+  // Cancels all waits on the socket. run() returns soon after.
   virtual void close() = 0;
 
   static std::unique_ptr<Connection> make(asio::local::stream_protocol::socket socket,

@@ -1,4 +1,4 @@
-// The two shapes, and the words for ages that `docker ps` prints as they come.
+// Builds both formats, and the age strings that `docker ps` prints verbatim.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/container_view.hpp"
 
@@ -18,7 +18,7 @@ std::string container_text(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
-// "5 seconds", "About a minute", "3 hours", ... the coarsest unit that says something.
+// "5 seconds", "About a minute", "3 hours", ... in the coarsest meaningful unit.
 std::string age_in_words(model::Nanoseconds age) {
   const int64_t seconds = std::max<int64_t>(age.count() / 1'000'000'000, 0);
   const auto plural = [](int64_t n, const char* unit) { return std::to_string(n) + " " + unit; };
@@ -196,7 +196,7 @@ Json host_config_json(const Container& c) {
 
 Json network_settings_json(const Container& c) {
   Json json = {{"Bridge", ""}, {"SandboxID", ""}, {"Ports", Json::object()}};
-  // The address of the local bridge stands at the top too, where scripts look for it.
+  // The bridge address also appears at the top level, where scripts look for it.
   for (const agent::ContainerNetwork& network : c.networks) {
     if (network.name != "bridge") continue;
     json["Gateway"] = network.gateway;

@@ -1,4 +1,4 @@
-// A container as Docker shows it, in the list and in full.
+// A container in Docker's list and inspect formats.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// What every handler may use, and the list of routes each noun contributes.
+// The context shared by all handlers, and each resource's routes.
 //
 // A handler is a coroutine from (Context, Request, Exchange) to a Result<Response>; an Error it
 // returns becomes {"message": ...} with the status of its kind. Handlers hold no state: whatever
@@ -69,7 +69,7 @@ std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
 std::span<const Route> docker_plugin_routes();
-// Docker's other endpoints: 404 for what is probed by name, empty lists, 501 for the rest.
+// Docker's other endpoints: 404 for lookups by name, empty lists, and 501 for the rest.
 std::span<const Route> absent_routes();
 
 // The committed state, or Docker's 503 when this node is not a manager.

@@ -1,4 +1,4 @@
-// Prefix, query, route, handler, error: a request's way in order.
+// Follows the order of request processing: prefix, query, route, handler, error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/dispatch.hpp"
 
@@ -16,7 +16,7 @@ struct Version {
   auto operator<=>(const Version&) const = default;
 };
 
-// "1.47" exactly; nullopt for anything else.
+// Parses exactly the form "1.47". Returns nullopt for anything else.
 std::optional<Version> parse_version(std::string_view text) {
   Version version;
   const char* const end = text.data() + text.size();
@@ -27,7 +27,7 @@ std::optional<Version> parse_version(std::string_view text) {
   return version;
 }
 
-// Takes "/v1.47" off the front of `path`, and notes it.
+// Strips "/v1.47" from the front of `path` and records the version.
 Status take_version_prefix(std::string_view& path, Request& request) {
   if (!path.starts_with("/v")) return {};
   const std::string_view first = path.substr(2, path.find('/', 1) - 2);
@@ -85,7 +85,7 @@ bool is_greedy(std::string_view segment) {
   return segment.ends_with("...}");
 }
 
-// Fills `parameters` when the segments fit the pattern.
+// Fills `parameters` if the segments match the pattern.
 bool fits(const std::vector<std::string_view>& pattern, const std::vector<std::string>& segments,
           std::map<std::string, std::string>& parameters) {
   parameters.clear();
@@ -165,8 +165,8 @@ asio::awaitable<Response> Dispatcher::answer(Context& context, Request request,
     }
     segments.push_back(std::move(*plain));
   }
-  // HEAD is GET without a body; the connection leaves the body out. Docker has it in two places
-  // only, and a stream has no answer without a body.
+  // HEAD is handled as GET, and the connection omits the body. Docker supports it on only two
+  // endpoints, and a stream can't respond without a body.
   const bool bodiless = request.method == "HEAD" && !segments.empty() &&
                         (segments.back() == "_ping" || segments.back() == "archive");
   const Pattern* pattern = match(bodiless ? "GET" : request.method, segments, request);
@@ -182,7 +182,7 @@ asio::awaitable<Response> Dispatcher::answer(Context& context, Request request,
     if (!response) co_return error_response(response.error());
     co_return std::move(*response);
   } catch (const std::exception& failure) {
-    // The top of what a request runs: a library threw where nobody expected it.
+    // Top-level catch for unexpected library exceptions.
     co_return error_response(Error{ErrorKind::internal, failure.what()});
   }
 }

@@ -1,7 +1,7 @@
-// From a request line to a handler and from an Error to an answer.
+// Routes requests to handlers and converts Errors to responses.
 //
-// The version prefix is taken off here, so routes know none. Unknown paths and unknown methods are
-// one thing to Docker's clients: 404 "page not found".
+// The version prefix is stripped here, so routes don't include it. Unknown paths and unknown
+// methods both return 404 "page not found", as Docker's clients expect.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,7 +15,8 @@ class Dispatcher {
  public:
   Dispatcher();
 
-  // `target` is the request line's: prefix, path and query. Never throws, always answers.
+  // `target` is the request target: prefix, path and query. Never throws and always returns a
+  // response.
   asio::awaitable<Response> answer(Context& context, Request request, std::string_view target,
                                    Exchange& exchange) const;
 

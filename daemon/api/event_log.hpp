@@ -1,8 +1,7 @@
-// The last events of this node and of the cluster, and who waits for new ones.
+// Recent node and cluster events, and the readers waiting for new ones.
 //
-// Keeps the last 256 for `since`. A reader that falls more than kBacklogMax behind is ended rather
-// than allowed to hold memory: its client sees the stream close and asks again with `since`. On the
-// loop.
+// Keeps the last 256 events for `since`. A reader that falls more than kBacklogMax behind is closed
+// to bound memory. Its client sees the stream end and reconnects with `since`. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -42,14 +41,14 @@ class EventLog {
   EventLog(const EventLog&) = delete;
   EventLog& operator=(const EventLog&) = delete;
 
-  // Reads events one after the other; ends when the log or the reader's backlog does.
+  // Reads events in order. Stops when the log shuts down or the reader's backlog overflows.
   class Reader {
    public:
     explicit Reader(EventLog& log);
     ~Reader();
     Reader(const Reader&) = delete;
     Reader& operator=(const Reader&) = delete;
-    // The next event; nullopt when `until` has passed (zero: never), or the reader was ended.
+    // The next event, or nullopt once `until` has passed (zero: never) or the reader is closed.
     asio::awaitable<std::optional<Event>> next(model::WallTime until);
 
    private:
@@ -60,7 +59,8 @@ class EventLog {
     bool ended_ = false;
   };
 
-  // What a handler did, which no agent and no manager tells of: an event of this node, now.
+  // Publishes a local event with the current time, for handler actions that neither the agent nor a
+  // manager reports.
   void tell(std::string type, std::string action, std::string id, model::Labels attributes);
 
   // Oldest first.
@@ -70,7 +70,7 @@ class EventLog {
 
  private:
   static constexpr size_t kKept = 256;
-  static constexpr size_t kBacklogMax = 4096;  // events of one reader
+  static constexpr size_t kBacklogMax = 4096;  // events per reader
 
   void add(Event event);
 

@@ -1,4 +1,4 @@
-// Two encodings, one map.
+// Parses both encodings into the same map.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/filters.hpp"
 

@@ -1,11 +1,11 @@
 // The `filters` query parameter, in both of its encodings.
 //
-// {"name":{"web":true}} from Go clients and {"name":["web"]} from Python's mean the same. The
-// values of one name are alternatives, but those of labels must all hold, as different names must.
-// A name that the endpoint doesn't know is refused.
+// {"name":{"web":true}} from Go clients and {"name":["web"]} from Python clients are equivalent.
+// Different filters are ANDed. The values of one filter are ORed, except labels, which must all
+// match. A filter that the endpoint doesn't know is rejected.
 //
-// The surprise: where Docker looks for a name by a regular expression, one that is malformed finds
-// nothing and is no error.
+// Note that where Docker matches names by regular expression, a malformed expression matches
+// nothing and is not an error.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,29 +30,29 @@ class Filters {
                                std::initializer_list<std::string_view> known);
 
   bool has(std::string_view name) const;
-  // No filter of this name: empty.
+  // Empty if there is no such filter.
   const std::vector<std::string>& values(std::string_view name) const;
 
   // Each is true when there is no such filter.
   bool allows(std::string_view name, const std::function<bool(const std::string&)>& fits) const;
   bool allows_equal(std::string_view name, std::string_view value) const;
   bool allows_prefix(std::string_view name, std::string_view value) const;
-  // For many: whether a value is one of the filter's, or is met anywhere by one as a regular
-  // expression (RE2's syntax, which is Go's). Each takes time linear in its value, whatever the
-  // expression. The answer may outlive the filters.
+  // Returns a reusable matcher. It accepts a value that equals a filter value or contains a match
+  // for it as a regular expression (RE2 syntax, as in Go). Matching is linear in the value for any
+  // expression. The matcher may outlive the filters.
   std::function<bool(std::string_view)> pattern(std::string_view name) const;
-  // The truth value of "0", "1", "false" and "true"; absent when there is no such filter. Errors:
-  // invalid, in Docker's words, also for both values at once.
+  // Parses "0", "1", "false" or "true"; nullopt if there is no such filter. Errors: invalid, with
+  // Docker's message, also if both values are given.
   Result<std::optional<bool>> truth(std::string_view name) const;
-  // Values are "key" or "key=value", and all of them must be there, as Docker has it (MatchKVList):
-  // a prune with two labels takes less than one with either.
+  // Values are "key" or "key=value", and all must match, as in Docker (MatchKVList). Adding a
+  // second label narrows a prune.
   bool allows_label(std::string_view name, const model::Labels& labels) const;
 
  private:
   std::map<std::string, std::vector<std::string>, std::less<>> values_;
 };
 
-// "a b", as Docker's sentences name several values.
+// Joins values as "a b", the format in Docker's messages.
 std::string joined(const std::vector<std::string>& values);
 
 }  // namespace skep::api

@@ -1,7 +1,7 @@
-// How two output streams share one connection: an eight-byte header before each piece.
+// Multiplexes two output streams on one connection, with an eight-byte header before each chunk.
 //
-// Byte 0 is the stream (1 output, 2 errors), bytes 4 to 7 the length, big-endian. With a terminal
-// there is one stream and no header.
+// Byte 0 is the stream (1 stdout, 2 stderr), and bytes 4 to 7 are the big-endian length. With a
+// terminal there is one stream and no header.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// What the machine is, for /version and /info. Read from the kernel at each call: cheap, and right
-// after a change of the host's name.
+// Host information for /version and /info. It is read from the kernel on each call, which is cheap
+// and picks up hostname changes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Reading values out of queries, and the usual answers.
+// Query parsing and common responses.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http.hpp"
 

@@ -1,4 +1,4 @@
-// One choice for every kind of object, told apart by how it is found and walked.
+// One lookup routine for all object kinds, parameterized by how rows are found and iterated.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/lookup.hpp"
 
@@ -13,8 +13,8 @@ namespace {
 template <class T>
 using Rows = std::vector<store::Row<T>>;
 
-// Exact id, then name, then the beginning of an id. Costs what is found, never the whole table:
-// clients that wait ask five times a second each. `walk` visits the rows from an id on.
+// Tries exact id, then name, then id prefix. The cost depends on the matches, not the table size,
+// because each waiting client polls five times a second. `walk` visits rows starting at an id.
 template <class T, class Walk>
 Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, store::Row<T> exact,
                              const Rows<T>& named, const Walk& walk) {
@@ -43,7 +43,7 @@ Rows<T> one_or_none(store::Row<T> row) {
   return row ? Rows<T>{std::move(row)} : Rows<T>{};
 }
 
-// The task whose name this is: "web.1.ID", in any case.
+// Finds a task by its case-insensitive name, "web.1.ID".
 store::Row<model::Task> task_by_name(const store::View& store, std::string_view name) {
   const std::string wanted = store::lower_case(name);
   const size_t dot = wanted.rfind('.');
@@ -99,7 +99,7 @@ docker_json::NodeView node_view(const Context& context, const model::Node& node)
   view.leader = node.manager && context.control.leader() == node.id;
   view.reachable = node.manager && node.manager->reachability == model::Reachability::reachable;
   const model::NodeTrust& trust = node.trust;
-  // A node that hasn't said whom it trusts has no TLSInfo: clients show that as unknown.
+  // A node that hasn't reported its trusted roots has no TLSInfo. Clients show that as unknown.
   if (!trust.roots_pem.empty()) {
     view.trust = {trust.roots_pem, trust.issuer.subject_der, trust.issuer.public_key_der};
   }
@@ -126,7 +126,7 @@ docker_json::ServiceCounts count_tasks(const store::View& store, const model::Se
   docker_json::ServiceCounts counts;
   if (const auto spec = store.spec_of(service)) counts.desired = spec->replicas;
   store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    // A node that is down may still claim a running task: nobody can see that it runs.
+    // A task on a down node may still be recorded as running, but that can't be confirmed.
     const auto node = store.node(task->node);
     const bool lost = node && node->status.state == model::NodeState::down;
     if (task->wanted() && task->status.state == model::TaskState::running && !lost) {

@@ -1,7 +1,7 @@
-// From what a person typed to an object: exact id, then exact name, then unique id prefix.
+// Resolves a user's reference to an object: exact id, then exact name, then unique id prefix.
 //
-// And from stored rows to what the API shows of them. Errors: not_found "service x not found";
-// an ambiguous prefix is `invalid`.
+// Also converts stored rows to API views. Errors: not_found "service x not found"; an ambiguous
+// prefix is `invalid`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

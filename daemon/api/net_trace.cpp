@@ -1,4 +1,4 @@
-// Each step of a Tracer says one thing, and either calls the next step or gives the outcome.
+// Each Tracer step reports one fact, then calls the next step or returns the outcome.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/net_trace.hpp"
 
@@ -15,7 +15,7 @@
 namespace skep::api {
 namespace {
 
-// Backends that a trace names one by one.
+// Maximum number of backends that a trace lists individually.
 constexpr size_t kBackendsShownMax = 10;
 constexpr model::Cidr kLoopbackNet{{0x7f000000}, 8};
 
@@ -41,7 +41,7 @@ Result<Destination> parse_destination(std::string_view text) {
   return Destination{std::string(bare_port ? "" : text.substr(0, colon)), port};
 }
 
-// Of a service, or of SERVICE.SLOT: a running task if there is one, and of those the lowest slot.
+// Picks a task of a service or of SERVICE.SLOT, preferring running tasks and then the lowest slot.
 store::Row<model::Task> first_task(const store::View& store, const model::Service& service,
                                    std::string_view slot) {
   const auto rank = [](const model::Task& task) {
@@ -322,8 +322,8 @@ class Tracer {
   const store::View& store_;
   const std::map<endpoints::Topic, endpoints::Table> topics_;
   Destination to_;
-  store::Row<model::Task> task_;  // the client; null: a process of a node
-  model::NodeId here_;            // where the connection has come to
+  store::Row<model::Task> task_;  // the client; null for a host process
+  model::NodeId here_;            // the connection's current node
   Trace trace_;
 };
 

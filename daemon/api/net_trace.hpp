@@ -1,4 +1,4 @@
-// `skep net trace`: where a connection goes, in sentences. No I/O.
+// `skep net trace`: describes a connection's path step by step. No I/O.
 //
 // No packet is sent. The path is derived from the store by the code that feeds the nodes, and names
 // are looked up by the resolver's own table. So a trace says what should happen; add_findings()

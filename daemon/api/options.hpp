@@ -1,5 +1,4 @@
-// How the API is set up and what it says of this machine. Plain values from the daemon's
-// configuration.
+// API settings and the host details that it reports. Plain values from the daemon's configuration.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,12 +14,12 @@ inline constexpr char kMinApiVersion[] = "1.24";
 
 struct Options {
   std::string socket_path;               // at most 107 bytes, the kernel's limit
-  std::string group = "skep";            // owns the socket if the group exists; else root alone
+  std::string group = "skep";            // the socket's group, if it exists; else root only
   std::string version;                   // of skep, "0.1.0"
   std::string git_commit;                // may be empty
   std::string data_dir;                  // shown as the docker root directory
   std::string hostname;                  // empty: the machine's
-  std::function<model::WallTime()> now;  // the daemon's clock; needed
+  std::function<model::WallTime()> now;  // the daemon clock; required
 };
 
 }  // namespace skep::api

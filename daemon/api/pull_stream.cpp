@@ -23,7 +23,7 @@ std::string progress_line(const agent::PullProgress& progress) {
   return line(json);
 }
 
-// Clients send the full spelling, people know the short one.
+// Clients send the full name, but users know the short one.
 std::string short_spelling(const std::string& reference) {
   std::string_view rest = reference;
   if (rest.starts_with("docker.io/")) rest.remove_prefix(10);
@@ -31,8 +31,8 @@ std::string short_spelling(const std::string& reference) {
   return std::string(rest);
 }
 
-// "library/busybox" of "busybox:1.28.3" and "1.28.3": what the pull begins by saying. The colon of
-// a registry's port is not a tag's.
+// "busybox:1.28.3" splits into "library/busybox" and "1.28.3" for the pull's first message. The
+// colon before a registry's port doesn't start a tag.
 struct RepositoryAndTag {
   std::string repository;
   std::string tag = "latest";
@@ -68,7 +68,7 @@ asio::awaitable<void> PullStream::run(Exchange& exchange) {
 }
 
 asio::awaitable<void> PullStream::pull() {
-  constexpr size_t kLayersMax = 1024;  // no image comes near; bounds what a driver can make us keep
+  constexpr size_t kLayersMax = 1024;  // far above any image; bounds memory a driver can consume
   const auto note = [this](const agent::PullProgress& progress) {
     if (waiting_.size() >= kLayersMax && !waiting_.contains(progress.layer)) return;
     waiting_[progress.layer] = progress;

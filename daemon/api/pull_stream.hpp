@@ -1,7 +1,8 @@
-// A pull and its progress, side by side: the driver reports as it goes, the client reads as it can.
+// Runs a pull and streams its progress concurrently, so the driver and the client each go at their
+// own pace.
 //
-// Progress waits in a bounded queue where a newer report of a layer replaces the older one, so a
-// slow client costs no memory. A client that goes away ends the telling and cancels the pull.
+// Progress is held in a bounded queue where a layer's newer report replaces the older one, so a
+// slow client costs no memory. A client disconnect stops the stream and cancels the pull.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +20,8 @@ class PullStream {
  public:
   PullStream(Context& context, std::string reference, std::optional<agent::RegistryAuth> auth);
 
-  // Pulls, writing JSON lines to the (already begun) stream; returns when both have ended.
+  // Pulls the image and writes JSON lines to the already started stream. Returns when both are
+  // done.
   asio::awaitable<void> run(Exchange& exchange);
 
  private:
@@ -31,7 +33,7 @@ class PullStream {
   const std::optional<agent::RegistryAuth> auth_;
   async::Signal wake_;
   std::map<std::string, agent::PullProgress> waiting_;  // by layer
-  std::string known_id_;  // what the name meant here before the pull; "" for nothing
+  std::string known_id_;  // the name's image id before the pull; "" if none
   std::optional<Result<agent::Image>> outcome_;
 };
 

@@ -1,4 +1,4 @@
-// Joins a task with the rows it refers to, and words the warning about ports that hosts hold.
+// Joins a task with the rows it refers to, and builds the warning about ports in use on hosts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/task_views.hpp"
 
@@ -8,7 +8,7 @@
 namespace skep::api {
 namespace {
 
-// Keeps the sentence short when a port is taken on a whole fleet, as SSH's is.
+// Keeps the message short when a port, such as SSH's, is in use across a whole fleet.
 constexpr size_t kNamedNodesMax = 3;
 
 // "a, b, c and 5 more".

@@ -1,4 +1,4 @@
-// What the API shows of tasks: the row with its spec, its networks and its service's ports.
+// The API's view of a task: its row, spec, networks and service ports.
 //
 // Two things differ from Docker, both so that `service ps` tells how a service is reached. A
 // running task lists the service's ingress ports in PortStatus, where Docker lists host-mode ports
@@ -29,7 +29,7 @@ class TaskViews {
   std::string port_warning(const model::Service& service);
 
   const store::View& store_;
-  std::optional<std::map<model::Port, std::string>> warnings_;  // made on first use
+  std::optional<std::map<model::Port, std::string>> warnings_;  // built lazily
 };
 
 }  // namespace skep::api

@@ -1,4 +1,4 @@
-// Three spellings of a moment.
+// Parses the three time formats.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/time_query.hpp"
 

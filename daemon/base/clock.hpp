@@ -1,4 +1,4 @@
-// The one place that reads clocks. Everything else is handed the time.
+// The only code that reads clocks. Everything else has the time passed in.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,7 +8,7 @@
 
 namespace skep::base {
 
-// Unix time; may jump. For what people see and for deadlines kept in objects. [any thread]
+// Unix time; may jump. For display and for deadlines stored in objects. [any thread]
 model::WallTime wall_now();
 
 // CLOCK_MONOTONIC; for leases, ticks and time-outs. [any thread]

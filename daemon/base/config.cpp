@@ -1,4 +1,4 @@
-// TOML in, Config out, every unknown key refused where it stands.
+// Parses TOML into a Config. Unknown keys are rejected with their location.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/config.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 constexpr size_t kPluginNameMax = 63;  // bytes
 constexpr const char* kDefaultPath = "/etc/skep/skepd.toml";
 
-// Where in which file a complaint is about.
+// The file and line for an error message.
 std::string at(std::string_view origin, const toml::node& node) {
   return std::string(origin) + ":" + std::to_string(node.source().begin.line);
 }
@@ -47,7 +47,7 @@ std::optional<int64_t> parse_size(std::string_view word) {
   return number << shift;
 }
 
-// One table being read: takes the known keys and then refuses what is left.
+// Reads one table: consumes the known keys and then rejects the rest.
 class Section {
  public:
   Section(const toml::table& table, std::string path, std::string_view origin)
@@ -147,7 +147,7 @@ class Section {
   std::vector<std::string_view> known_;
 };
 
-// A folder is named after it, and it stands in paths of the API.
+// The name is used for a folder and in API paths.
 bool is_plugin_name(std::string_view name) {
   return !name.empty() && name.size() <= kPluginNameMax && name.front() != '-' &&
          std::all_of(name.begin(), name.end(), [](char c) {
@@ -244,7 +244,7 @@ void add_shipped_balancers(Config& config) {
   }
 }
 
-// A word is a plugin's name, or that name without "lb-".
+// Each word is a plugin's name, with or without "lb-".
 Status name_balancers(const std::vector<std::string>& words, Config& config) {
   if (words.empty()) return fail(ErrorKind::invalid, "must name at least one balancer");
   config.balancers.clear();

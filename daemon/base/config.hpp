@@ -1,8 +1,8 @@
-// skepd.toml, read once at start.
+// skepd.toml, read at start and again when a plugin is reloaded.
 //
-// A mistake is told with file, line and key, and nothing is started: a key that is silently ignored
-// is how clusters end up with two configurations. The sections of plugins are not understood here;
-// they go to the plugin as JSON, which validates them against its own schema.
+// An error is reported with file, line and key, and prevents startup, because silently ignored keys
+// lead to inconsistent clusters. Plugin sections aren't interpreted here. They become JSON, which
+// is validated against the plugin's schema when it starts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,11 +21,11 @@ struct PluginSection {
   std::string path;    // absolute, or relative to the shipped plugins' folder
   std::string sha256;  // empty: not pinned
   std::string config_json = "{}";
-  // Whether it runs in the daemon's process; empty: only the shipped runtime, network and balancer
-  // drivers do.
+  // Whether the plugin runs in the daemon's process. By default only the shipped runtime, network
+  // and balancer drivers do.
   std::string isolation;  // "process", "in-process" or empty
   bool debug = false;     // mapped from its path, so that a debugger finds symbols
-  // Limits of its own process.
+  // Limits for the plugin's process.
   int64_t address_space_bytes = int64_t{512} << 20;  // 0: none
   int64_t open_files = 1024;
 };
@@ -40,7 +40,7 @@ struct Config {
   std::string log_level = "info";  // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::map<std::string, PluginSection> plugins;  // by name
-  // Where Docker volume plugins announce themselves.
+  // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",
                                                  "/usr/lib/docker/plugins"};
   std::map<std::string, std::string> volume_drivers;  // their sections as JSON, by name
@@ -48,15 +48,15 @@ struct Config {
   std::vector<std::string> balancers;
 };
 
-// What a fresh installation runs with: containerd and the node-local bridge.
+// The configuration of a fresh installation: containerd and the node-local bridge.
 Config default_config();
 
-// `path` empty: /etc/skep/skepd.toml if it exists, else the defaults.
+// If `path` is empty, uses /etc/skep/skepd.toml if it exists, or else the defaults.
 Result<Config> load_config(const std::string& path);
-// The same from text; `origin` stands for the file in messages.
+// Parses configuration text. `origin` is the file name used in error messages.
 Result<Config> parse_config(std::string_view text, std::string_view origin);
 
-// Every key with its default and a comment; parse_config of it gives default_config().
+// Every key with its default and a comment. Passing it to parse_config yields default_config().
 std::string default_config_text();
 
 }  // namespace skep::base

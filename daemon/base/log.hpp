@@ -1,5 +1,5 @@
-// The daemon's log: one line, one level, the room it comes from. spdlog stands behind it, in one
-// .cpp.
+// The daemon's log. Each line has a level and a module name. The spdlog backend is confined to one
+// .cpp file.
 //
 // Messages go to standard error, where the service manager or the playground keeps them. [any
 // thread]

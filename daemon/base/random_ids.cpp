@@ -1,4 +1,4 @@
-// 16 bytes of getrandom(2) each; it can't fail for so few once the machine is up.
+// Each id is 16 bytes from getrandom(2). A read that small can't fail once the machine has booted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/random_ids.hpp"
 

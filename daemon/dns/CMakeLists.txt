@@ -1,4 +1,4 @@
-# Names of services and tasks: the program skep-dns, and the library through which skepd drives it.
+# DNS for services and tasks: the skep-dns program, and the library that skepd uses to control it.
 find_package(Boost 1.81 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)

@@ -1,4 +1,4 @@
-// What to do with one DNS message from a container: bytes in, bytes out, no I/O.
+// Decides how to handle one DNS message from a container. Bytes in, bytes out, no I/O.
 //
 // A name that the client sees is answered here for every type. Types other than A get an empty
 // answer, never NXDOMAIN: musl and nginx would take that to mean that the A record is gone too.
@@ -17,7 +17,7 @@ namespace skep::dns {
 
 // A question has at most 271 bytes; the rest is for EDNS options and padding.
 inline constexpr size_t kQueryBytesMax = 1024;
-// How long a caching client may hold the address of a task that has gone.
+// How long a client may cache the address of a removed task.
 inline constexpr uint32_t kTtlSeconds = 1;
 
 enum class Transport : uint8_t { udp, tcp };

@@ -1,4 +1,4 @@
-// What skepd and skep-dns say to each other: lines of JSON on a Unix socket.
+// The control protocol between skepd and skep-dns: JSON lines on a Unix socket.
 //
 // skep-dns sends the file_identity() of its program as the first line, then one status for each
 // command, in order. After an upgrade a new skepd talks to the old skep-dns for a moment, so fields
@@ -32,14 +32,14 @@ struct KeepOnly {
   std::set<std::string> zones;
   std::set<std::string> tasks;
 };
-// These two change nothing. They fail with a sentence that names the difference.
+// These two commands are read-only. They fail with a message that describes the difference.
 struct CheckTask {
   std::string task;
 };
 struct CheckNames {
   uint64_t digest = 0;  // NameTable::digest()
 };
-// A Client as a command attaches it.
+// Sending a Client as a command attaches it.
 using Command =
     std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly, CheckTask, CheckNames>;
 

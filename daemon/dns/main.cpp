@@ -1,8 +1,8 @@
-// skep-dns: answers the DNS queries of a node's tasks, also while skepd is away.
+// skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
-// skepd starts it (process_link.hpp) and tells it names and tasks (control.hpp). It has one thread
-// and nothing on disk. It never has to be stopped: it ends a few seconds after no skepd is connected
-// and either no task is left or the control socket's path no longer leads to this process.
+// skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread
+// and no state on disk. It never has to be stopped. It exits after a few seconds without a
+// connected skepd, if it has no tasks left or the control socket's path no longer refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
 #include <sys/resource.h>
@@ -30,9 +30,9 @@ namespace {
 namespace asio = boost::asio;
 using ControlSocket = asio::local::stream_protocol::socket;
 
-// How often resolv.conf is read again, and whether the process is still needed is checked.
+// How often to reread resolv.conf and check whether the process is still needed.
 constexpr std::chrono::seconds kTick{1};
-// Lets forwarded queries finish, and spares a task that restarts the start of a new process.
+// Lets forwarded queries finish, and avoids launching a new process when a task restarts.
 constexpr int kUnneededTicksMax = 5;
 
 class NodeServer {
@@ -87,7 +87,8 @@ class NodeServer {
     std::string received;
     std::string reply = file_identity("/proc/self/exe") + "\n";
     while (true) {
-      // A failed write is no reason to stop: what a skepd sent before it left still counts.
+      // Keep reading after a failed write: commands that skepd sent before disconnecting still
+      // apply.
       co_await asio::async_write(socket, asio::buffer(reply), token);
       const size_t size = co_await asio::async_read_until(
           socket, asio::dynamic_buffer(received, kControlLineBytesMax), '\n', token);
@@ -158,7 +159,8 @@ class NodeServer {
   bool connected_ = false;  // to a skepd
 };
 
-// Leaves skepd's session, working directory and signal mask, and takes all descriptors allowed.
+// Drops skepd's session, working directory and signal mask, and raises the descriptor limit to the
+// maximum.
 bool become_daemon() {
   sigset_t none;
   sigemptyset(&none);

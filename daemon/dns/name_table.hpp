@@ -27,11 +27,11 @@ class NameTable {
   void keep_zones(const std::set<std::string>& zones);
   // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
   std::vector<ZoneChange> snapshot() const;
-  // Equal for tables with the same records. Costs the number of zones.
+  // Equal for tables with the same records. Linear in the number of zones.
   uint64_t digest() const;
 
-  // The addresses of "NAME" or "NAME.NETWORK", in any case and without the final dot: sorted, each
-  // once. Empty if the client sees no such name.
+  // The sorted, unique addresses of "NAME" or "NAME.NETWORK" (case-insensitive, without the final
+  // dot). Empty if the client sees no such name.
   std::vector<model::Ipv4> addresses(const Client& client, const std::string& name) const;
   // "NAME.NETWORK" of an address on one of the client's networks.
   std::optional<std::string> name_of(const Client& client, model::Ipv4 address) const;

@@ -19,7 +19,7 @@ namespace {
 namespace asio = boost::asio;
 using Local = asio::local::stream_protocol;
 
-// A process that owes an answer for this long is given up. That also bounds the queue.
+// A process that doesn't answer within this time is abandoned. This also bounds the queue.
 constexpr std::chrono::seconds kStallLimit{10};
 
 // Asio's own open() doesn't set close-on-exec.

@@ -1,9 +1,9 @@
 // skepd's connection to one skep-dns process, which it has either found or started.
 //
-// skepd creates the listening socket and passes it to the new process, so commands can be sent at
-// once, without waiting for it to be ready. The process forks and its parent exits: it is no child
-// of skepd and can't become its zombie. It inherits standard error and no other descriptor.
-// All calls: on the loop.
+// skepd creates the listening socket and passes it to the new process, so commands can be sent
+// without waiting for it to be ready. The process forks and its parent exits, so it isn't skepd's
+// child and can't become its zombie. It inherits standard error and no other descriptor. All calls
+// run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,7 +38,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   Status launch(const std::string& program, const std::string& path);
   // `done` is called with the answer, unless the link is closed first.
   void send(const Command& command, Done done);
-  // Nothing is called afterwards. The process keeps running.
+  // No callbacks run afterwards. The process keeps running.
   void close();
 
   // The file_identity() of the process's program. Known once `idle` has been called.

@@ -1,4 +1,5 @@
-// What the agent tells the resolver: the names of each network, and the tasks that may ask.
+// The data that the agent sends the resolver: each network's names, and the tasks that may query
+// them.
 //
 // Plain values, shared by skepd and skep-dns. A zone holds the names of one overlay network.
 // SPDX-License-Identifier: Apache-2.0
@@ -11,11 +12,11 @@
 
 namespace skep::dns {
 
-// One address and the names that lead to it. Several records may share a name.
+// An address and the names that resolve to it. Several records may share a name.
 struct Record {
   std::string key;  // unique in its zone: the id of a service or of a task
   model::Ipv4 address;
-  std::vector<std::string> names;  // in any case; the first one answers reverse lookups
+  std::vector<std::string> names;  // case-insensitive; reverse lookups return the first
   std::string stack;               // of its service; may be empty
 };
 
@@ -23,18 +24,18 @@ struct Record {
 struct ZoneChange {
   std::string zone;   // the network's id
   std::string name;   // the network's name: "web.NAME" is `web` on this network only
-  bool full = false;  // records that aren't in `upsert` go
+  bool full = false;  // removes records not in `upsert`
   std::vector<Record> upsert;
   std::vector<std::string> remove;  // keys
 };
 
-// A task that asks.
+// A task that sends queries.
 struct Client {
   std::string task;
   std::string netns;                   // path of its network namespace
   std::vector<std::string> zones;      // it sees these and no others, searched in this order
-  std::string stack;                   // of records with one name, those of this stack win
-  std::vector<std::string> upstreams;  // IPs that get all other questions; none: the machine's
+  std::string stack;                   // on a name clash, this stack's records win
+  std::vector<std::string> upstreams;  // IPs for all other queries; empty: the machine's
 };
 
 }  // namespace skep::dns

@@ -26,7 +26,7 @@ namespace asio = boost::asio;
 constexpr std::chrono::seconds kAttachLimit{15};
 // Short, because the audit of all networks waits for it.
 constexpr std::chrono::seconds kCheckLimit{2};
-// The delay doubles while the process keeps failing before it has taken the whole state.
+// The delay doubles while the process keeps failing before it has received the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
 
@@ -124,7 +124,7 @@ class ProcessResolver final : public Resolver {
     co_return *drift;
   }
 
-  // Without a link a new process is on its way already.
+  // If there is no link, a new process is already being started.
   void repair() override {
     if (link_) replay();
   }
@@ -140,7 +140,7 @@ class ProcessResolver final : public Resolver {
     }
 
     Client client;
-    uint64_t revision = 0;  // tells the answer to the latest attach() from earlier ones
+    uint64_t revision = 0;  // identifies the reply to the latest attach()
     std::vector<std::weak_ptr<PendingAnswer>> waiting;
   };
 
@@ -216,7 +216,7 @@ class ProcessResolver final : public Resolver {
     restart_delay_ = kRestartDelayMin;
     close(predecessor_);
     if (!knows_all_) return;
-    if (tasks_.empty()) return close(link_);  // which lets the process end
+    if (tasks_.empty()) return close(link_);  // lets the process exit
     if (std::exchange(may_be_outdated_, false) && link_->program() != file_identity(program_)) {
       base::log_info("dns", program_ + " has changed; a new process takes over");
       open(Process::new_only);
@@ -245,8 +245,8 @@ class ProcessResolver final : public Resolver {
   NameTable names_;
   std::map<std::string, Task> tasks_;
   uint64_t revisions_ = 0;
-  bool knows_all_ = false;        // the process holds nothing of an earlier skepd that is needed
-  bool may_be_outdated_ = false;  // the process was found running; its program is yet unchecked
+  bool knows_all_ = false;        // no state from an earlier skepd is still needed
+  bool may_be_outdated_ = false;  // found already running; its program isn't checked yet
   std::shared_ptr<ProcessLink> link_;
   std::shared_ptr<ProcessLink> predecessor_;  // to the process that is being replaced
   uint64_t links_ = 0;

@@ -64,7 +64,7 @@ Result<std::string> dump_rules(int netlink) {
     return fail(system_failure("nftables", errno));
   std::string rules;
   alignas(nlmsghdr) char buffer[8192];
-  // Ours take less than a buffer, so a longer chain differs already.
+  // Our rules fit in one buffer, so a longer chain must differ.
   while (rules.size() < sizeof buffer) {
     ssize_t size = recv(netlink, buffer, sizeof buffer, MSG_DONTWAIT);
     if (size < 0) return fail(system_failure("reading the rules", errno));

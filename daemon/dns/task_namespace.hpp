@@ -1,7 +1,7 @@
 // skep-dns's access to a task's network namespace.
 //
-// A socket stays in the namespace in which it was made. So the process's only thread steps in,
-// opens a socket and steps out again, and one loop serves all tasks.
+// A socket stays in the namespace where it was created. So the process's only thread enters the
+// namespace, opens a socket and leaves again, and one loop serves all tasks.
 //
 // The sockets don't use port 53, which a container's own DNS server may want to bind on 0.0.0.0.
 // They get any free port, and nftables rules in the namespace rewrite the port in both directions.
@@ -35,11 +35,11 @@ struct ResolverPorts {
 // after a change blocks for an RCU grace period, many times the cost of the change; later it's free.
 using RuleWriter = std::unique_ptr<FILE, int (*)(FILE*)>;
 
-// Leads port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
-// process with one thread that doesn't read its standard input.
+// Redirects port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
+// single-threaded process that doesn't read its standard input.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
-// Those rules in the kernel's encoding, good for comparing only. Uses `writer` unless it is null.
+// Those rules in the kernel's encoding, for comparison only. Uses `writer` unless it is null.
 // Requires: called within in_namespace().
 Result<std::string> read_rules(const RuleWriter& writer);
 

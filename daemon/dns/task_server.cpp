@@ -26,7 +26,7 @@ constexpr size_t kForwardsMax = 256;
 constexpr size_t kConnectionsMax = 32;
 // Kernel memory per connection of a client that doesn't read its replies.
 constexpr int kSendBufferBytes = 64 << 10;
-// For a TCP client to send its next query and read the reply.
+// Time allowed for a TCP client to send its next query and read the reply.
 constexpr std::chrono::seconds kExchangeLimit{10};
 // Keeps the loop from spinning on a socket that fails, for example without free descriptors.
 constexpr std::chrono::milliseconds kPauseAfterError{100};
@@ -119,16 +119,16 @@ asio::awaitable<void> TaskServer::until_stopped(asio::awaitable<void> work) {
   co_await (std::move(work) || stopped_.async_wait(asio::as_tuple(asio::use_awaitable)));
 }
 
-// The machine's servers are asked from the node, where a stub on 127.0.0.53 can be reached. A
-// service's own servers are asked from the task: they may be on an overlay, and naming one must not
-// give a task access to the node's loopback.
+// The machine's servers are queried from the node's namespace, where a stub on 127.0.0.53 is
+// reachable. A service's own servers are queried from the task's: they may be on an overlay, and
+// naming one must not give a task access to the node's loopback.
 Upstreams TaskServer::upstreams() const {
   if (client_.upstreams.empty()) return {.servers = sources_.machine_servers};
   return {.servers = client_.upstreams, .netns = client_.netns};
 }
 
 void TaskServer::send_datagram(const std::string& reply, const udp::endpoint& peer) {
-  boost::system::error_code ignored;  // the client asks again
+  boost::system::error_code ignored;  // the client retries
   datagrams_.send_to(asio::buffer(reply), peer, 0, ignored);
 }
 

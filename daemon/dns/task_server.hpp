@@ -1,8 +1,8 @@
 // The DNS server of one task: a UDP and a TCP socket in its namespace.
 //
-// The socket that a query arrives on says who asks, so a container can't pose as another. Every
-// limit is per task, and each socket yields to the loop after one message: a container that floods
-// its resolver exhausts its own share and no other's.
+// The socket that a query arrives on identifies the client, so a container can't pose as another.
+// Every limit is per task, and each socket yields to the loop after one message, so a container
+// that floods its resolver exhausts only its own share.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace skep::dns {
 
-// What all tasks of a node are answered from.
+// The data used to answer all of a node's tasks.
 struct Sources {
   NameTable names;
   std::vector<std::string> machine_servers;
@@ -30,14 +30,14 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
  public:
   TaskServer(const boost::asio::any_io_executor& loop, Sources& sources, Client client);
 
-  // Opens the sockets and leads port 53 to them.
+  // Opens the sockets and redirects port 53 to them.
   Status start();
-  // Takes the client's new settings. False if it needs a new server: it has another namespace, or
-  // check() fails.
+  // Applies the client's new settings. Returns false if it needs a new server, because its
+  // namespace changed or check() fails.
   bool update(const Client& client);
   // Whether sockets and rules are as start() left them. The error names the difference.
   Status check();
-  // Cancels all work. The sockets close as soon as the owner has let go too.
+  // Cancels all work. The sockets close once the owner drops its reference.
   void stop();
 
  private:
@@ -57,7 +57,7 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   Sources& sources_;
   Client client_;
   std::string netns_identity_;
-  std::string rules_;  // as read_rules() gave them after start()
+  std::string rules_;  // from read_rules() after start()
   boost::asio::ip::udp::socket datagrams_;
   boost::asio::ip::tcp::acceptor acceptor_;
   boost::asio::steady_timer stopped_;  // expires at stop()

@@ -1,4 +1,4 @@
-// Forwarding a query to the servers that know the names outside the cluster.
+// Forwards queries for names outside the cluster to upstream servers.
 //
 // The query goes out unchanged, over the transport it came by, so EDNS and truncation are between
 // the client and the upstream. Each attempt has a connected socket of its own: the kernel picks a
@@ -33,7 +33,7 @@ std::vector<std::string> read_machine_servers();
 boost::asio::awaitable<Message> forward_query(std::string query, Transport transport,
                                               Upstreams upstreams);
 
-// DNS over TCP: each message follows its length in two bytes. Writing tells whether it worked.
+// DNS over TCP: each message has a two-byte length prefix. Writing returns whether it succeeded.
 boost::asio::awaitable<Message> read_message(boost::asio::ip::tcp::socket& socket,
                                              size_t bytes_max);
 boost::asio::awaitable<bool> write_message(boost::asio::ip::tcp::socket& socket,

@@ -1,4 +1,4 @@
-# The only room that knows the plugin ABI.
+# The only module that knows the plugin ABI.
 find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(Boost 1.81 REQUIRED)

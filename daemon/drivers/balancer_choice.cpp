@@ -1,4 +1,4 @@
-// The choice itself, and the members of DriverSet that make and change it.
+// The selection logic, and the DriverSet methods that select and swap the balancer.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/balancer_choice.hpp"
 

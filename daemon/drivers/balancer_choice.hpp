@@ -1,7 +1,7 @@
-// Which balancer serves this node: the first of the operator's list whose probe is satisfied.
+// Chooses this node's balancer: the first in the operator's list whose probe succeeds.
 //
-// A swap may end connections, so it is never made unasked. A balancer that serves stays chosen when
-// it fails later, or when one before it in the list becomes ready.
+// A swap may drop connections, so it never happens automatically. The active balancer stays chosen
+// even if it fails later or an earlier one in the list becomes ready.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,8 +16,8 @@ namespace skep::drivers {
 struct DriverState;
 
 struct LbChoice {
-  std::string name;  // of the config; empty: none
-  // Why each of the others doesn't serve, as (name, sentence). Those of the list come first.
+  std::string name;  // configured name, or empty
+  // Why each other balancer isn't used, as (name, reason). Listed ones come first.
   std::vector<std::pair<std::string, std::string>> passed_over;
 
   // Errors: unavailable if none is chosen, with all reasons.

@@ -1,5 +1,5 @@
-// This node's load balancer, typed: the documents of skep/lb.h as structs, its operations as
-// coroutines.
+// Typed client for this node's load balancer: the documents of skep/lb.h as structs, its operations
+// as coroutines.
 //
 // Translation only, as in network_driver.hpp; skep/lb.h says what each operation means and how it
 // fails. Operations on one scope run in order. All calls: on the loop.
@@ -46,7 +46,7 @@ struct BalancedService {
   };
   std::string service;
   std::vector<std::string> vips;
-  std::vector<Port> ports;  // none beside vips: every port
+  std::vector<Port> ports;  // empty with vips: every port
   std::vector<Backend> backends;
 };
 
@@ -63,16 +63,16 @@ class BalancerDriver {
 
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
   virtual Reply<void> endpoint_detach(std::string scope, std::string endpoint);
-  // Gives the generation that is in force.
+  // Returns the generation in effect.
   virtual Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change);
   virtual Reply<void> cut(std::string scope, std::string task);
   virtual Reply<void> release(std::string scope);
-  // One sentence for each difference between the kernel and what was applied.
+  // One message for each difference between the kernel and the applied state.
   virtual Reply<std::vector<std::string>> check(std::string scope);
-  // `fabric` is what NetworkDriver::fabric gave. Success also for a driver that needs none.
+  // `fabric` comes from NetworkDriver::fabric. Also succeeds if the driver doesn't need it.
   virtual Reply<void> fabric_set(std::string scope, std::string fabric);
 
-  // As those of NetworkDriver; the objects are scopes.
+  // As in NetworkDriver. The objects are scopes.
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
   virtual Reply<void> restore_done(std::vector<std::string> ids);

@@ -1,4 +1,4 @@
-// Walking configuration and schema side by side.
+// Walks the configuration and the schema together.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/config_view.hpp"
 
@@ -9,7 +9,7 @@ namespace {
 
 using json = nlohmann::json;
 
-constexpr int depth_max = 32;  // of references and nesting; deeper is hidden, not shown
+constexpr int depth_max = 32;  // for references and nesting; deeper values are hidden
 
 class Redactor {
  public:
@@ -51,7 +51,7 @@ class Redactor {
       const json::json_pointer pointer(text.substr(1));
       return root_.contains(pointer) ? &root_.at(pointer) : nullptr;
     } catch (const json::exception&) {
-      return nullptr;  // no pointer: the schema was refused already, or says nothing
+      return nullptr;  // bad pointer: schema already rejected, or has no effect
     }
   }
 
@@ -74,7 +74,8 @@ class Redactor {
     for (const char* what : {"items", "additionalItems", "contains"}) {
       const auto items = schema.find(what);
       if (items == schema.end()) continue;
-      // One schema for all, or one for each place: then the mark of any place counts for all.
+      // There is either one schema for all items or one per position. A mark at any position
+      // applies to all.
       for (json& item : value) {
         if (!items->is_array()) hide(item, *items, depth + 1);
         if (!items->is_array()) continue;

@@ -1,9 +1,9 @@
-// A plugin's configuration as it may be shown: what its schema marks as secret is not in it.
+// Redacts a plugin's configuration for display by hiding the values that its schema marks as
+// secret.
 //
-// The mark ("secret": true) counts wherever the schema describes the member: in properties, also
-// those that a pattern names (any of them then, whether the pattern fits or not), in items, behind
-// a reference, in any of several alternatives. A value that no schema describes is shown, so an
-// author marks what must not be.
+// The mark ("secret": true) applies wherever the schema describes the member: in properties, in
+// pattern properties (whether or not the pattern matches), in items, behind a reference, or in any
+// alternative. A value that no schema describes is shown, so authors must mark their secrets.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,10 +13,11 @@
 
 namespace skep::drivers {
 
-// Both are JSON texts; `schema` may be empty. The result is `config` with "(hidden)" in place of
-// secrets, or "{}" when `config` is no JSON.
+// Both arguments are JSON text; `schema` may be empty. Returns `config` with secrets replaced by
+// "(hidden)", or "{}" if `config` is not valid JSON.
 std::string shown_config(const std::string& config, const std::string& schema);
-// The same of a driver; "null" while nobody knows its schema, and so nobody knows its secrets.
+// The same for a driver. Returns "null" until its schema is known, since secrets can't be
+// identified before that.
 std::string shown_config(const std::string& config, const DriverFacts& facts);
 
 }  // namespace skep::drivers

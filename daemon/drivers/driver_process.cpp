@@ -1,4 +1,4 @@
-// The socket on the loop, and the ends that a life can take.
+// Watches the socket on the loop and handles each way in which the process can end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_process.hpp"
 
@@ -14,10 +14,10 @@ namespace {
 namespace asio = boost::asio;
 using std::chrono::steady_clock;
 
-// Beyond its deadline, for a call that was cancelled to come back; then its process is killed.
+// Grace period after the deadline for a cancelled call to return. Then its process is killed.
 constexpr std::chrono::milliseconds overdue_timer{500};
 
-// For a process that was killed to be gone; then nobody waits for it any more.
+// How long to wait for a killed process to exit before abandoning it.
 constexpr std::chrono::milliseconds kKillTimeout{2'000};
 
 bool is_unbounded(const host::Operation& operation) {
@@ -55,7 +55,7 @@ void DriverProcess::attach(std::unique_ptr<host::Helper> helper) {
   watch();
 }
 
-// The descriptor stays the helper's, so it is let go, not closed.
+// The helper owns the descriptor, so release it instead of closing it.
 void DriverProcess::detach() {
   if (!socket_) return;
   static_cast<void>(socket_->release());
@@ -97,7 +97,7 @@ void DriverProcess::start(std::shared_ptr<PendingCall> call) {
     return;
   }
   const uint64_t number = call->number;
-  // A driver that locks for itself asks for no order.
+  // A driver that does its own locking needs no ordering.
   const bool concurrent = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0;
   const std::string_view key = concurrent ? std::string_view() : std::string_view(call->key);
   in_flight_.emplace(number, InFlight{call, nullptr});
@@ -113,7 +113,7 @@ void DriverProcess::give_up(uint64_t number) {
   const steady_clock::time_point deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
       loop_, std::max(deadline, steady_clock::now()) + overdue_timer);
-  // The timer goes with the entry, so when this comes the call is still in flight.
+  // The timer is destroyed with the entry, so if it fires the call is still in flight.
   timer->async_wait([self = weak_from_this(), name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
     const std::shared_ptr<DriverProcess> process = self.lock();
@@ -169,7 +169,7 @@ void DriverProcess::kill(std::string reason) {
   });
 }
 
-// Whoever waits is told; the process is reaped by somebody else, should it ever end.
+// Notifies the waiters. If the process ever exits, it is reaped elsewhere.
 void DriverProcess::abandon() {
   table_->log.line(
       0, SKEP_LOG_ERROR,
@@ -204,7 +204,7 @@ void DriverProcess::refused(Error reason) {
 
 void DriverProcess::completed(uint64_t number, skep_status status, std::string_view reply,
                               std::string_view error) {
-  if (ending_) return;  // its caller was told already
+  if (ending_) return;  // caller already notified
   in_flight_.erase(number);
   table_->complete(number, status, reply, error);
   changed_.notify();

@@ -1,13 +1,13 @@
-// One life of a driver's process: from its start to the moment it is lost, which comes once and
-// ends every call in flight.
+// One run of a driver's process, from its start until it is lost. The loss happens once and fails
+// every call in flight.
 //
-// The socket is watched on the loop, so a call costs no thread hop. What this adds to host::Helper
-// is patience with a bound: a call that is not ended half a second after its deadline costs the
-// process its life (a hanging thread can't be taken back any other way), unless the operation is
-// one that may take any time. A process that is killed and does not end all the same (a disk that
-// does not answer holds it in the kernel) is lost two seconds later, and left behind.
+// The socket is watched on the loop, so a call needs no thread hop. This class adds timeouts to
+// host::Helper. If a call is still running half a second after its deadline, the process is killed
+// (the only way to reclaim a hung thread), unless the operation has no time limit. A killed process
+// that doesn't exit (stuck in the kernel on an unresponsive disk) is declared lost two seconds
+// later and abandoned.
 //
-// Does not start anything anew; that is the supervisor's. Everything on the loop.
+// Restarting is the supervisor's job. Everything runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,7 +36,8 @@ class DriverProcess final : public Callee,
                             private host::HelperEvents,
                             public std::enable_shared_from_this<DriverProcess> {
  public:
-  // Told once, on the loop, never from inside a call of this class; the calls have been ended.
+  // Called once, on the loop, after the calls in flight have failed. Never called from within a
+  // method of this class.
   using OnLost = std::function<void(const std::shared_ptr<DriverProcess>& process)>;
 
   static Result<std::shared_ptr<DriverProcess>> begin(boost::asio::any_io_executor loop,
@@ -47,8 +48,9 @@ class DriverProcess final : public Callee,
                                                       OnLost on_lost);
   ~DriverProcess() override;
 
-  // Until the library stands. Errors: its refusal (told as the kind it came with);
-  // ErrorKind::plugin_lost when the process died over it; "init_timed_out: ..." as plugin_lost too.
+  // Waits until the library is loaded. Errors: its rejection, with the original kind;
+  // ErrorKind::plugin_lost if the process died while loading; "init_timed_out: ...", also as
+  // plugin_lost.
   boost::asio::awaitable<Status> wait_until_ready(std::chrono::milliseconds timeout);
 
   void start(std::shared_ptr<PendingCall> call) override;
@@ -63,12 +65,12 @@ class DriverProcess final : public Callee,
   boost::asio::awaitable<void> end(std::string reason, std::chrono::milliseconds timeout);
   // `reason` says why the calls in flight are lost.
   void kill(std::string reason);
-  // Kills and reaps the process before it returns; on_lost is not told. What is in flight is the
-  // caller's to end.
+  // Kills and reaps the process before returning. on_lost is not called. The caller must complete
+  // the calls in flight.
   void drop();
 
   bool is_lost() const { return lost_; }
-  // How it was lost, for a person: "killed by signal 9 (Killed)".
+  // The human-readable cause of the loss: "killed by signal 9 (Killed)".
   const std::string& how() const { return how_; }
   pid_t pid() const;
   std::chrono::steady_clock::time_point begun() const { return begun_; }
@@ -76,7 +78,7 @@ class DriverProcess final : public Callee,
  private:
   struct InFlight {
     std::shared_ptr<PendingCall> call;
-    std::unique_ptr<boost::asio::steady_timer> overdue_timer;  // once nobody waits
+    std::unique_ptr<boost::asio::steady_timer> overdue_timer;  // once abandoned
   };
 
   DriverProcess(boost::asio::any_io_executor loop, std::shared_ptr<CallTable> table,
@@ -101,7 +103,7 @@ class DriverProcess final : public Callee,
 
   boost::asio::any_io_executor loop_;
   std::shared_ptr<CallTable> table_;
-  OnLost on_lost_;  // empty once told, or not to be told
+  OnLost on_lost_;  // empty once called or disabled
   std::unique_ptr<host::Helper> helper_;
   std::optional<boost::asio::posix::stream_descriptor> socket_;  // the helper owns the descriptor
   bool ready_ = false;
@@ -113,7 +115,7 @@ class DriverProcess final : public Callee,
   async::Signal changed_;
   std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
   std::string kill_reason_;
-  bool ending_ = false;  // end() was asked for
+  bool ending_ = false;  // end() was called
   bool lost_ = false;
   std::string how_;
 };

@@ -1,7 +1,7 @@
-// Loading all at the same time, and telling what became of each in the order of the config.
+// Loads all drivers concurrently and logs the outcomes in configuration order.
 //
-// A coroutine that works on a member owns it, so that one that takes too long can be left to
-// itself; the member's plugin may be gone when it goes on.
+// A coroutine shares ownership of the member it works on, so a slow one can be left running. The
+// member's plugin may be gone when it resumes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_set.hpp"
 
@@ -24,8 +24,8 @@ namespace asio = boost::asio;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr milliseconds probe_period{10'000};  // of a driver that is ready
-constexpr milliseconds probe_pause_min{100};  // of one that is not, after it came up
+constexpr milliseconds probe_period{10'000};  // for a ready driver
+constexpr milliseconds probe_pause_min{100};  // for a new driver not yet ready
 
 struct Probe {
   ProbeState state = ProbeState::unknown;
@@ -42,7 +42,7 @@ Probe read_probe(const json& document) {
   return probe;
 }
 
-// Objects of two kinds would need two owners, who each know half of what may be cleared away.
+// Two kinds of objects would need two owners, and neither would fully know what may be removed.
 Status one_kind(const Plugin& plugin) {
   std::string first;
   for (const char* id : {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1, SKEP_VOLUME_1}) {
@@ -56,8 +56,8 @@ Status one_kind(const Plugin& plugin) {
   return {};
 }
 
-// A key that is gone from the configuration means what it means at a fresh start, so the mode by
-// default counts like one that is named.
+// A removed key reverts to its default, as on a fresh start, so the default mode is treated like an
+// explicit one.
 Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
   const Isolation wanted = isolation_of(fresh, plugin.identity());
   if (wanted == plugin.isolation()) return {};
@@ -74,28 +74,28 @@ Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
 
 }  // namespace
 
-// The plugin is declared before its clients, so that it goes after them.
+// The plugin is declared before its clients so that it is destroyed after them.
 struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   DriverState state;
-  std::unique_ptr<Plugin> plugin;  // empty when refused, and at the end
+  std::unique_ptr<Plugin> plugin;  // null if rejected or shut down
   std::unique_ptr<RuntimeDriver> runtime;
   std::unique_ptr<NetworkDriver> network;
   std::unique_ptr<VolumeDriver> volume;
   std::unique_ptr<BalancerDriver> balancer;
-  std::optional<uint64_t> probed_start;  // the plugin's restarts when it was last probed
+  std::optional<uint64_t> probed_start;  // the restart count at the last probe
   milliseconds probe_pause = probe_pause_min;
 
   bool is_lb() const { return plugin && plugin->has(std::string_view(SKEP_LB_1)); }
-  // Whether a node without it is none.
+  // Whether the node needs this driver to run tasks.
   bool is_needed() const { return runtime || network; }
-  // Serves, and was not asked since it does.
+  // Whether the driver is serving and hasn't been probed since it started.
   bool needs_probe() const;
 
   asio::awaitable<Status> open(PluginConfig config, PluginPlace place,
                                std::function<void()> changed);
   asio::awaitable<void> begin(PluginConfig config, PluginPlace place,
                               std::function<void()> changed);
-  // Until it is refused or not; its probe begins among `probes`.
+  // Waits until the driver is accepted or rejected, and starts its probe in `probes`.
   asio::awaitable<void> await_start(std::optional<WaitGroup::TimePoint> until, WaitGroup probes);
   asio::awaitable<void> probe();
   void refuse(const Error& why);
@@ -169,7 +169,7 @@ asio::awaitable<void> DriverSet::Member::probe() {
   const std::shared_ptr<Member> self = shared_from_this();
   if (!plugin) co_return;
   const RunReport report = plugin->report();
-  // One that is away is asked when it is back; its own state says why it is away.
+  // An unavailable driver is probed once it recovers. Its run state has the reason.
   if (report.state != RunState::serving) {
     state.probe = ProbeState::unknown;
     state.reason.clear();
@@ -245,14 +245,14 @@ asio::awaitable<void> DriverSet::await_start() {
       starts.start(member->await_start(until, others));
     }
   }
-  // Each start is limited by itself. A refusal takes the member's clients away, so none may come
-  // when they have been handed out.
+  // Each start has its own timeout. A rejection destroys the member's clients, so it must not
+  // happen after they have been handed out.
   co_await starts.end();
   co_await needed.end();
   co_await others.end(until);
 }
 
-// In the order of the configuration, whoever was quicker.
+// Logs in configuration order, not completion order.
 void DriverSet::tell() const {
   for (const auto& member : members_) {
     const DriverState& state = member->state;
@@ -272,7 +272,7 @@ void DriverSet::tell() const {
   }
 }
 
-// Several may run the same file under different names; then the id means the first.
+// Several plugins may run the same file under different names. The id then refers to the first.
 DriverSet::Member* DriverSet::find(std::string_view id) const {
   for (const auto& member : members_) {
     if (member->state.name == id) return member.get();

@@ -1,12 +1,12 @@
-// All drivers of this node: who is loaded, who was refused and why, and who can do what.
+// This node's drivers: which are loaded, which were rejected and why, and what each can do.
 //
-// Loading never fails as a whole. A plugin that is absent or refused stays in the list with its
-// reason, and whoever asks for it gets that reason as an Error naming the plugin: a node without a
-// network driver still answers `skep node ls`.
+// Loading never fails as a whole. A missing or rejected plugin stays in the list with its reason,
+// and callers get that reason as an Error naming the plugin. A node without a network driver still
+// answers `skep node ls`.
 //
-// Drivers come up at the same time, and go at the same time. Runtime and network drivers are waited
-// for, because a node is none without them; of the others one that takes long is left to come up in
-// its own time, and calls wait for it.
+// Drivers start and stop concurrently. Loading waits for the runtime and network drivers: without
+// them a node can't run tasks. Any other slow driver keeps starting in the background, and calls to
+// it wait.
 //
 // All calls: on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -39,16 +39,16 @@ class Plugin;
 
 enum class ProbeState : uint8_t { unknown, ready, not_ready, broken };
 
-// What of a driver may be asked for by anybody at any time.
+// A driver's state, as shown by `plugin ls`.
 struct DriverState {
-  std::string name;                     // of the config
-  std::string path;                     // of the config
-  std::string id;                       // of the note; empty when refused before it was read
+  std::string name;                     // as configured
+  std::string path;                     // as configured
+  std::string id;                       // from the note; empty if rejected before reading it
   std::string version;                  // likewise
   std::vector<std::string> interfaces;  // likewise
   std::optional<Error> refused;         // why it is not in use
   Isolation isolation = Isolation::process;
-  RunReport run;  // as it is now; of a refused one: nothing
+  RunReport run;  // current; unset if it was rejected
   ProbeState probe = ProbeState::unknown;
   std::string reason;  // of the last probe
 
@@ -58,27 +58,27 @@ struct DriverState {
 struct DriverSetOptions {
   // Names of balancers in the order they are tried.
   std::vector<std::string> lb;
-  // For reload_balancers(): that list as it is configured now, and Agent::swap_balancer().
+  // For reload_balancers(): the currently configured list, and Agent::swap_balancer().
   std::function<Result<std::vector<std::string>>()> fresh_lb;
   std::function<boost::asio::awaitable<Status>()> swap_lb;
-  // A plugin's configuration as it is now, for reload().
+  // Returns a plugin's current configuration, for reload().
   std::function<Result<PluginConfig>(const std::string& name)> fresh_config;
-  // Told on the loop when some driver has become healthy or unhealthy, or serves again.
+  // Called on the loop when a driver becomes healthy or unhealthy, or resumes serving.
   std::function<void()> changed;
-  // How long load() waits for a process that the node can do without, and for its probe, once all
-  // are begun. A refusal that comes later is a loss of that process: what load() gave stays.
+  // How long load() waits for a non-essential driver's process and probe, once all are launched. A
+  // later rejection counts as a lost process and doesn't change load()'s result.
   std::chrono::milliseconds start_timeout{3'000};
 };
 
 class DriverSet {
  public:
-  // Loads and configures all of `configs`, and probes each once that came up in time. Logs what
-  // became of each, in their order. Blocks the loop while files are checked and libraries are
-  // linked, so it belongs to the start of a node.
+  // Loads and configures all of `configs`, and probes each driver that starts in time. Logs the
+  // outcomes in order. Blocks the loop while checking files and linking libraries, so call it only
+  // at startup.
   static boost::asio::awaitable<std::unique_ptr<DriverSet>> load(
       std::vector<PluginConfig> configs, PluginPlace place,
       DriverSetOptions options = DriverSetOptions());
-  // Ends every driver as Plugin's destructor tells. Kernel state and containers stay.
+  // Stops every driver; see Plugin's destructor. Kernel state and containers remain.
   ~DriverSet();
   DriverSet(const DriverSet&) = delete;
   DriverSet& operator=(const DriverSet&) = delete;
@@ -93,36 +93,39 @@ class DriverSet {
   // lives.
   struct VolumeMember {
     std::string id;    // of the plugin
-    std::string name;  // of the config
+    std::string name;  // as configured
     VolumeDriver* driver = nullptr;
   };
   std::vector<VolumeMember> volumes();
-  // Loads one more volume driver and probes it. A refused one is not kept. One call at a time.
+  // Loads and probes an additional volume driver. A rejected driver is not kept. One call at a
+  // time.
   boost::asio::awaitable<Result<VolumeDriver*>> add_volume_driver(PluginConfig config);
-  // The loaded plugin with this id or configured name, for skep.base/1 calls; a name comes first.
+  // The loaded plugin with this id or configured name, for skep.base/1 calls. Names take
+  // precedence.
   Result<Plugin*> plugin(std::string_view id);
   // The balancer in use. Errors: none is configured, or none is ready and why.
   Result<BalancerDriver*> lb();
   const LbChoice& lb_choice() const { return lb_choice_; }
   // All balancers that are loaded, by name. The pointers are valid while the set lives.
   std::map<std::string, BalancerDriver*> balancers();
-  // Chooses again from the list as it is configured now, and returns when the traffic has moved.
-  // If the list is unusable, or the new balancer doesn't come up, the present one stays.
+  // Chooses again from the currently configured list, and returns once traffic has moved. Keeps the
+  // current balancer if the list is unusable or the new one doesn't come up.
   boost::asio::awaitable<Status> reload_balancers();
 
-  // Asks every driver how it is, all at the same time. Never fails: what went wrong is in
-  // states(). While no balancer is in use, this is when one may be chosen.
+  // Probes all drivers concurrently. Never fails: problems appear in states(). May choose a
+  // balancer if none is in use.
   boost::asio::awaitable<void> probe();
-  // How long to wait before the next probe(): ten seconds at most, less while a driver says that it
-  // is not ready, nothing when one serves that was not asked since. Ask again after `changed`.
+  // The delay before the next probe(): at most ten seconds, less while a driver isn't ready, and
+  // zero if one hasn't been probed since it began serving. Call again after `changed`.
   std::chrono::milliseconds probe_pause() const;
   std::vector<DriverState> states() const;
-  // Takes up the plugin's file and configuration as they are now, and probes it. Each key counts as
-  // at a fresh start, also one that is gone. Errors: as Plugin::reload; ErrorKind::conflict also
-  // when what changed needs a restart of skepd.
+  // Reloads the plugin's file and configuration, and probes it. Every key, including a removed one,
+  // is treated as on a fresh start. Errors: as Plugin::reload; also ErrorKind::conflict if the
+  // change requires restarting skepd.
   boost::asio::awaitable<Status> reload(std::string name);
 
-  // Tells every driver at once that the node is ending (skep.base/1 shutdown, best effort).
+  // Notifies all drivers concurrently that the node is shutting down (skep.base/1 shutdown, best
+  // effort).
   boost::asio::awaitable<void> shutdown();
 
  private:

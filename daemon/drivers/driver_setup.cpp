@@ -1,4 +1,4 @@
-// The documents of skep.base/1 that begin a life.
+// The skep.base/1 documents sent when a driver starts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_setup.hpp"
 
@@ -60,8 +60,8 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// Whether a call with the usual deadline, made then, ended with it. A driver may give the same
-// error of its own accord, when it waited in vain for something else; that is an answer.
+// Whether a call started at `begun` hit the default deadline. A driver may return the same error
+// for a timeout of its own, which counts as a response.
 bool timed_out(const Error& error, steady_clock::time_point begun) {
   return error.kind == ErrorKind::deadline &&
          steady_clock::now() - begun >= std::chrono::milliseconds(call_deadline_ms_default);
@@ -103,7 +103,7 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
   SKEP_CO_TRY(make_folder(run_dir));
   SKEP_CO_TRY(make_folder(data_dir));
   SKEP_CO_TRY_ASSIGN(json own, config_object(config));
-  // plugin_dir: where programs that a driver brings along lie beside it.
+  // plugin_dir: the location of programs shipped alongside the driver.
   const std::string plugin_dir = std::filesystem::path(config.path).parent_path();
   json request = json::object();
   request["config"] = std::move(own);

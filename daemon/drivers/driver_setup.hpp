@@ -1,9 +1,9 @@
-// What every life of a driver begins with, in whichever process it lives: its configuration,
-// checked and handed over, and its objects, restored.
+// The steps after every driver start, in any process: validate and apply its configuration, then
+// restore its objects.
 //
-// The configuration is checked against the schema that the driver carries, so that a misspelt
-// member is told with its place in skepd.toml before any code of the driver has seen it. A schema
-// that is none is the driver's fault and said so.
+// The configuration is validated against the driver's schema, so a misspelt member is reported with
+// its location in skepd.toml before any driver code sees it. An invalid schema is reported as the
+// driver's fault.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,24 +21,26 @@ namespace skep::drivers {
 using CalleePtr = std::shared_ptr<Callee>;
 using CallTablePtr = std::shared_ptr<CallTable>;
 
-// An error of configure_driver() that says nothing against the configuration: the driver died or
-// hung over it.
+// Whether a configure_driver() error means that the driver died or hung, rather than that the
+// configuration is bad.
 bool is_loss(const Error& error);
 
-// `config.config` against `schema` (empty: anything goes). "config_rejected: ...".
+// Validates `config.config` against `schema` (empty accepts anything). Errors: "config_rejected:
+// ...".
 Status check_config(const PluginConfig& config, const std::string& schema);
 
-// Makes the driver's folders, checks the configuration and hands it over.
+// Creates the driver's folders, validates the configuration and passes it to the driver.
 boost::asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table,
                                                 PluginConfig config, PluginPlace place,
                                                 std::string schema);
 
-// skep.base/1 reconfigure. ErrorKind::precondition and unimplemented: it needs another life.
+// skep.base/1 reconfigure. ErrorKind::precondition and unimplemented mean that the driver must be
+// restarted.
 boost::asio::awaitable<Status> reconfigure_driver(CalleePtr callee, CallTablePtr table,
                                                   PluginConfig config, std::string schema);
 
-// restore of each object, then restore_done. Errors: the driver was lost over it, or did not answer
-// in time; what it says itself of an object is told to the plan or logged, and the driver serves.
+// Calls restore for each object, then restore_done. Errors: the driver was lost or timed out.
+// Per-object errors are reported to the plan or logged, and don't stop the driver from serving.
 boost::asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table,
                                                RestorePlan plan);
 

@@ -1,4 +1,4 @@
-// The ear, and the pool in front of the instance.
+// The receiver of driver callbacks, and the worker pool that calls the instance.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/in_process.hpp"
 
@@ -14,11 +14,11 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr size_t workers_max = 32;                         // threads of one plugin
-constexpr std::chrono::milliseconds kCloseTimeout{5'000};  // for a driver to let go of its calls
+constexpr size_t workers_max = 32;                         // threads per plugin
+constexpr std::chrono::milliseconds kCloseTimeout{5'000};  // for a driver to finish its calls
 
-// Whatever a driver may still use after its instance was destroyed. Nothing is ever taken out, and
-// the list itself outlives the process's own destructors. [any thread]
+// Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
+// removed, and the list outlives static destructors. [any thread]
 template <class T>
 T& leak(std::unique_ptr<T> thing) {
   static std::mutex mutex;
@@ -92,7 +92,7 @@ InProcess::~InProcess() {
 
 void InProcess::stop() {
   if (!instance_) return;
-  // What is pending ends only when the driver hears of it.
+  // Pending calls finish only if the driver is notified.
   for (const uint64_t number : table_->cancel_all()) instance_->cancel(number);
   const bool returned = workers_->close(kCloseTimeout);
   if (returned && table_->wait_until_idle(kCloseTimeout)) {
@@ -101,7 +101,7 @@ void InProcess::stop() {
   }
   table_->log.line(0, SKEP_LOG_ERROR,
                    "does not end its calls; its instance stays until the process ends");
-  // Left alone on purpose: a thread inside the driver still uses all of it.
+  // Leaked on purpose: a thread inside the driver still uses them.
   static_cast<void>(instance_.release());
   static_cast<void>(workers_.release());
 }
@@ -117,7 +117,7 @@ asio::awaitable<Status> InProcess::await_first_start(
 }
 
 void InProcess::start(std::shared_ptr<PendingCall> call) {
-  // A driver that locks for itself asks for no order.
+  // A driver that does its own locking needs no ordering.
   std::string key = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0 ? std::string() : call->key;
   const uint64_t number = call->number;
   const bool taken = instance_ && workers_->run(std::move(key), [table = table_,
@@ -150,7 +150,7 @@ asio::awaitable<Status> InProcess::restore_from(RestoreSource source) {
   return restore_objects(shared_from_this(), table_, source());
 }
 
-// Only the configuration can be taken up; another content of the file is told, not passed over.
+// Only the configuration can be reloaded. A changed file is reported rather than ignored.
 asio::awaitable<Status> InProcess::reload(PluginConfig fresh) {
   SKEP_CO_TRY_ASSIGN(const host::CheckedFile file, open_file(fresh));
   SKEP_CO_TRY_ASSIGN(const std::string content, host::sha256_of(file.descriptor()));

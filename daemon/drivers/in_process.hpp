@@ -1,11 +1,11 @@
 // A driver in the daemon's own process: as fast as a function call, and as trusted as the daemon.
 //
-// Its functions may block, so they run on worker threads of the plugin, never on the loop. Calls
-// with the same non-empty key run one after the other in the order they were made; the key is held
-// while the driver's function runs, not until a pending operation completes.
+// Its functions may block, so they run on the plugin's worker threads, never on the loop. Calls
+// with the same non-empty key run sequentially, in call order. The key is held while the driver's
+// function runs, not until a pending operation completes.
 //
-// The library is never unloaded, and the ear that a driver speaks into is never freed, because its
-// own threads may still speak after the instance was destroyed.
+// The library is never unloaded and the receiver of its callbacks is never freed, because the
+// driver's threads may still call back after the instance is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +22,8 @@ namespace skep::drivers {
 
 class InProcess final : public DriverHost, public std::enable_shared_from_this<InProcess> {
  public:
-  // Maps the library and makes an instance; not configured yet. Blocks (disk, dynamic linker:
-  // milliseconds to tenths of a second), so it belongs to the start of a node.
+  // Maps the library and creates an unconfigured instance. Blocks on the disk and the dynamic
+  // linker (milliseconds to tenths of a second), so call it only at startup.
   static Result<std::shared_ptr<InProcess>> load(PluginConfig config, host::CheckedFile file,
                                                  host::PluginIdentity identity,
                                                  std::shared_ptr<CallTable> table);
@@ -31,7 +31,7 @@ class InProcess final : public DriverHost, public std::enable_shared_from_this<I
 
   boost::asio::awaitable<Status> configure(PluginPlace place);
 
-  // It has come up when it is configured.
+  // The driver is up once it is configured.
   boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) override;
 
@@ -47,8 +47,8 @@ class InProcess final : public DriverHost, public std::enable_shared_from_this<I
   void forget_source() override {}
   boost::asio::awaitable<Status> reload(PluginConfig fresh) override;
   boost::asio::awaitable<void> end() override;
-  // Waits up to five seconds for the driver to let go, and destroys the instance. A driver that
-  // hangs longer keeps its threads and its instance until the process ends.
+  // Waits up to five seconds for the driver's calls to finish, then destroys the instance. If the
+  // driver hangs longer, its threads and instance are leaked until the process exits.
   void stop() override;
 
  private:

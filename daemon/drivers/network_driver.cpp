@@ -1,5 +1,5 @@
-// The documents of skep/network.h, and which key each call takes: the network for what makes or
-// ends it, the endpoint for the rest.
+// The documents of skep/network.h, and each call's key: the network for its creation and removal,
+// the endpoint otherwise.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/network_driver.hpp"
 

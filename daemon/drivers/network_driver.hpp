@@ -1,9 +1,9 @@
-// Networks of this node, typed: the documents of skep/network.h as structs, its operations as
+// Typed client for a network driver: the documents of skep/network.h as structs, its operations as
 // coroutines.
 //
-// Translation only, as in runtime_driver.hpp. Operations on one network's endpoint are ordered by
-// the endpoint's id, those on a network by the network's; the driver itself keeps a create ahead of
-// the joins that need it, because the caller awaits it first. All calls: on the loop.
+// Translation only, as in runtime_driver.hpp. Endpoint operations are serialized by endpoint id and
+// network operations by network id. A create precedes the joins that depend on it, because the
+// caller awaits it first. All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ namespace skep::drivers {
 
 class Plugin;
 
-// How a global network travels between nodes.
+// The tunnel that carries a global network between nodes.
 struct Tunnel {
   int64_t id = 0;
   int64_t port = 0;   // UDP
@@ -35,7 +35,7 @@ struct NetworkRequest {
   std::string subnet;                          // CIDR; empty: the driver's choice, also below
   std::string gateway;                         // IP
   int64_t mtu = 0;                             // bytes
-  std::map<std::string, std::string> options;  // driver options of the user
+  std::map<std::string, std::string> options;  // the user's driver options
   bool ingress = false;
   std::optional<Tunnel> tunnel;
 };
@@ -51,8 +51,8 @@ struct CreatedNetwork {
 struct EndpointRequest {
   std::string network;
   std::string endpoint;  // id
-  std::string address;   // CIDR; empty: the driver gives one
-  std::string mac;       // empty: the driver gives one
+  std::string address;   // CIDR; empty: the driver picks
+  std::string mac;       // empty: the driver picks
 };
 
 struct CreatedEndpoint {
@@ -65,7 +65,7 @@ struct CreatedEndpoint {
 struct JoinRequest {
   std::string network;
   std::string endpoint;
-  std::string netns;               // path, made by the caller
+  std::string netns;               // path; caller creates it
   std::string interface = "eth0";  // wanted name
   bool default_route = true;
   bool isolated = false;
@@ -122,28 +122,27 @@ class NetworkDriver {
   virtual Reply<void> endpoint_remove(std::string network, std::string endpoint);
   virtual Reply<std::string> join(JoinRequest request);  // -> name of the interface
   virtual Reply<void> leave(std::string network, std::string endpoint, std::string netns);
-  // An empty `endpoint` asks about the whole network.
+  // An empty `endpoint` checks the whole network.
   virtual Reply<std::vector<std::string>> check(std::string network,
                                                 std::string endpoint);  // -> drift
   virtual Reply<NetworkListing> list();
 
-  // Of global drivers. Each apply gives the generation that is in force.
+  // For global drivers. Each apply returns the generation in effect.
   virtual Reply<int64_t> peers_apply(std::string network, NumberedChange<Peer> change);
   virtual Reply<int64_t> nodes_apply(NumberedChange<NamedAddress> change);
   virtual Reply<int64_t> vips_apply(std::string network, NumberedChange<NamedAddress> change);
   virtual Reply<std::string> fabric(std::string network);  // -> JSON text, for the balancer
 
-  // skep.base/1: adopts what existed before a restart (id and handle of a network, then of its
-  // endpoints), and ends that phase.
-  // Registers who knows the objects and restores them, now and whenever the driver was started
-  // anew (daemon/drivers/restore_plan.hpp).
+  // skep.base/1: registers the source of the driver's objects and restores them, now and after each
+  // driver restart (daemon/drivers/restore_plan.hpp). Sends each network's id and handle, then
+  // those of its endpoints, and ends the restore phase.
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
-  // skep.base/1 restore_done, when the plan did not know yet what there is.
+  // skep.base/1 restore_done, for when the plan didn't yet know all the objects.
   virtual Reply<void> restore_done(std::vector<std::string> ids);
 
  protected:
-  // For a stand-in that overrides every operation (tests of the rooms above).
+  // For test fakes in higher modules, which override every operation.
   NetworkDriver() = default;
 
  private:

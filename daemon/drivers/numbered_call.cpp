@@ -1,4 +1,4 @@
-// Pages are cut by the size of their entries' text.
+// Entries are split into pages by their serialized size.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/numbered_call.hpp"
 

@@ -16,12 +16,12 @@ struct SetName {
   std::string id;
 };
 
-// Gives the generation that is in force. Errors: the driver's, and those of numbered_change.hpp.
+// Returns the generation in effect. Errors: the driver's, and those of numbered_change.hpp.
 boost::asio::awaitable<Result<int64_t>> apply_documents(Plugin& plugin,
                                                         const host::Operation& operation,
                                                         SetName set, NumberedChange<json> change);
 
-// The same change with each entry as the JSON that `write` makes of it.
+// Converts each entry of the change to JSON with `write`.
 template <class Entry, class Write>
 auto as_documents(NumberedChange<Entry> change, Write write) {
   NumberedChange<decltype(write(change.upsert.front()))> documents{

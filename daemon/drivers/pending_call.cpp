@@ -1,8 +1,8 @@
-// The bridge between a coroutine that waits and a driver that answers when it likes.
+// Connects a waiting coroutine to a driver that may respond at any time.
 //
-// The coroutine sleeps on a timer set to the deadline; completion cancels the timer. So one await
-// covers the three ways a wait can end - completed, timed out, caller cancelled - and which one it
-// was is told by the call's outcome, not by the timer's error code.
+// The coroutine sleeps on a timer set to the deadline, and completion cancels the timer. One await
+// thus covers completion, timeout and cancellation by the caller. The call's outcome distinguishes
+// them, not the timer's error code.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/pending_call.hpp"
 
@@ -20,9 +20,9 @@ namespace {
 namespace asio = boost::asio;
 using std::chrono::steady_clock;
 
-constexpr size_t items_queued_max = 256;  // of one stream, before the driver is to pause
+constexpr size_t items_queued_max = 256;  // per stream, before the driver should pause
 
-// Hands the outcome to whoever waits, on their executor; nobody waiting is fine.
+// Delivers the outcome to the waiter, if any, on its executor.
 void deliver(const std::shared_ptr<PendingCall>& call, Result<std::string> outcome) {
   const std::lock_guard lock(call->mutex);
   if (!call->executor) return;
@@ -33,8 +33,8 @@ void deliver(const std::shared_ptr<PendingCall>& call, Result<std::string> outco
   });
 }
 
-// The caller's half of a call. Its end - by return, by exception, or because the coroutine is
-// destroyed - cuts the way back to an executor that may soon be gone, and counts.
+// The caller's side of a call. On return, exception or coroutine destruction, the destructor
+// detaches the executor, which may soon be gone, and records metrics.
 class Waiting {
  public:
   Waiting(std::shared_ptr<PendingCall> call, std::shared_ptr<CallTable> table,

@@ -1,12 +1,11 @@
-// The calls that are on their way to one driver, whichever process it runs in.
+// The calls in flight to one driver, in whichever process it runs.
 //
-// A call has two ends: the coroutine that waits for it, on the loop, and whoever runs it, which may
-// be any thread. What they share is one PendingCall, under its own mutex; everything that touches
-// the coroutine is posted to its executor, and the executor is forgotten as soon as the coroutine
-// stops waiting.
+// A call has two sides: the coroutine that waits on the loop, and the code that executes it on any
+// thread. They share a PendingCall, which has its own mutex. Everything that touches the coroutine
+// is posted to its executor, and the executor is cleared as soon as the coroutine stops waiting.
 //
-// The surprise: an operation is known by a number that is never given out twice, looked up here; so
-// a driver that ends one twice, or long after everybody stopped waiting, is found out and logged.
+// Operations are looked up by a number that is never reused. So a driver that completes one twice,
+// or long after the caller gave up, is detected and logged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,13 +40,14 @@ inline constexpr int64_t call_deadline_ms_default = 30'000;
 struct CallOptions {
   // Milliseconds from now until the caller gives up with ErrorKind::deadline; no_deadline for none.
   int64_t deadline_ms = call_deadline_ms_default;
-  // Each item of a stream, in order, on the loop, before the call ends. The text is borrowed.
+  // Called on the loop for each stream item, in order, before the call completes. The text is
+  // borrowed.
   std::function<void(std::string_view)> on_item;
 };
 
-// One call on its way.
+// A call in flight.
 struct PendingCall {
-  // Set once, before anyone else knows the call.
+  // Set once, before the call is shared.
   uint64_t number = 0;
   const host::Operation* operation = nullptr;
   int64_t deadline_ms = no_deadline;  // CLOCK_MONOTONIC
@@ -57,9 +57,9 @@ struct PendingCall {
 
   std::atomic<bool> cancelled = false;
 
-  // Under `mutex`.
+  // Guarded by `mutex`.
   std::mutex mutex;
-  boost::asio::any_io_executor executor;          // empty once nobody waits
+  boost::asio::any_io_executor executor;          // empty without a waiter
   std::function<void(std::string_view)> on_item;  // called on the loop only
   size_t items_queued = 0;
 
@@ -72,9 +72,9 @@ struct PendingCall {
 class Callee {
  public:
   virtual ~Callee() = default;
-  // Begins a call that is in the table; sees to it that it ends there. Never blocks.
+  // Starts a call that is in the table and ensures that it is completed there. Never blocks.
   virtual void start(std::shared_ptr<PendingCall> call) = 0;
-  // Nobody waits for this call any more.
+  // The caller has stopped waiting for this call.
   virtual void give_up(uint64_t number) = 0;
 };
 
@@ -82,25 +82,27 @@ class CallTable {
  public:
   CallTable(std::string plugin_name, int32_t log_level);
 
-  // [any thread], down to idle().
+  // [any thread], down to wait_until_idle().
   std::shared_ptr<PendingCall> begin(boost::asio::any_io_executor executor,
                                      const host::Operation& operation, std::string key,
                                      std::string request, CallOptions options);
-  // Ends call `number`; false when there is none such (any more).
+  // Completes call `number`. Returns false if it isn't in flight.
   bool finish(uint64_t number, Result<std::string> outcome);
-  // The same as a driver says it. One that is not in flight is the driver's fault, and logged.
+  // The same, with a driver's result. Completing a call that isn't in flight is logged as a driver
+  // bug.
   void complete(uint64_t number, skep_status status, std::string_view reply,
                 std::string_view error);
-  // Hands an item to whoever waits; true when so many are queued that the driver should pause.
+  // Delivers an item to the waiter. Returns true if so many are queued that the driver should
+  // pause.
   bool emit(uint64_t number, std::string_view item);
   bool is_cancelled(uint64_t number);
   int64_t deadline_ms(uint64_t number);
-  // Marks every call as cancelled and ends the waiting for it; their numbers.
+  // Cancels every call, wakes the waiters and returns the call numbers.
   std::vector<uint64_t> cancel_all();
   // Waits until every call has been ended; false when that takes longer than `timeout`.
   bool wait_until_idle(std::chrono::milliseconds timeout);
 
-  // A figure of the driver's own.
+  // Records a driver-defined metric.
   void note_metric(std::string_view name, int64_t value, bool set);
 
   PluginLog log;
@@ -116,9 +118,9 @@ class CallTable {
   std::unordered_map<uint64_t, std::shared_ptr<PendingCall>> calls_;
 };
 
-// One call from its beginning to its end: the reply, or the driver's error. A passed deadline gives
-// ErrorKind::deadline, a cancelled coroutine ErrorKind::cancelled, both at once; `callee` is told
-// then, if it still lives. Bounds are checked here.
+// Runs one call and returns the reply or the driver's error. Returns immediately with
+// ErrorKind::deadline on timeout or ErrorKind::cancelled on cancellation, and notifies `callee` if
+// it still exists. Limits are checked here.
 boost::asio::awaitable<Result<std::string>> make_call(std::shared_ptr<Callee> callee,
                                                       std::shared_ptr<CallTable> table,
                                                       const host::Operation& operation,

@@ -21,7 +21,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// Of a library that is only looked at.
+// Timeouts for a library that is only being inspected.
 constexpr std::chrono::milliseconds kInspectTimeout{10'000};
 constexpr std::chrono::milliseconds kInspectExitTimeout{2'000};
 
@@ -30,8 +30,8 @@ bool names(const PluginIdentity& identity, std::string_view interface) {
   return std::find(all.begin(), all.end(), interface) != all.end();
 }
 
-// Whether a library may be mapped here. Its flags are known only once it is mapped somewhere, so
-// that is done in a process that costs nothing.
+// Whether a library may be mapped into this process. Its flags are known only once it is mapped, so
+// they are read in a disposable process.
 asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginPlace* place,
                                          const CheckedFile* file, const PluginIdentity* identity,
                                          std::shared_ptr<CallTable> table) {

@@ -1,13 +1,13 @@
-// One loaded driver, and the way to call it from a coroutine, whichever process it runs in.
+// A loaded driver, callable from a coroutine in whichever process it runs.
 //
-// However the driver ends an operation - during the call, later, from a thread of its own, by dying
-// - the coroutine is resumed on its own executor. Calls with the same non-empty key run one after
-// the other in the order they were made; the key is held while the driver's function runs, not
-// until a pending operation completes (a wait must not hold up a stop).
+// The coroutine always resumes on its own executor, whether the driver completes an operation
+// inline, later or from another thread, or dies. Calls with the same non-empty key run
+// sequentially, in call order. The key is held while the driver's function runs, not until a
+// pending operation completes (a wait must not block a stop).
 //
-// In a process of its own (the rule) the daemon reads the file's note and nothing else of it: a
-// driver that crashes, hangs or lies costs its calls in flight, and comes back (supervisor.hpp). In
-// the daemon's process (in_process.hpp) it is trusted like the daemon.
+// Normally a driver runs in a separate process, and the daemon reads only the file's note. If it
+// crashes, hangs or misbehaves, its calls in flight fail and it is restarted (supervisor.hpp). An
+// in-process driver (in_process.hpp) is trusted like the daemon.
 //
 // Everything on the loop, a single-threaded executor. Destroy plugins before the io_context that
 // their callers run on.
@@ -36,25 +36,25 @@ namespace skep::drivers {
 using host::CheckedFile;
 using host::PluginIdentity;
 
-// Where a driver with this configuration and note runs when it is started afresh.
+// Where a driver with this configuration and note would run on a fresh start.
 Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identity);
 
 class Plugin {
  public:
-  // Checks the file, reads its note, starts the driver and hands it its configuration. Errors: what
-  // an operator has to mend, in the sentences of sdk/host/note.hpp and further `config_rejected`,
-  // `init_timed_out`. A process that dies over its start is no error: report() says so, and it is
-  // started again. `changed` is told on the loop when report() has another state. Blocks the loop
-  // while the file is copied and, in-process, linked.
+  // Checks the file, reads its note, starts the driver and configures it. Errors: problems that the
+  // operator must fix, with the messages of sdk/host/note.hpp plus `config_rejected` and
+  // `init_timed_out`. A process that dies during startup is not an error: report() shows it, and it
+  // is restarted. `changed` is called on the loop when report()'s state changes. Blocks the loop
+  // while the file is copied and, if in-process, linked.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> open(
       PluginConfig config, PluginPlace place, std::function<void()> changed = {});
 
   // The same, but a process of the driver's own is begun and not waited for: await_first_start() does.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginPlace place, std::function<void()> changed = {});
-  // Until the process has come up, was lost over it or was refused (which is the error; then the
-  // plugin is of no use). When `until` comes first that is no error either: the start goes on,
-  // calls wait for it, and a refusal that comes then is a loss like any other, told by report().
+  // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the
+  // plugin unusable. Reaching `until` is not an error: startup continues, calls wait for it, and a
+  // later rejection appears in report() as an ordinary loss.
   boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until = {});
 
@@ -64,27 +64,29 @@ class Plugin {
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
 
-  // Runs one operation; the reply document, or the driver's error. `key` orders calls on one
-  // object; empty: may overlap everything. Cancelling the coroutine asks the driver to end early
-  // and gives ErrorKind::cancelled at once; so does a passed deadline with ErrorKind::deadline.
-  // Either way the object must be read again before it is used. ErrorKind::unimplemented when the
-  // driver lacks the operation, plugin_lost when it died over it, unavailable when it is unhealthy.
-  // `operation` must outlive the call, as those of the catalog do.
+  // Runs one operation and returns the reply document or the driver's error. `key` serializes calls
+  // on one object; an empty key imposes no order. On cancellation or timeout the driver is asked to
+  // stop, and the call returns immediately with ErrorKind::cancelled or ErrorKind::deadline. In
+  // both cases, reread the object before using it. Returns ErrorKind::unimplemented if the driver
+  // lacks the operation, plugin_lost if it died during the call, and unavailable if it is
+  // unhealthy. `operation` must outlive the call, as the catalog's operations do.
   boost::asio::awaitable<Result<std::string>> call(const host::Operation& operation,
                                                    std::string key, std::string request,
                                                    CallOptions options);
 
-  // Whether it names this interface ("skep.volume/1").
+  // Whether the driver declares this interface ("skep.volume/1").
   bool has(std::string_view interface) const;
 
-  // Registers who knows the driver's objects and restores them now; see restore_plan.hpp. One
-  // source for a plugin: another takes its place.
+  // Registers the source of the driver's objects, replacing any previous one, and restores them
+  // now. See restore_plan.hpp.
   boost::asio::awaitable<Status> restore_from(RestoreSource source);
-  // The source's owner goes: nothing is restored any more, and nothing may be cleared away.
+  // Call when the source's owner goes away. Afterwards nothing is restored and nothing may be
+  // cleaned up.
   void forget_source();
-  // Takes up file and configuration as they are now. ErrorKind::conflict: needs a restart of skepd.
+  // Reloads the file and the configuration. ErrorKind::conflict means that skepd must be restarted.
   boost::asio::awaitable<Status> reload(PluginConfig fresh);
-  // Tells the driver that the node is ending; a process of its own is ended in good order.
+  // Notifies the driver that the node is shutting down, and gracefully stops its process if it has
+  // one.
   boost::asio::awaitable<void> end();
 
   void set_log_level(int32_t level);

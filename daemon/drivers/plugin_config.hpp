@@ -1,9 +1,7 @@
-// What the operator says about one plugin: where the file lies, what it is to be configured with,
-// and how far it is to be kept apart.
+// The operator's settings for one plugin: its path, configuration and isolation.
 //
-// The text of `config` is JSON, already converted from TOML by whoever read the file; it is checked
-// against the schema that the plugin carries and goes to its configure(), so that a new setting of
-// a driver never needs a change in the daemon.
+// `config` is JSON, already converted from TOML. It is validated against the plugin's schema and
+// passed to its configure(), so a new driver setting never requires a daemon change.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,8 +13,8 @@
 
 namespace skep::drivers {
 
-// A process of its own: a driver that crashes takes nothing along. In the daemon's: a driver is as
-// trusted as the daemon itself.
+// In a separate process, a driver crash affects nothing else. In the daemon's process, a driver is
+// as trusted as the daemon.
 enum class Isolation : uint8_t { process, in_process };
 
 struct PluginConfig {
@@ -24,23 +22,23 @@ struct PluginConfig {
   std::string path;                   // absolute path of the .so
   std::optional<std::string> sha256;  // 64 hex digits: any other content is refused
   std::string config = "{}";          // a JSON object
-  // Absent: in_process for the runtime, network and balancer drivers that are `shipped`, else
-  // process.
+  // Defaults to in_process for `shipped` runtime, network and balancer drivers, and to process
+  // otherwise.
   std::optional<Isolation> isolation;
-  bool shipped = false;  // lies in the folder of the plugins that come with skep
+  bool shipped = false;  // is in the folder of skep's own plugins
   // Map the path itself instead of a sealed copy of the file, so that a debugger finds symbols.
   bool debug = false;
   host::HelperLimits limits;  // of its process
 };
 
-// Where drivers live on this node, and which node it is. The folders are the daemon's: each driver
-// gets a folder of its own, plugins/NAME, below both of them.
+// The node's name and the locations that its drivers use. Each driver gets a plugins/NAME subfolder
+// in both of the daemon's folders.
 struct PluginPlace {
   std::string run_dir;                // absolute; emptied by a reboot
   std::string data_dir;               // absolute; kept
   std::string node;                   // name of this node
   std::string helper;                 // path of skep-plugin-host
-  int32_t log_level = SKEP_LOG_INFO;  // of every plugin, until it is changed
+  int32_t log_level = SKEP_LOG_INFO;  // every plugin's initial level
 };
 
 }  // namespace skep::drivers

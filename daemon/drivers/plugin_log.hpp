@@ -1,10 +1,10 @@
-// What a plugin says, in the daemon's log: one line each, tagged with the plugin and, when it
-// belongs to one, the operation.
+// Writes a plugin's messages to the daemon's log, one per line, tagged with the plugin and the
+// operation, if any.
 //
-// The level is the plugin's own and may be changed at any moment; it stands above the daemon's, so
-// that one driver can be heard at "debug" while the rest stays quiet. Lines below it are dropped
-// here, also when the driver sends them regardless; so are all beyond a thousand in a second, which
-// one line tells with the next that comes.
+// Each plugin has its own level, which can change at any time. It overrides the daemon's, so one
+// driver can log at "debug" while the rest stays quiet. Lines below the level are dropped even if
+// the driver sends them. Lines beyond a thousand per second are also dropped, and that is reported
+// with the next accepted line.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::drivers {
 
-// SKEP_LOG_* of "debug", "info", "warning" or "error"; invalid for any other word.
+// Converts "debug", "info", "warning" or "error" to SKEP_LOG_*. Errors: invalid for anything else.
 Result<int32_t> log_level_of(std::string_view word);
 std::string_view log_level_word(int32_t level);
 
@@ -29,7 +29,7 @@ class PluginLog {
   PluginLog(const PluginLog&) = delete;
   PluginLog& operator=(const PluginLog&) = delete;
 
-  // [any thread], all of them. `number` 0: of no operation.
+  // All of these are [any thread]. `number` is 0 outside an operation.
   void line(uint64_t number, int32_t level, std::string_view message) const;
   void misbehaves(uint64_t number, std::string_view how) const;
   int32_t level() const { return level_; }
@@ -37,13 +37,13 @@ class PluginLog {
   const std::string& name() const { return name_; }
 
  private:
-  // Whether another line is taken; `dropped` are those before it that were not.
+  // Whether the rate limit allows another line. `dropped` counts the lines dropped before it.
   bool admits(uint64_t& dropped) const;
 
   const std::string name_;
   std::atomic<int32_t> level_;
   mutable std::mutex mutex_;
-  // Under the mutex.
+  // Guarded by the mutex.
   mutable std::chrono::steady_clock::time_point second_begin_;
   mutable uint32_t in_second_ = 0;
   mutable uint64_t dropped_ = 0;

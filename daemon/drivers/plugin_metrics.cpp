@@ -1,4 +1,4 @@
-// Buckets, counters, and the bounds of what a driver may name.
+// Histogram buckets, counters, and the limits on driver-defined metrics.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_metrics.hpp"
 
@@ -10,10 +10,10 @@
 namespace skep::drivers {
 namespace {
 
-constexpr size_t driver_metrics_max = 64;  // of one plugin, as skep/abi.h says
+constexpr size_t driver_metrics_max = 64;  // per plugin; see skep/abi.h
 constexpr size_t metric_name_max = 64;     // bytes
 
-// 0, 1, 2, 3 us have a bucket each; from 4 on four buckets for each power of two.
+// 0, 1, 2 and 3 us have one bucket each. From 4 on there are four buckets per power of two.
 size_t bucket_of(uint64_t microseconds, size_t buckets) {
   if (microseconds < 4) return static_cast<size_t>(microseconds);
   const int power = std::bit_width(microseconds) - 1;

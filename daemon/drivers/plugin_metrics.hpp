@@ -1,8 +1,7 @@
-// What is counted for a plugin: each operation by the host, and whatever the driver counts itself.
+// A plugin's metrics: per-operation ones recorded by the host, and those that the driver reports.
 //
-// Latencies go into buckets of a quarter of a power of two, so that p50 and p99 are known to within
-// a fifth at the cost of one increment. An operation's figures are those of its callers: what
-// waited for a driver to be restarted has that wait in its latency.
+// Latencies use four buckets per power of two, which gives p50 and p99 to within 20% at the cost of
+// one increment. They are measured at the caller, so they include any wait for a driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +21,8 @@ namespace skep::drivers {
 class LatencyHistogram {
  public:
   void add(std::chrono::microseconds latency);
-  // The latency that `share` (0 to 1) of all calls stayed below: the upper edge of its bucket. 0
-  // when nothing was added.
+  // The latency at quantile `share` (0 to 1), as the upper edge of its bucket. 0 if the histogram
+  // is empty.
   std::chrono::microseconds quantile(double share) const;
   uint64_t count() const { return count_; }
 
@@ -44,10 +43,10 @@ struct OperationMetrics {
 class CallMetrics {
  public:
   void begun(const host::Operation& operation);
-  // `kind` nullptr: it went well.
+  // `kind` is nullptr on success.
   void ended(const host::Operation& operation, const ErrorKind* kind,
              std::chrono::microseconds latency);
-  // By "skep.volume/1 publish".
+  // Keys have the form "skep.volume/1 publish".
   const std::map<std::string, OperationMetrics>& operations() const { return operations_; }
 
  private:
@@ -55,14 +54,14 @@ class CallMetrics {
   std::map<std::string, OperationMetrics> operations_;
 };
 
-// skep.host.metric/1 of one plugin. A helper that is started anew counts on. [any thread]
+// One plugin's skep.host.metric/1 values. They persist across helper restarts. [any thread]
 class DriverMetrics {
  public:
   struct Value {
     int64_t value = 0;
     bool gauge = false;
   };
-  // False when the name is none, or there are too many.
+  // Returns false if the name is invalid or there are too many metrics.
   bool note(std::string_view name, int64_t value, bool set);
   std::map<std::string, Value> values() const;
 

@@ -1,10 +1,10 @@
-// When a driver's process is started again, and when that is given up for a while.
+// Backoff and circuit breaker for restarting a driver's process.
 //
-// The first restart comes at once; as long as its lives are short, each further one waits twice as
-// long, from 250 ms to 30 s. Five losses within two minutes open the breaker: for 30 s nothing is
-// tried, then one start is. If that life is lost young as well, the breaker opens again at once.
+// The first restart is immediate. While the process keeps dying early, the delay doubles from 250
+// ms to 30 s. Five losses within two minutes open the breaker: after a 30 s pause, one start is
+// attempted. If that process also dies early, the breaker reopens immediately.
 //
-// A step function of moments handed in; it neither waits nor starts anything.
+// A step function of the times passed in. It never waits or starts anything.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,8 +21,7 @@ class RestartPolicy {
 
   static constexpr Milliseconds wait_min{250};
   static constexpr Milliseconds wait_max{30'000};
-  static constexpr Milliseconds kStableUptime{
-      10'000};  // after one of these nothing is held against it
+  static constexpr Milliseconds kStableUptime{10'000};  // a run this long resets the backoff
   static constexpr Milliseconds window{120'000};
   static constexpr size_t losses_max = 5;  // in the window; that many open the breaker
   static constexpr Milliseconds open_for{30'000};
@@ -31,9 +30,9 @@ class RestartPolicy {
   // start.
   Milliseconds lost(TimePoint now, Milliseconds uptime);
   bool open() const { return open_; }
-  // A start succeeded: it serves. The breaker closes, on trial if it was open.
+  // Records a successful start. Closes the breaker, on probation if it was open.
   void served() { open_ = false; }
-  // An operator intervened: nothing is held against it.
+  // Clears the failure history after an operator intervenes.
   void reset();
   size_t losses(TimePoint now) const;  // in the window that ends at `now`
 

@@ -1,10 +1,9 @@
-// What a driver must be told about after each of its starts: the objects that exist, and what it
-// may clear away.
+// The state that a driver needs after each start: which objects exist, and what it may clean up.
 //
-// Whoever owns the objects registers a RestoreSource (Plugin::restore_from). It is asked at once
-// and again after every restart of the driver's process, so it must answer from what is known now.
-// Each object is restored in the order of the list, then restore_done names `ids`; before that no
-// other call reaches the driver.
+// The objects' owner registers a RestoreSource (Plugin::restore_from). It is called immediately and
+// after every restart of the driver's process, so it must return the current state. Objects are
+// restored in list order, and then restore_done is called with `ids`. No other call reaches the
+// driver before that.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,15 +19,15 @@ namespace skep::drivers {
 struct RestorePlan {
   struct Object {
     std::string id;
-    std::string handle;       // JSON text, as the driver gave it
-    std::string more = "{}";  // a JSON object: further members of the request ("holders")
+    std::string handle;       // JSON text from the driver
+    std::string more = "{}";  // a JSON object with extra request members ("holders")
   };
   std::vector<Object> objects;
-  // Everything that is known, also what has no handle yet. Absent: it isn't known yet what there
-  // is, so the driver must not clear away anything; whoever owns the objects ends the phase later
-  // (end_restore).
+  // All known objects, including those with no handle yet. If absent, the full set isn't known yet
+  // and the driver must not clean up anything. The owner then ends the phase later (end_restore).
   std::optional<std::vector<std::string>> ids;
-  // How each object fared; may be empty. ErrorKind::not_found: it is gone. On the loop.
+  // Called on the loop with each object's outcome; may be empty. ErrorKind::not_found means that
+  // the object no longer exists.
   std::function<void(const std::string& id, const Status& outcome)> told;
 };
 

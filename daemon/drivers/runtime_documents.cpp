@@ -29,7 +29,7 @@ void get(const json& document, const char* member, std::optional<T>& value) {
   if (found != document.end() && !found->is_null()) value = found->get<T>();
 }
 
-// The enumerator whose name stands in `member`; an unknown name throws as a wrong type would.
+// The enumerator named by `member`. An unknown name throws, like a wrong type.
 template <class E, size_t N>
 E named(const json& document, const char* member,
         const std::array<std::pair<std::string_view, E>, N>& names) {

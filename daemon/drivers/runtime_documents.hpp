@@ -1,6 +1,6 @@
 // The documents of skep/runtime.h, to and from the structs of runtime_driver.hpp.
 //
-// Writers leave out what has its default, because the contract says that an absent member has it.
+// Writers omit default values, because the contract defines an absent member as its default.
 // Readers throw nlohmann::json::exception on a wrong type or a missing required member; their
 // caller (typed_call.hpp) turns that into an Error.
 // SPDX-License-Identifier: Apache-2.0

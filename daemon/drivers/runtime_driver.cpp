@@ -1,8 +1,8 @@
-// Which operation takes which key and which deadline.
+// Defines each operation's key and deadline.
 //
-// Keyed by the container: what changes it and has to come in order (create, start, stop, remove).
-// Without a key: what only looks, what waits, and signal, because `kill` has to get through while a
-// `stop` with a long grace is under way.
+// Mutations that must be ordered (create, start, stop, remove) are keyed by container. Reads and
+// waits have no key. Neither does signal, because `kill` must get through during a `stop` with a
+// long grace period.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_driver.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr int64_t create_deadline_ms = 60'000;
-constexpr int64_t stop_extra_ms = 15'000;  // beyond the grace, for the kill and its aftermath
+constexpr int64_t stop_extra_ms = 15'000;  // added to the grace, for the kill and cleanup
 constexpr int64_t image_remove_deadline_ms = 120'000;
 
 CallOptions within_ms(int64_t deadline_ms) {
@@ -58,8 +58,8 @@ int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
 
-// A stream's options: items are read by `decode`; one that can't be read is passed over, because
-// the next may be fine; read_item has logged it.
+// Options for a stream whose items are parsed by `decode`. A malformed item is logged by read_item
+// and skipped, since the next may be fine.
 template <class T>
 CallOptions stream_of(const Plugin& plugin, T (*decode)(const json&),
                       std::function<void(T)> on_item) {

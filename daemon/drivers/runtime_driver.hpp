@@ -1,14 +1,14 @@
-// Containers on this node, typed: the documents of skep/runtime.h as structs, its operations as
-// coroutines.
+// Typed client for the container runtime: the documents of skep/runtime.h as structs, its
+// operations as coroutines.
 //
-// This is translation and nothing else: no retry, no policy, no state. Which operation takes which
-// key (and so which ones wait for each other) and how long each may take stands in
-// runtime_driver.cpp. Optional members mirror "may be absent" of the contract; an empty vector or
-// map is absent as well, except where `optional` tells the difference.
+// Translation only: no retries, policy or state. runtime_driver.cpp defines each operation's
+// deadline and key, and thus which operations wait for each other. Optional members mirror the
+// contract's "may be absent". An empty vector or map also means absent, unless it is wrapped in
+// `optional`.
 //
-// All calls: on the loop. Errors: the driver's own; ErrorKind::unimplemented when it lacks the
+// All calls run on the loop. Errors: the driver's own; ErrorKind::unimplemented if it lacks the
 // operation. A stream ends when the coroutine is cancelled (ErrorKind::cancelled) or the driver is
-// gone; the caller opens it again.
+// lost, and the caller reopens it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,20 +40,20 @@ struct ContainerMount {
   std::string source;  // a bind's path on the node
   std::string target;
   bool read_only = false;
-  bool populate = false;   // an empty source first gets what the image has at the target
-  std::string volume{};    // whose path the source is; the driver keeps it and does nothing with it
+  bool populate = false;   // fill an empty source from the image's files at the target
+  std::string volume{};    // the source's volume; the driver only stores it
   int64_t size_bytes = 0;  // of a tmpfs; 0: no limit
   int64_t mode = 0;        // of a tmpfs's root; 0: 1777
   bool operator==(const ContainerMount&) const = default;
 };
 
-// What create() makes. Times are milliseconds or RFC 3339 text, sizes bytes.
+// The container for create(). Times are milliseconds or RFC 3339 text, and sizes are bytes.
 struct ContainerRequest {
   std::string id;                                   // 64 hex, chosen by us
   std::string image;                                // fully qualified reference or image id
   std::optional<std::vector<std::string>> command;  // replaces the image's entrypoint and its cmd
   std::optional<std::vector<std::string>> args;     // replaces the image's cmd
-  std::vector<std::string> env;                     // "K=V", over the image's
+  std::vector<std::string> env;                     // "K=V"; overrides image
   std::string working_dir;
   std::string user;
   std::vector<std::string> groups;
@@ -72,7 +72,7 @@ struct ContainerRequest {
   std::map<std::string, std::string> sysctls;
   std::vector<Ulimit> ulimits;
   std::optional<int64_t> oom_score_adj;
-  std::string netns;          // path; made by the caller
+  std::string netns;          // path; caller creates it
   std::string cgroup_parent;  // "/skep/NODE"
   int64_t nano_cpus = 0;      // 0: no limit, also below
   int64_t memory_bytes = 0;
@@ -99,13 +99,13 @@ struct ContainerExit {
   int64_t exit_code = 0;
   std::string finished_at;
   bool oom_killed = false;
-  std::string lost;  // why nobody knows how it ended; empty: the exit code is the real one
+  std::string lost;  // why the exit status is unknown; empty if the exit code is real
 };
 
 struct ContainerState {
   enum class State : uint8_t { created, running, paused, stopped };
   std::string id;
-  ContainerRequest spec;  // as it was given to create()
+  ContainerRequest spec;  // as passed to create()
   std::string image;
   std::string image_id;
   State state = State::created;
@@ -155,10 +155,10 @@ struct ExecRequest {
   std::string working_dir;
   bool tty = false;
   bool privileged = false;
-  std::string stdin_fifo;  // paths of FIFOs made by the caller; empty: none
+  std::string stdin_fifo;  // paths of the caller's FIFOs; empty: none
   std::string stdout_fifo;
   std::string stderr_fifo;
-  int64_t rows = 0;  // 0: not told
+  int64_t rows = 0;  // 0: unset
   int64_t columns = 0;
 };
 
@@ -211,7 +211,8 @@ class RuntimeDriver {
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<StartedContainer> start(std::string id);
   virtual Reply<ContainerExit> wait(std::string id);  // no deadline
-  // Empty `signal`: the image's own. Returns when it has stopped; killed after `grace_ms`.
+  // An empty `signal` means the image's. Returns once the container has stopped; kills it after
+  // `grace_ms`.
   virtual Reply<void> stop(std::string id, std::string signal, int64_t grace_ms);
   virtual Reply<void> signal(std::string id, std::string signal);
   virtual Reply<void> remove(std::string id, bool force);
@@ -235,17 +236,16 @@ class RuntimeDriver {
   virtual Reply<std::vector<ImageInfo>> image_list();
   virtual Reply<RemovedImage> image_remove(std::string reference_or_id, bool force);
 
-  // skep.base/1: tells the driver about a container that existed before a restart, and ends that
-  // phase.
-  // Registers who knows the objects and restores them, now and whenever the driver was started
-  // anew (daemon/drivers/restore_plan.hpp).
+  // skep.base/1: registers the source of the existing containers, restores them and ends the
+  // restore phase. This happens now and after each driver restart
+  // (daemon/drivers/restore_plan.hpp).
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
-  // skep.base/1 restore_done, when the plan did not know yet what there is.
+  // skep.base/1 restore_done, for when the plan didn't yet know all the objects.
   virtual Reply<void> restore_done(std::vector<std::string> ids);
 
  protected:
-  // For a stand-in that overrides every operation (tests of the rooms above).
+  // For test fakes in higher modules, which override every operation.
   RuntimeDriver() = default;
 
  private:

@@ -1,7 +1,7 @@
-// Starting, losing, starting again.
+// Starts the process, handles its loss and restarts it.
 //
-// At most one of two coroutines changes which life serves: keep_trying() after a loss, or reload().
-// Each looks again after every await whether the other, or stop(), has been there.
+// Two coroutines can change the serving process, one at a time: keep_trying() after a loss, and
+// reload(). After every await, each checks whether the other or stop() has intervened.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/supervisor.hpp"
 
@@ -23,7 +23,7 @@ namespace asio = boost::asio;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr milliseconds kInitTimeout{10'000};  // until a library stands in a new process
+constexpr milliseconds kInitTimeout{10'000};  // for a new process to load the library
 constexpr milliseconds kIdleTimeout{10'000};  // for calls to end before the objects move
 constexpr milliseconds kExitTimeout{2'000};   // for a process to destroy its instance and exit
 constexpr size_t waiting_max = 4096;          // calls that wait for a driver to come back
@@ -64,7 +64,7 @@ asio::awaitable<Status> Supervisor::await_first_start(
   co_return Status();
 }
 
-// The first start has an outcome; a refusal ends all, when somebody is there who hears of it.
+// Records the first start's outcome. A rejection is final if a caller is waiting for it.
 void Supervisor::settle(std::optional<Error> refusal) {
   if (settled_) return;
   settled_ = true;
@@ -97,15 +97,15 @@ asio::awaitable<Result<Supervisor::ProcessPtr>> Supervisor::bring_up(ProgramPtr 
   }
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
   if (!ready) {
-    // A process that hangs over its configuration is dead to us as well.
+    // A process that hangs while being configured is also treated as dead.
     co_await process->end("it was not configured", kExitTimeout);
     co_return fail(ready.error());
   }
   co_return process;
 }
 
-// The last step before a life serves. What is lost until then has nobody who would hear of it, so
-// it is looked at here. A source that was exchanged meanwhile is asked as well.
+// The last step before a process serves. Nothing else detects a loss before that, so we check here.
+// If the source was replaced meanwhile, the new one is restored too.
 asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   uint64_t asked = 0;
@@ -119,7 +119,8 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   co_return Status();
 }
 
-// `told`, as long as the source with this number is the one that is asked: its owner may go first.
+// Wraps `told` so that it runs only while source `number` is current, since its owner may be
+// destroyed first.
 Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnRestored told) {
   return [weak = weak_from_this(), number, told = std::move(told)](const std::string& id,
                                                                    const Status& outcome) {
@@ -150,7 +151,7 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
   }
   trying_ = false;
   settle({});
-  // A reload took this attempt's place, and failed while the attempt was being ended.
+  // A reload superseded this attempt, then failed while the attempt was being stopped.
   if (!process_ && !reloading_ && !refusal_) try_in(next_wait_);
 }
 
@@ -168,7 +169,7 @@ asio::awaitable<bool> Supervisor::try_once() {
     co_return true;
   }
   if (up) (*up)->drop();
-  // A reload was quicker, or goes on: what became of this attempt concerns nobody.
+  // A reload finished first or is in progress, so this attempt's outcome doesn't matter.
   if (reloading_ || process_) co_return true;
   if (!up && !settled_ && awaited_ && !is_loss(up.error())) {
     settle(up.error());
@@ -218,8 +219,8 @@ void Supervisor::serve(ProcessPtr process) {
   open_gate();
 }
 
-// The life that serves may get calls, unless somebody still moves or restores its objects: who is
-// the last of them asks again.
+// Lets calls through to the serving process, unless its objects are still being moved or restored.
+// The last such operation to finish calls this again.
 void Supervisor::resume() {
   if (!process_ || stopped_ || exchanging_ || restoring_ == process_) return;
   if (unrestored_.empty()) {
@@ -280,8 +281,8 @@ void Supervisor::give_up(uint64_t number) {
 }
 
 bool Supervisor::has(const host::Operation& operation) const {
-  // Which of the catalog's operations are there, a library tells once it stands; of interfaces that
-  // no catalog knows, and before that, the note has to do.
+  // A library reports which catalog operations it implements once it is loaded. Until then, and for
+  // interfaces outside the catalog, rely on the note.
   if (!present_.empty() && host::find_interface(operation.interface) != nullptr) {
     return std::any_of(present_.begin(), present_.end(),
                        [&](const auto* present) { return *present == operation; });
@@ -310,7 +311,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   source_ = std::move(source);
   ++source_number_;
   const ProcessPtr process = process_;
-  // Whoever brings the driver back asks the source then.
+  // The source will be called when the driver restarts.
   if (!process) co_return fail(ErrorKind::unavailable, reason_);
   if (gate_closed_) {
     co_return fail(ErrorKind::unavailable,
@@ -327,7 +328,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   co_return done;
 }
 
-// A driver that is started from now on hears of no object and of no end of its restores.
+// A driver started after this receives neither restored objects nor the end of the restore phase.
 void Supervisor::forget_source() {
   source_ = nullptr;
 }

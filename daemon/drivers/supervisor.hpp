@@ -1,13 +1,13 @@
-// A driver in a process of its own, kept alive: when the process is lost, another is started,
-// configured and told of the driver's objects; only then do other calls reach it.
+// Keeps a driver running in a separate process. When the process is lost, a new one is started,
+// configured and given the driver's objects before any other call reaches it.
 //
-// Calls that arrive meanwhile wait, within their own deadlines. When the breaker is open
-// (restart_policy.hpp) they fail at once with ErrorKind::unavailable, naming what happened. Every
-// start runs the very file that was checked, held open and sealed; what lies at its path by then is
-// taken up by reload() alone.
+// Calls that arrive meanwhile wait, up to their deadlines. While the breaker is open
+// (restart_policy.hpp) they fail immediately with ErrorKind::unavailable and the cause. Every start
+// runs the exact file that was checked, which is held open and sealed. Only reload() picks up a new
+// file at that path.
 //
-// The surprise: a driver that was lost comes back by itself, but its streams don't. Whoever reads
-// one gets ErrorKind::plugin_lost and opens it again.
+// Note that a lost driver recovers automatically but its streams don't. Their readers get
+// ErrorKind::plugin_lost and must reopen them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,16 +31,16 @@ namespace skep::drivers {
 
 class Supervisor final : public DriverHost, public std::enable_shared_from_this<Supervisor> {
  public:
-  // `changed` is told on the loop whenever report() has another state.
+  // `changed` is called on the loop whenever report()'s state changes.
   Supervisor(boost::asio::any_io_executor loop, PluginConfig config, PluginPlace place,
              std::shared_ptr<CallTable> table, std::function<void()> changed);
   ~Supervisor() override;
 
-  // Begins the first start. Call it once.
+  // Launches the first process. Call once.
   void begin(host::CheckedFile file, host::PluginIdentity identity);
-  // Errors: what an operator has to mend (the file or the configuration is refused). A process that
-  // dies over its start is no error: it is started again like any other. Nor is `until`: from then
-  // on a refusal counts as a loss.
+  // Errors: the file or the configuration was rejected, which the operator must fix. A process that
+  // dies during startup is not an error and is restarted as usual. Reaching `until` is not an error
+  // either; a later rejection counts as a loss.
   boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) override;
 
@@ -54,15 +54,15 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   void set_log_level(int32_t level) override;
   boost::asio::awaitable<Status> restore_from(RestoreSource source) override;
   void forget_source() override;
-  // Brings up a second process, moves the objects over, and ends the first. Calls wait while the
-  // objects move. ErrorKind::busy while another reload is under way.
+  // Starts a second process, moves the objects to it, and stops the first. Calls wait while the
+  // objects move. Returns ErrorKind::busy if another reload is in progress.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) override;
   boost::asio::awaitable<void> end() override;
   void stop() override;
 
  private:
   using ProcessPtr = std::shared_ptr<DriverProcess>;
-  // What is started: a checked file, and what it is configured with.
+  // The program to start: a checked file and its configuration.
   struct Program {
     PluginConfig config;
     host::CheckedFile file;
@@ -93,11 +93,11 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   std::function<void()> changed_;
   PluginConfig config_;                          // until begin()
   ProgramPtr program_;                           // from then on
-  DriverFacts facts_;                            // of the last life, as the next
-  std::vector<const host::Operation*> present_;  // likewise; empty until one stood
+  DriverFacts facts_;                            // from the latest process
+  std::vector<const host::Operation*> present_;  // likewise; empty until loaded
   RestoreSource source_;
-  uint64_t source_number_ = 0;                           // of source_, counted up
-  ProcessPtr process_;                                   // that serves; empty: none does
+  uint64_t source_number_ = 0;                           // version of source_
+  ProcessPtr process_;                                   // serving process, or null
   std::vector<std::weak_ptr<DriverProcess>> processes_;  // for stop(): whatever may still run
   bool gate_closed_ = true;                              // calls wait
   std::deque<std::shared_ptr<PendingCall>> waiting_;
@@ -106,13 +106,13 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   std::chrono::steady_clock::time_point served_since_;
   boost::asio::steady_timer pause_;  // before the next start
   async::Signal first_start_;        // notified when the first start has an outcome
-  bool settled_ = false;             // it has one
-  bool awaited_ = true;              // somebody is there to be told of a refusal
-  std::optional<Error> refusal_;     // which it was then
+  bool settled_ = false;             // resolved
+  bool awaited_ = true;              // a caller is waiting to get a rejection
+  std::optional<Error> refusal_;     // if rejected
   bool trying_ = false;              // keep_trying() runs
   bool reloading_ = false;
   bool exchanging_ = false;  // a reload moves the objects
-  ProcessPtr restoring_;     // which restore_from() works on
+  ProcessPtr restoring_;     // target of restore_from()
   std::string unrestored_;   // why it failed at process_; empty: it did not
   bool stopped_ = false;
   RunState state_ = RunState::restarting;

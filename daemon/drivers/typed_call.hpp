@@ -1,8 +1,8 @@
-// What the typed clients share: one call, and reading its reply without letting a driver's bad JSON
-// throw.
+// Helpers for the typed clients: make a call and parse its reply without throwing on a driver's bad
+// JSON.
 //
-// A reply that lacks a member or has one of another type is the driver's fault, so it is
-// ErrorKind::internal and names driver and member.
+// A missing or mistyped member in a reply is the driver's fault. The error is ErrorKind::internal
+// and names the driver and the member.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ namespace skep::drivers {
 
 using json = nlohmann::json;
 
-// Parses `text` and hands it to `read`; what that throws becomes the error.
+// Parses `text` and passes it to `read`. Exceptions become errors.
 Status read_document(const Plugin& plugin, std::string_view text,
                      const std::function<void(const json&)>& read);
 
@@ -29,10 +29,10 @@ Status read_document(const Plugin& plugin, std::string_view text,
 Status read_item(const Plugin& plugin, std::string_view text,
                  const std::function<void(const json&)>& read);
 
-// JSON text for the wire; bytes that are no UTF-8 are replaced.
+// JSON text for the wire. Invalid UTF-8 is replaced.
 std::string to_text(const json& document);
 
-// The call, then T from its reply by `decode`.
+// Makes the call and converts the reply to T with `decode`.
 template <class T>
 boost::asio::awaitable<Result<T>> ask(Plugin& plugin, const host::Operation& operation,
                                       std::string key, std::string request, CallOptions options,
@@ -46,7 +46,7 @@ boost::asio::awaitable<Result<T>> ask(Plugin& plugin, const host::Operation& ope
   co_return value;
 }
 
-// The same where the reply says nothing.
+// The same for operations with an empty reply.
 boost::asio::awaitable<Status> tell(Plugin& plugin, const host::Operation& operation,
                                     std::string key, std::string request, CallOptions options);
 

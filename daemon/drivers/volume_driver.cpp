@@ -20,7 +20,7 @@ CallOptions with_deadline_of(const host::Operation& operation) {
   return options;
 }
 
-// A handle is the driver's own JSON; one that isn't is no handle of any driver's.
+// A handle is JSON from the driver. Anything else can't be a valid handle and is omitted.
 void put_handle(json& document, const std::string& handle) {
   if (handle.empty()) return;
   json value = json::parse(handle, nullptr, false);

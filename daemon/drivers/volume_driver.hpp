@@ -1,9 +1,9 @@
-// Volumes of this node, typed: the documents of skep/volume.h as structs, its operations as
+// Typed client for a volume driver: the documents of skep/volume.h as structs, its operations as
 // coroutines.
 //
-// Translation only, as in network_driver.hpp. Calls for one volume are ordered by its name. Every
-// publish, unpublish and restore carries the complete list of holders, which the caller counts. All
-// calls: on the loop.
+// Translation only, as in network_driver.hpp. Calls are serialized by volume name. Every publish,
+// unpublish and restore carries the complete list of holders, which the caller tracks. All calls
+// run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ class Plugin;
 
 struct VolumeRequest {
   std::string volume;                          // its name
-  std::map<std::string, std::string> options;  // of the user
+  std::map<std::string, std::string> options;  // the user's
 };
 
 // A volume as its driver knows it.
@@ -30,14 +30,14 @@ struct KnownVolume {
   std::string volume;
   std::string handle;  // opaque JSON text, for its RestorePlan
   std::map<std::string, std::string> options;
-  std::string path;  // as published to every holder; empty: not the same for all
+  std::string path;  // the published path; empty if it differs between holders
 };
 
-// Who uses a volume, told with every change of it.
+// A volume's holders, sent with every change.
 struct VolumeHolding {
   std::string volume;
   std::string handle;                // of create(); empty: none known
-  std::string holder;                // who comes or goes
+  std::string holder;                // added or removed
   std::vector<std::string> holders;  // all the others
   bool read_only = false;            // publish() only
 };
@@ -47,7 +47,7 @@ struct VolumePage {
   std::string next;  // token of the next page; empty: this was the last
 };
 
-// A volume in a RestorePlan, with all who hold it.
+// A volume and all its holders, for a RestorePlan.
 RestorePlan::Object restored_volume(const std::string& volume, const std::string& handle,
                                     const std::vector<std::string>& holders);
 
@@ -66,22 +66,22 @@ class VolumeDriver {
   virtual Reply<std::string> scope();
 
   virtual Reply<std::string> create(VolumeRequest request);  // -> handle
-  // `force`: also when the data can't be reached.
+  // `force`: remove even if the data is unreachable.
   virtual Reply<void> remove(std::string volume, std::string handle, bool force);
   virtual Reply<KnownVolume> get(std::string volume);
-  // At most `max` of them, from where `token` left off.
+  // Lists at most `max` volumes, continuing from `token`.
   virtual Reply<VolumePage> list(int64_t max, std::string token);
   virtual Reply<std::string> publish(VolumeHolding holding);  // -> path on the node
   virtual Reply<void> unpublish(VolumeHolding holding);
   virtual Reply<int64_t> usage(std::string volume);  // -> bytes; may take long
 
-  // Registers who knows the volumes and restores them, now and whenever the driver was started
-  // anew (daemon/drivers/restore_plan.hpp). Their objects come from restored_volume().
+  // Registers the source of the volumes and restores them, now and after each driver restart
+  // (daemon/drivers/restore_plan.hpp). Build the objects with restored_volume().
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
 
  protected:
-  // For a stand-in that overrides every operation (tests of the rooms above).
+  // For test fakes in higher modules, which override every operation.
   VolumeDriver() = default;
 
  private:

@@ -20,7 +20,7 @@ struct WaitGroup::State {
   asio::any_io_executor loop;
   async::Signal changed;  // notified when a coroutine ends
   size_t running = 0;
-  bool left = false;  // nobody waits any more
+  bool left = false;  // the waiter has left
   std::exception_ptr thrown;
 };
 

@@ -1,8 +1,8 @@
-// Coroutines that run at the same time, and somebody who waits for them, but not for ever.
+// Runs coroutines concurrently and waits for them, with a timeout.
 //
-// What does not end in time goes on by itself, so each coroutine has to own what it touches. An
-// exception of one that is waited for comes out of end(); one that comes later is a bug of its own,
-// and leaves through the loop.
+// A coroutine that doesn't finish in time keeps running, so each must own what it uses. end()
+// rethrows an exception from a coroutine it waits for. A later exception is a bug and propagates
+// out of the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,16 +14,17 @@
 
 namespace skep::drivers {
 
-// A copy is the same group.
+// Copies refer to the same group.
 class WaitGroup {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
 
   explicit WaitGroup(const boost::asio::any_io_executor& loop);
 
-  // Begins `work` at once, or with the loop's next turn. On the loop, as all of this.
+  // Starts `work` immediately or on the next loop iteration. Like all methods here, call it on the
+  // loop.
   void start(boost::asio::awaitable<void> work);
-  // Until all have ended, or `until` has come.
+  // Waits until all coroutines have finished or `until` is reached.
   boost::asio::awaitable<void> end(std::optional<TimePoint> until = {});
 
  private:

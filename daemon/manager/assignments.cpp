@@ -1,4 +1,4 @@
-// Store rows to wire items.
+// Converts store rows to wire items.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/assignments.hpp"
 
@@ -49,7 +49,7 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
     }
   }
   if (item.remove_size() > 0) forget_unused_specs();
-  // Topics are read when all tasks are out, and no page of a topic follows its closing.
+  // Topics are read only after all tasks are sent, and no page is sent after its topic is closed.
   if (dirty_.empty() && pages_.empty()) {
     if (std::exchange(topics_stale_, false)) choose_topics(endpoints.ingress(), item);
     for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
@@ -81,7 +81,7 @@ void AssignmentFeed::choose_topics(endpoints::Topic ingress, rpc::AssignmentsIte
   topics_ = std::move(wanted);
 }
 
-// The bytes it added.
+// Returns the number of bytes added.
 size_t AssignmentFeed::add_task(const store::View& view, const store::Row<model::Task>& task,
                                 rpc::AssignmentsItem& item) {
   size_t bytes = 0;

@@ -1,9 +1,8 @@
-// What one node must run and the endpoints it must know, as the stream of items its session is sent.
+// Produces the stream of items that tells one node which tasks to run and which endpoints exist.
 //
-// The first item is the full state; after it come differences. Only what concerns the node is sent
-// again: the echo of its own status reports is not, because nothing the node could do follows from
-// it. What is too large for one item goes in several. Pure bookkeeping over the store; the sending
-// is the caller's.
+// The first item is the full state, followed by deltas. Only changes that matter to the node are
+// sent; its own status reports are not echoed, since it can't act on them. Large updates are split
+// across items. This is pure bookkeeping over the store, and the caller does the sending.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,18 +24,17 @@ namespace skep::manager {
 
 class AssignmentFeed {
  public:
-  // An item is closed once it holds this much. Far enough below a frame's limit for the largest
-  // spec to come on top.
+  // An item is closed at this size, which leaves space below the frame limit for the largest spec.
   static constexpr size_t kItemBytes = 1 << 20;
 
   explicit AssignmentFeed(model::NodeId node) : node_(node) {}
 
-  // Notes what an applied change means for this node; true if there is something to send.
+  // Records an applied change's effect on this node. Returns true if there is something to send.
   bool follow(const store::RowChange& change);
-  // Whether the node is told of this topic.
+  // Whether the node receives this topic.
   bool follows(endpoints::Topic topic) const { return topics_.contains(topic); }
 
-  // The next item as a serialised AssignmentsItem; nullopt when the node knows everything.
+  // The next serialised AssignmentsItem, or nullopt if the node is up to date.
   std::optional<std::string> next(const store::View& view, EndpointFeed& endpoints);
 
  private:

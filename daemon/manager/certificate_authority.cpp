@@ -13,7 +13,7 @@
 namespace skep::manager {
 namespace {
 
-// Joiners who were given a certificate and did not fetch it yet.
+// Maximum number of certificates issued to joining nodes but not yet fetched.
 constexpr size_t kIssuedMax = 1024;
 
 model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
@@ -31,7 +31,7 @@ model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
 
 asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::Caller,
                                                                     std::string) {
-  // The present root alone, even while another one is to take its place: it is what tokens name.
+  // Return only the current root, even during a rotation, because tokens refer to it.
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
   rpc::GetRootReply reply;
@@ -67,7 +67,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(tra
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::IssueCertificateRequest>(payload));
   SKEP_CO_TRY(take_join_permit(request.token()));
   const Alive alive = alive_;
-  // A token that was rotated elsewhere must not pass here.
+  // Don't accept a token that was rotated on another manager.
   SKEP_CO_TRY(co_await leader_.fresh());
   if (alive.expired()) co_return manager_stopping();
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
@@ -107,7 +107,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::certificate_status(tr
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::CertificateStatusRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
   rpc::CertificateStatusReply reply;
-  // A certificate is no secret: it is worth nothing without the key, which never left the joiner.
+  // A certificate isn't secret. It is useless without the key, which never left the joining node.
   const auto it = issued_.find(node);
   if (it == issued_.end()) {
     reply.set_refused("no certificate was asked for under this node id");
@@ -126,7 +126,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node->id, node->role));
   SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
   const Alive alive = alive_;
-  // A node that is removed later is blocked for as long as this certificate would have been good.
+  // If the node is removed later, it stays blocked until this certificate expires.
   Queue::Request note = [fresh](store::Draft& draft) {
     return planner::node_renewed(draft, fresh.node, fresh.expires_at);
   };

@@ -49,7 +49,7 @@ class CertificateAuthority {
   LeaderClient& leader_;
   NodeLimits& limits_;
   model::IdSource& ids_;
-  // Certificates signed for joiners who have not fetched them yet; bounded, oldest out first.
+  // Certificates that joining nodes haven't fetched yet. Bounded; the oldest is evicted first.
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;
   transport::PermitBucket valid_tokens_{kJoinRate};

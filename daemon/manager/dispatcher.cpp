@@ -1,8 +1,8 @@
-// The node RPC, method by method: decode, ask the queue, answer.
+// The node RPC handlers. Each decodes its request, submits it to the queue and responds.
 //
-// Who may call what was decided by the access table before a handler runs; what is checked here is
-// that a node speaks for itself: its identity is the certificate's, and its session is the one it
-// was given.
+// The access table authorizes a call before its handler runs. The handlers check that a node acts
+// only for itself: its identity must match its certificate, and its session must be the one it was
+// given.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatcher.hpp"
 
@@ -96,7 +96,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
   detector_.grant(node);
-  // The manager's own node dials over loopback; it is known by the address it advertises.
+  // The manager's own node connects over loopback, so use its advertised address.
   std::string address = caller.remote_address;
   if (node == local_.id) {
     address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
@@ -132,7 +132,7 @@ asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::s
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AssignmentsRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   SKEP_CO_TRY(limits_.admit(session->node, NodeLimits::Call::assignments));
-  session->feed = AssignmentFeed(session->node);  // a stream opened anew begins with the full state
+  session->feed = AssignmentFeed(session->node);  // a reopened stream starts with the full state
   if (!endpoints_) endpoints_.emplace(queue_.store());
   while (!session->ended && !sink.closed()) {
     if (std::optional<std::string> item = session->feed.next(queue_.store(), *endpoints_)) {
@@ -207,7 +207,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   detector_.renew(node, keep);
-  // The next leader is to know it too: it may be this very daemon that stops.
+  // Commit this for the next leader, since the stopping daemon may be this one.
   Queue::Request note = [this, node, keep](store::Draft& draft) {
     planner::node_away(draft, node, queue_.now() + keep);
     return Status{};

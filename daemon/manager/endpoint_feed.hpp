@@ -1,8 +1,8 @@
 // The feed of endpoints on the leader: each topic's changes, numbered and encoded once for all nodes.
 //
-// A session keeps only the generation it has sent of each topic. The feed keeps the latest
-// differences; a node that is further behind gets the full state, so a slow node costs no memory.
-// Generations count within one term of a leader: every stream begins with full states. No I/O.
+// A session stores only the last generation it sent for each topic. The feed keeps recent deltas. A
+// node that is further behind gets the full state, so a slow node costs no memory. Generations are
+// valid within one leader term, and every stream starts with full states. No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,19 +18,19 @@ namespace skep::manager {
 
 class EndpointFeed {
  public:
-  // Differences kept for each topic: several seconds of a busy rolling update.
+  // Deltas kept per topic: several seconds of a busy rolling update.
   static constexpr size_t kHistoryMax = 256;
 
   using Page = std::shared_ptr<const std::string>;  // a serialised rpc::TopicPage
 
-  // `view` must outlive the feed, and every change of it must be followed.
+  // `view` must outlive the feed, and every change to it must be passed to follow().
   explicit EndpointFeed(const store::View& view) : index_(view) {}
 
-  // Takes an applied transaction; gives the topics that it changed.
+  // Processes an applied transaction and returns the topics it changed.
   std::vector<endpoints::Topic> follow(const store::Applied& applied);
 
-  // Appends the pages that lead from generation `known` (0: nothing is known) to the present one,
-  // and gives that generation.
+  // Appends the pages from generation `known` (0: none) to the current generation, and returns the
+  // latter.
   uint64_t read(endpoints::Topic topic, uint64_t known, std::deque<Page>& pages);
 
   endpoints::Topic ingress() const { return index_.ingress(); }
@@ -41,12 +41,12 @@ class EndpointFeed {
   struct History {
     uint64_t generation = 0;
     std::deque<std::vector<Page>> differences;  // the last one led to `generation`
-    std::vector<Page> full;                     // of `generation`; empty until it is asked for
+    std::vector<Page> full;                     // of `generation`; built on first request
   };
 
   endpoints::Index index_;
   std::map<endpoints::Topic, History> histories_;  // of topics that were read
-  // A history that begins again must not repeat a number.
+  // A restarted history must not reuse a number.
   uint64_t highest_generation_ = kEmptyGeneration;
 };
 

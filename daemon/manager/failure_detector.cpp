@@ -17,8 +17,8 @@ FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired
 void FailureDetector::start() {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (cluster) leases_.set_beat(cluster->spec.heartbeat_period);
-  // Nothing is known of beats before this moment: every live node gets one full lease, and a daemon
-  // that is being restarted as long as it was promised.
+  // Earlier heartbeats are unknown, so every live node gets a full lease, and a restarting daemon
+  // gets the time it was promised.
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
     const std::chrono::nanoseconds away = node->status.away_until - queue_.now();
@@ -34,7 +34,7 @@ void FailureDetector::stop() {
 }
 
 void FailureDetector::grant(model::NodeId node) {
-  leases_.forget(node);  // a long one that an `away` granted has served its purpose
+  leases_.forget(node);  // drop any long lease granted by `away`
   leases_.renew(node, base::mono_now());
   arm_timer();
 }
@@ -53,7 +53,7 @@ void FailureDetector::arm_timer() {
 }
 
 void FailureDetector::expire_leases() {
-  if (!queue_.leading()) return;  // whoever leads next grants leases anew
+  if (!queue_.leading()) return;  // the next leader grants new leases
   for (const model::NodeId node : leases_.expire(base::mono_now())) {
     base::log_warning("manager", "node " + node.str() + " is silent: its lease has run out");
     on_expired_(node);
@@ -63,7 +63,7 @@ void FailureDetector::expire_leases() {
       planner::node_down(draft, node, "heartbeat failure");
       return Status{};
     });
-    // Until it is committed that the node is down, it is looked at again.
+    // Keep checking the node until its down state is committed.
     leases_.renew(node, base::mono_now());
   }
   arm_timer();

@@ -16,7 +16,7 @@
 
 namespace skep::manager {
 
-// How long a node may ask to be counted as alive without beats.
+// The longest time a node may ask to be considered alive without heartbeats.
 inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 
 class FailureDetector {

@@ -1,4 +1,4 @@
-// Dial, ask, and say what it means when the connection broke in between.
+// Dials, sends the call, and classifies the error if the connection breaks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/forwarder.hpp"
 
@@ -19,13 +19,13 @@ struct Forwarder::Dial {
   Dial(asio::any_io_executor loop, std::string to)
       : address(std::move(to)), finished(std::move(loop)) {}
 
-  // Settles it, once; what comes later is dropped.
+  // Sets the outcome once. Later results are dropped.
   void end(Result<std::shared_ptr<transport::RpcClient>> with) {
     if (outcome) return;
     outcome = std::move(with);
     finished.notify();
   }
-  // On its way, or a connection that stands.
+  // Whether it is still dialling or is connected.
   bool good() const { return !outcome || (*outcome && (**outcome)->open()); }
 
   std::string address;
@@ -73,7 +73,7 @@ asio::awaitable<Result<std::string>> Forwarder::call(std::string address, transp
   if (!client->open()) co_return fail(ErrorKind::unavailable, "the connection was lost");
   Result<std::string> answer = co_await client->call(method, std::move(payload), deadline);
   if (answer) co_return answer;
-  // Only an answer of the leader's says for sure that nothing was done.
+  // Only a response from the leader proves that nothing was done.
   const bool lost = !client->open() || answer.error().kind == ErrorKind::deadline;
   if (lost) co_return fail(ErrorKind::unknown_outcome, answer.error().message);
   co_return answer;

@@ -1,11 +1,11 @@
-// The connection to the leader on which a manager that does not lead sends it what it was asked.
+// The connection over which a non-leader manager forwards requests to the leader.
 //
-// One at a time, dialled when it is needed and anew when the leader is another one; who asks while
-// it is being dialled waits for the same dial. A leader that was cut off sends no word that its
-// connections are dead, and TCP takes seconds to notice: whoever learns of another leader says so
-// here (abandon), and every call that waits is told at once that its outcome is unknown.
+// There is one connection at a time, dialled on demand and again when the leader changes.
+// Concurrent callers share a dial. A partitioned leader can't signal that its connections are dead,
+// and TCP takes seconds to notice. So the owner calls abandon() when it learns of a new leader, and
+// every waiting call fails immediately with an unknown outcome.
 //
-// Held by a shared pointer, which every call keeps. On the daemon's loop.
+// Held by a shared pointer, which every call retains. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,20 +26,20 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
   Forwarder(asio::any_io_executor loop, transport::NodeCredentials credentials)
       : loop_(std::move(loop)), credentials_(std::move(credentials)) {}
 
-  // The answer of the manager at `address`. Errors: its own; unavailable if nothing was sent;
-  // unknown_outcome if the answer was lost.
+  // Calls the manager at `address`. Errors: that manager's; unavailable if nothing was sent;
+  // unknown_outcome if the response was lost.
   asio::awaitable<Result<std::string>> call(std::string address, transport::Method method,
                                             std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Ends the calls that wait, those for a dial included. The next one dials anew.
+  // Fails all waiting calls, including those waiting for a dial. The next call redials.
   void abandon(const std::string& why);
-  // For connections from now on, which are made anew.
+  // Later calls reconnect with these credentials.
   void set_credentials(transport::NodeCredentials credentials);
   void stop() { abandon("this manager is stopping"); }
 
  private:
-  // A dial and, once it is over, its connection. Left alone by whoever began it when another one
-  // has taken its place.
+  // A dial attempt and the resulting connection. Its initiator ignores it once it has been
+  // replaced.
   struct Dial;
 
   std::shared_ptr<Dial> dial_to(const std::string& address);
@@ -47,7 +47,7 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
 
   asio::any_io_executor loop_;
   transport::NodeCredentials credentials_;
-  std::shared_ptr<Dial> dial_;  // the last one; null: none stands
+  std::shared_ptr<Dial> dial_;  // the latest, or null if none
 };
 
 }  // namespace skep::manager

@@ -1,5 +1,4 @@
-// What managers ask of each other: the group's messages, writes for the leader, becoming one of
-// them.
+// Handlers for calls between managers: raft messages, forwarded writes and joining the group.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/group_handlers.hpp"
 
@@ -50,8 +49,8 @@ std::string reply_with(std::string result) {
 
 }  // namespace
 
-// RaftRequest and SnapshotRequest are the same on the wire. A message is believed to be of the
-// member it names if the rows don't say that this member is another node.
+// RaftRequest and SnapshotRequest have the same wire format. A message's sender id is trusted
+// unless the rows assign that id to a different node.
 Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller,
                                                  const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto request, parse_request<rpc::RaftRequest>(payload));

@@ -12,10 +12,10 @@ namespace {
 using identity::Method;
 using std::chrono::milliseconds;
 
-// How long a caller waits for a leader who does what he asked, elections included.
+// How long a caller waits for a leader to perform its write, including elections.
 constexpr milliseconds kWriteLimit{20'000};
 constexpr milliseconds kForwardDeadline{10'000};
-// How long anybody waits while nobody is known to lead.
+// How long a caller waits while no leader is known.
 constexpr milliseconds kLeaderLimit{5'000};
 constexpr milliseconds kRetryPause{100};
 
@@ -59,12 +59,13 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     if (outcome) co_return outcome;
     if (alive.expired() && outcome.error().kind == ErrorKind::unknown_outcome) co_return outcome;
     if (alive.expired()) break;
-    // An election takes a second or two; who has seen none for longer is cut off with this manager.
+    // An election takes a second or two. If no leader is seen for longer, this manager is
+    // partitioned.
     if (queue_.leading() || !address.empty()) led = base::mono_now();
     const ErrorKind kind = outcome.error().kind;
-    // These alone may be another leader's to decide; the request id makes repeating safe.
+    // Only these errors are worth retrying with another leader. The request id makes retries safe.
     if (kind != ErrorKind::unavailable && kind != ErrorKind::unknown_outcome) {
-      // A refusal that judged nothing does not take back that it may have been done.
+      // A rejection that didn't evaluate the request doesn't resolve an earlier unknown outcome.
       const bool unjudged = kind == ErrorKind::exhausted || kind == ErrorKind::internal;
       if (unjudged && last.kind == ErrorKind::unknown_outcome) co_return fail(last);
       co_return outcome;
@@ -73,7 +74,8 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     if (base::mono_now() >= end || base::mono_now() - led >= kLeaderLimit) co_return fail(last);
     if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
   }
-  // Whoever was told so by a leader whose disk failed must not hear that nothing happened.
+  // After a leader with a failed disk reported an unknown outcome, we must not claim that nothing
+  // happened.
   if (last.kind == ErrorKind::unknown_outcome) co_return fail(last);
   co_return manager_stopping();
 }
@@ -92,8 +94,8 @@ asio::awaitable<Status> LeaderClient::fresh() {
 }
 
 asio::awaitable<void> LeaderClient::finish_election() {
-  // Elected, but not sure yet of what was committed before: that is a matter of one flush, and
-  // sending the asker away would cost him more.
+  // We are elected but don't yet know what was committed earlier. That takes one flush, so waiting
+  // is cheaper than redirecting the caller.
   const auto end = base::mono_now() + kLeaderLimit;
   const Alive alive = alive_;
   while (queue_.member().raft().is_leader() && !queue_.leading() && base::mono_now() < end) {
@@ -103,9 +105,9 @@ asio::awaitable<void> LeaderClient::finish_election() {
 }
 
 asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id) {
-  // What was done already is told so, however little could be done now.
+  // A completed request gets its recorded outcome, even if writes are impossible now.
   if (const auto before = queue_.store().answered(id)) co_return before->outcome;
-  // What nodes report goes on: a cluster that no longer knows what runs would be worse off.
+  // Node reports are still accepted: losing track of what is running would be worse.
   if (const auto& full = queue_.member().read_only()) co_return fail(*full);
   Queue::Asked request = [this, write = std::move(write)](store::Draft& draft) {
     GroupFacts facts;
@@ -122,7 +124,7 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
                                                                  const Write& write,
                                                                  model::RequestId id) {
   if (!readable_by_all(write, queue_.store())) {
-    // This store may be behind, and the last manager have been upgraded a moment ago.
+    // This store may be stale, and the last manager may have just been upgraded.
     const Alive alive = alive_;
     SKEP_CO_TRY(co_await fresh());
     if (alive.expired()) co_return manager_stopping();
@@ -151,8 +153,8 @@ asio::awaitable<Result<std::string>> LeaderClient::forward(std::string payload,
   co_return co_await forwarder->call(address, Method::forward, std::move(payload), deadline);
 }
 
-// A call that waits for an earlier leader would wait in vain: one that was cut off says nothing.
-// While nobody is known to lead, the one that was known may still answer.
+// Abandons calls to a previous leader, which never responds if it is partitioned. While no leader
+// is known, the last one may still respond.
 void LeaderClient::note_leader() {
   const raft::Raft& raft = queue_.member().raft();
   const std::pair present(raft.term(), raft.leader());

@@ -29,9 +29,9 @@ class LeaderClient {
   // Resolves with the result of perform(). Errors: the write's own; unavailable if there was no
   // leader in time; unknown_outcome if it may have been committed.
   asio::awaitable<Result<std::string>> write(Write write);
-  // The same under an id of the asker's making: asked again, it does nothing twice.
+  // The same with a caller-chosen id, which makes retries idempotent.
   asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);
-  // Resolves when the store is as fresh as the moment of asking. Errors: unavailable.
+  // Waits until the store has everything committed before the call. Errors: unavailable.
   asio::awaitable<Status> fresh();
 
   // If this manager was just elected, waits a bounded time until its queue accepts writes.
@@ -59,7 +59,7 @@ class LeaderClient {
   const Peers& peers_;
   model::IdSource& ids_;
   std::shared_ptr<Forwarder> forwarder_;
-  std::pair<raft::Term, raft::RaftId> forwarding_to_;  // whom forwarded calls are meant for
+  std::pair<raft::Term, raft::RaftId> forwarding_to_;  // the target of forwarded calls
   async::Signal leader_changed_;
   uint64_t leader_changes_ = 0;  // reveals a change that happened during an attempt
   Alive alive_;

@@ -22,7 +22,7 @@
 namespace skep::manager {
 namespace {
 
-// The one voter of a cluster with one manager.
+// The only voter of a single-manager cluster.
 constexpr raft::RaftId kFirstMember{1};
 constexpr std::chrono::seconds kReadyWait{20};
 
@@ -36,7 +36,7 @@ bool concerns_members(const store::Replaced<model::Node>& change) {
   return wanted || seen(change.before) != seen(change.after);
 }
 
-// Names the disk that the log is made on: one that is made anew under an old id is not believed.
+// Identifies this instance of the log, so that a log recreated under an old id isn't trusted.
 raft::Incarnation new_incarnation() {
   return {base::RandomIds().next().low | 1};
 }
@@ -134,7 +134,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
     : options_(std::move(options)), events_(std::move(events)), readiness_(loop.get_executor()) {
   transport::ServerOptions server;
   server.credentials = options_.credentials;
-  // Asked at each request: the list is sorted once for each row of the cluster.
+  // Called for every request, so the set is rebuilt only when the cluster row changes.
   server.removed = [this, row = store::Row<model::Cluster>(),
                     blocked = std::set<model::NodeId>()](model::NodeId node) mutable {
     if (store::Row<model::Cluster> present = queue_->store().cluster(); present != row) {
@@ -245,20 +245,20 @@ Status Manager::set_credentials(transport::NodeCredentials credentials) {
 asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey> key) {
   const Alive alive = alive_;
   SKEP_CO_TRY_ASSIGN(const bool old_keys, co_await queue_->member().set_unlock_key(std::move(key)));
-  // Whoever saw the old data keys could read what they seal, lock or no lock.
+  // Anyone who saw the old data keys could still read data encrypted with them, despite the lock.
   if (old_keys && !alive.expired()) queue_->snapshot_soon();
   co_return Status{};
 }
 
-// Who is behind each raft id, from the rows.
+// Maps each raft id to its node, using the rows.
 void Manager::note_members() {
   roster_->refresh();
   peers_->set_places(roster_->peers());
   if (members_) members_->look();
 }
 
-// A majority of those who were left out may be back and take itself for the group: it must not go
-// on deciding beside the one that was begun anew.
+// A majority of the excluded managers may return and act as the group. They must not keep making
+// decisions alongside the recreated group.
 void Manager::note_generation(raft::Generation seen) {
   if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.outlived) return;
   base::log_warning("manager", "the managers are of generation " + raft::text(seen) +
@@ -275,7 +275,7 @@ void Manager::on_leading() {
   leader_->note_leader();
 }
 
-// Sessions are the leader's: a node is told to look for it.
+// Only the leader holds sessions, so tell the nodes to find it.
 void Manager::on_following() {
   dispatcher_->stop("this manager does not lead any more");
   members_->look();

@@ -1,8 +1,8 @@
-// One manager: the queue behind it, the port in front of it.
+// A manager: the RPC server and the write queue behind it.
 //
-// Every manager applies what the group commits, answers reads from it once they are fresh, signs
-// certificates, and passes writes on to the leader. The leader alone holds the nodes' sessions and
-// leases and decides who is of the group (Members); any other manager sends a node there.
+// Every manager applies committed entries, serves reads once its store is up to date, signs
+// certificates and forwards writes to the leader. Only the leader holds node sessions and leases
+// and manages group membership (Members). Other managers redirect nodes to it.
 //
 // This class owns and connects the components that do the work; none of them refers back to it:
 //   Queue, Peers, Members  the replicated store, and the raft group under it
@@ -49,27 +49,29 @@ struct ManagerOptions {
   std::string listen_address;     // host:port
   std::string advertise_address;  // host:port, as other nodes reach it
   std::string own_address;        // host:port, as this node's own agent reaches it
-  // Whichever fits opens a locked log; the last one seals a new one. None there: it is not sealed.
+  // Any matching key opens a locked log. The last one encrypts a new log, which stays unlocked if
+  // it is nullopt.
   std::vector<std::optional<storage::UnlockKey>> unlock_keys = {std::nullopt};
-  // Called on the loop when the cluster's unlock key may be another one; must not end the Manager.
+  // Called on the loop when the cluster's unlock key may have changed. Must not destroy the
+  // Manager.
   std::function<void()> lock_changed;
-  // The log can't be written any more: this manager has stepped down and acknowledges nothing. Is
-  // to be closed, and its log to be read again, unless it is `unimplemented`: then a newer program
-  // wrote it. Told once, in a turn of the loop of its own.
+  // Called once, in its own loop iteration, when the log becomes unwritable. The manager has
+  // stepped down and acknowledges nothing. The owner must close it and reload the log, unless the
+  // error is `unimplemented`, which means that a newer version wrote it.
   std::function<void(const Error&)> log_failed;
-  // The group was begun anew without this manager: it is of no use any more. At most once; called
-  // from the loop, and may destroy the manager.
+  // Called when the group was recreated without this manager, which is now obsolete. Runs on the
+  // loop at most once, and may destroy the manager.
   std::function<void(raft::Generation)> outlived;
 };
 
-// A log that was read from the disk and found whole.
+// A log that was read from disk and verified.
 struct OpenLog {
   std::unique_ptr<storage::LogStore> store;
   storage::Loaded loaded;
 };
 
-// Tries each key on a log that is locked; one that is not is left as it is. Errors: denied, if
-// there were keys and none of them fits. Without a key a locked log stays locked.
+// Tries each key on a locked log; does nothing to an unlocked one. Errors: denied if keys were
+// given and none matches. Without keys the log stays locked.
 Status open_lock(storage::LogStore& log,
                  const std::vector<std::optional<storage::UnlockKey>>& keys);
 
@@ -77,18 +79,17 @@ class Manager {
  public:
   using EventSink = std::function<void(const Control::ClusterEvent&)>;
 
-  // Makes the log of a new cluster. Nothing may be there yet.
+  // Creates a new cluster's log, which must not exist yet.
   static Status found(const ManagerOptions& options);
-  // Makes the empty log of a node that is taken into the group under this raft id.
+  // Creates an empty log for a node that joins the group with this raft id.
   static Status prepare(const ManagerOptions& options, raft::RaftId member,
                         raft::Generation generation);
 
-  // Reads the log and checks all of it. Errors: internal (damaged, or none there: no second try
-  // mends it), unimplemented (of another format), unavailable or exhausted (the disk), conflict (it
-  // is in use).
+  // Reads and verifies the whole log. Errors: internal (corrupt or missing; retrying won't help),
+  // unimplemented (different format), unavailable or exhausted (the disk), conflict (in use).
   static Result<OpenLog> open_log(const ManagerOptions& options);
-  // Takes the log up, listens. `founding` is the first transaction of a new cluster, proposed as
-  // soon as this manager leads and the log is empty. Errors: internal or unimplemented (the log: as
+  // Starts from the log and listens. `founding` is a new cluster's first transaction, proposed as
+  // soon as this manager leads with an empty log. Errors: internal or unimplemented (the log, as
   // above), precondition or invalid (the port).
   static Result<std::unique_ptr<Manager>> start(asio::io_context& loop, ManagerOptions options,
                                                 OpenLog log, Queue::Request founding,
@@ -98,40 +99,41 @@ class Manager {
   Manager& operator=(const Manager&) = delete;
 
   Queue& queue() { return *queue_; }
-  // Resolves when this manager leads and the cluster object exists, or with why not.
+  // Waits until this manager leads and the cluster object exists, or fails with the reason.
   asio::awaitable<Status> ready();
 
-  // Does it here or has it done by the leader, and keeps at it through elections. The text is what
-  // perform() says. Errors: the write's own; unavailable: there was no leader in time;
-  // unknown_outcome: it may have been done.
+  // Performs the write or forwards it to the leader, retrying across elections. Returns perform()'s
+  // result. Errors: the write's own; unavailable if there was no leader in time; unknown_outcome if
+  // it may have been applied.
   asio::awaitable<Result<std::string>> write(Write write);
-  // Resolves when the store is as fresh as the moment of asking. Errors: unavailable.
+  // Waits until the store has everything committed before the call. Errors: unavailable.
   asio::awaitable<Status> fresh();
-  // A report for each of these nodes, also for those that don't answer, within 15 s. Errors:
-  // unavailable when the leader can't be asked.
+  // Returns a report for each of these nodes, including unresponsive ones, within 15 s. Errors:
+  // unavailable if the leader is unreachable.
   asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes);
-  // The leader's node; none: nobody is known.
+  // The leader's node id, or none if unknown.
   model::NodeId leader() const;
   // This manager's raft id, and whether its vote counts.
   raft::RaftId member() const { return queue_->member().raft().self(); }
   bool votes() const;
-  // True while the group has this manager in it, as a learner if need be.
+  // Whether this manager is in the group, as a voter or a learner.
   bool in_group() const { return queue_->member().raft().configuration().contains(member()); }
-  // True while this is the group's only voter: nobody else need be asked for anything.
+  // Whether this is the group's only voter, so that it needs no other manager.
   bool alone() const;
-  // What is the matter with the disk of the log while it does not fail: it is nearly full, or has
-  // not answered for some time. Empty: nothing.
+  // A warning that the log's disk, though not failed, is nearly full or unresponsive. Empty if it
+  // is healthy.
   std::string disk_complaint() const { return queue_->member().disk_complaint(); }
   raft::Generation generation() const { return queue_->member().identity().generation; }
-  // Asks whoever is best fit to lead; nothing if this manager does not.
+  // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
-  // For connections from now on, at the port and in the answers; those that stand go on.
+  // Applies to new connections, both at the listener and in responses. Existing connections stay
+  // open.
   Status set_credentials(transport::NodeCredentials credentials);
-  // What the next start needs, durable when it resolves. Nothing happens if that is so already.
+  // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
-  // True when the node's session stands.
+  // Whether the node has an established session.
   bool has_session(model::NodeId node) const;
-  // Stops listening, ends all sessions, answers all waiting.
+  // Stops listening, ends all sessions and answers all waiting callers.
   void stop();
 
  private:
@@ -148,7 +150,7 @@ class Manager {
   EventSink events_;
   base::RandomIds ids_;
   NodeLimits limits_;
-  // In this order: each needs the ones before it.
+  // Order matters: each depends on the ones before it.
   std::unique_ptr<Peers> peers_;
   std::unique_ptr<Queue> queue_;
   std::unique_ptr<Roster> roster_;
@@ -162,8 +164,8 @@ class Manager {
   std::unique_ptr<transport::RpcServer> server_;
   async::Signal readiness_;  // wakes ready()
   std::optional<Error> trouble_;
-  // Calls outlive the server that took them by a turn of the loop: they look at this after each
-  // wait, and before they begin.
+  // Calls outlive their server by one loop iteration, so they check this on entry and after each
+  // wait.
   std::shared_ptr<int> alive_ = std::make_shared<int>();
 };
 

@@ -1,4 +1,4 @@
-// One look, one step.
+// Each pass checks the state and takes at most one step.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/members.hpp"
 
@@ -21,10 +21,10 @@ using model::Reachability;
 using raft::RaftId;
 
 constexpr std::chrono::milliseconds kLookPeriod{500};
-// From the moment a leader first sees that a node is to be of the group until it is a voter.
+// Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
 constexpr std::chrono::milliseconds kAfterFailure{200};
-// If all disks are full, the lead must not go round and round.
+// Keeps leadership from cycling endlessly when all disks are full.
 constexpr std::chrono::seconds kHandOverPause{60};
 
 void drop(std::vector<RaftId>& from, RaftId id) {
@@ -77,8 +77,8 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
   std::chrono::milliseconds joiner_wait_;
   std::optional<std::chrono::nanoseconds> ready_since_;  // of learners that wait for others
   async::Signal wake_;
-  std::map<RaftId, std::chrono::nanoseconds> since_;  // those that are being taken in
-  std::chrono::nanoseconds handed_over_{};            // for want of room on the disk
+  std::map<RaftId, std::chrono::nanoseconds> since_;  // members that are joining
+  std::chrono::nanoseconds handed_over_{};            // because of low disk space
   bool stopped_ = false;
 };
 
@@ -98,7 +98,7 @@ asio::awaitable<void> Members::Loop::run() {
   }
 }
 
-// True: look again at once.
+// Returns true if it should run again immediately.
 asio::awaitable<bool> Members::Loop::step() {
   const raft::Configuration configuration = queue_.member().raft().configuration();
   std::set<RaftId> known;
@@ -111,7 +111,7 @@ asio::awaitable<bool> Members::Loop::step() {
   if (!queue_.store().cluster()) co_return false;
   if (queue_.member().read_only() && configuration.voters.size() > 1 &&
       base::mono_now() - handed_over_ > kHandOverPause) {
-    // Another one may have a disk with room.
+    // Another manager may have more disk space.
     handed_over_ = base::mono_now();
     queue_.member().transfer(RaftId{});
     co_return false;
@@ -153,7 +153,7 @@ asio::awaitable<bool> Members::Loop::take_out(const model::Node& node, RaftId me
   }
   if (wanted.is_joint()) co_return false;
   if (member == queue_.member().raft().self()) {
-    if (wanted.voters.size() < 2) co_return false;  // nobody else could decide anything
+    if (wanted.voters.size() < 2) co_return false;  // no other voter could take over
     base::log_info("manager", "handing over: this node is to be a worker");
     queue_.member().transfer(RaftId{});
     co_await wake_.changed_within(kLookPeriod);
@@ -259,8 +259,8 @@ asio::awaitable<bool> Members::Loop::submit(Queue::Request request, std::string 
   co_return done.has_value();
 }
 
-// A learner is not said to be reachable yet: whoever counts the reachable managers wants to know
-// how many of them may be lost.
+// A learner isn't reported as reachable, because users count reachable managers to see how many
+// failures are tolerable.
 asio::awaitable<bool> Members::Loop::note_reachability() {
   const raft::Configuration group = queue_.member().raft().configuration();
   std::map<model::NodeId, Reachability> news;

@@ -1,12 +1,11 @@
-// Who is of the group of managers, brought in line with who is wanted: the leader's own errand.
+// Reconciles the manager group's membership with the desired one. Only the leader does this.
 //
-// Raft's configuration is the truth, the node rows say what is wanted, and this loop takes one step
-// at a time from the first to the second, looking anew after each: a step that failed, was done
-// twice, or was begun by an earlier leader heals itself. A member comes in as a learner, once its
-// address has answered, and becomes a voter once it has caught up; one that takes too long is put
-// out again, so that no half-made member stays. A leader that is to go hands over first, and the
-// next one takes it out. Rows follow: who is of the group no more is a worker, and who answers is
-// noted.
+// Raft's configuration is the actual state, and the node rows are the desired state. The loop takes
+// one step at a time and rechecks after each, so it recovers from steps that failed, ran twice or
+// were started by an earlier leader. A member joins as a learner once its address responds, and
+// becomes a voter once it has caught up. If that takes too long it is removed, so no half-joined
+// member remains. A departing leader first transfers leadership, and its successor removes it. The
+// rows are updated to match: removed members become workers, and reachability is recorded.
 //
 // Learners that have caught up become voters in one change. If that would make the number of voters
 // even while another node is still joining, they wait for it for a limited time: an even number
@@ -24,8 +23,7 @@
 
 namespace skep::manager {
 
-// What there is to be known of the way to another manager (Peers): whether it answers, and an
-// attempt to find out.
+// Queries and probes another manager's reachability (see Peers).
 struct Reach {
   std::function<bool(raft::RaftId)> answers;
   std::function<void(raft::RaftId)> probe;
@@ -37,14 +35,14 @@ inline constexpr std::chrono::seconds kJoinerWait{12};
 
 class Members {
  public:
-  // What `reach` captures is valid until stop().
+  // Anything that `reach` captures must stay valid until stop().
   Members(asio::io_context& loop, Queue& queue, Reach reach,
           std::chrono::milliseconds joiner_wait = kJoinerWait);
   ~Members();
   Members(const Members&) = delete;
   Members& operator=(const Members&) = delete;
 
-  // Something that matters may have changed. Cheap; call it often.
+  // Signals that relevant state may have changed. Cheap; call it often.
   void look();
   void stop();
 

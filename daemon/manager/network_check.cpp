@@ -16,10 +16,10 @@ namespace {
 // A node gives up on its drivers after 10 s.
 constexpr std::chrono::seconds kNodesAnswerLimit{12};
 constexpr std::chrono::seconds kLeaderAnswerLimit{15};
-// Of all nodes' findings together; the reply to another manager may have 4 MiB.
+// Limit for all nodes' findings combined. A reply to another manager is limited to 4 MiB.
 constexpr size_t kFindingsBytesMax = 2 << 20;
 
-// Beyond the limit a node keeps the gravest state of its findings, without their texts.
+// Past the limit, a node keeps only the most severe state of its findings, without their text.
 void limit_findings(netcheck::Reports& reports) {
   using State = netcheck::Finding::State;
   size_t bytes = 0;
@@ -90,7 +90,7 @@ asio::awaitable<Result<netcheck::Reports>> NetworkChecker::check_networks(
   const Result<std::string> answer =
       co_await leader_.forward(request.SerializeAsString(), kLeaderAnswerLimit);
   if (!answer) {
-    // An older leader takes the request for a malformed write.
+    // An older leader mistakes the request for a malformed write.
     const bool old = answer.error().kind == ErrorKind::invalid;
     co_return fail(ErrorKind::unavailable,
                    old ? "the leader's skepd is too old for this check" : answer.error().message);

@@ -1,8 +1,8 @@
 // `skep net check` at the managers: the leader asks the nodes, any other manager asks the leader.
 //
-// Nobody dials a worker, so the question goes out on a node's session stream and the answer comes
-// back as a status call. Questions are numbered within a session, and an answer serves all up to
-// its number. Nothing is written to the log.
+// Managers never dial a worker, so the request goes out on the node's session stream and the answer
+// comes back as a status call. Requests are numbered within a session, and an answer satisfies all
+// requests up to its number. Nothing is written to the log.
 //
 // A node whose view contradicts the store loses its session: the next one begins with full states.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,8 +27,8 @@ class NetworkChecker {
                  Alive alive)
       : queue_(queue), dispatcher_(dispatcher), leader_(leader), alive_(std::move(alive)) {}
 
-  // A report for each of these nodes, also for those that don't answer, within 15 s. Errors:
-  // unavailable when the leader can't be asked.
+  // Returns a report for each of these nodes, including unresponsive ones, within 15 s. Errors:
+  // unavailable if the leader is unreachable.
   asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes);
   // Runs a check for another manager; gives a ForwardReply. Errors: unavailable on a follower.
   asio::awaitable<Result<std::string>> forwarded_check(const rpc::NetworkCheck& check);

@@ -1,8 +1,8 @@
-// Lanes: a queue, a connection, and a coroutine that brings one to the other.
+// A lane is a queue, a connection, and a coroutine that sends from one to the other.
 //
-// The group's messages are told, not asked: an answer to each would be as many frames again, and
-// raft has its own. One batch in a while is asked all the same, and shows that the peer still takes
-// in what it is sent; how much may be told meanwhile is bounded.
+// Raft messages are sent one-way, since acknowledgements would double the frames and raft has its
+// own. An occasional batch does request one, to confirm that the peer is still reading. The amount
+// of unacknowledged data is bounded.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/peers.hpp"
 
@@ -28,19 +28,20 @@ using transport::Method;
 
 constexpr size_t kQueueMessagesMax = 1024;
 constexpr size_t kQueueBytesMax = 16 << 20;
-// Below the frame's limit of 4 MiB, the largest single message included.
+// Stays below the 4 MiB frame limit, even with the largest single message.
 constexpr size_t kBatchBytesMax = 2 << 20;
 constexpr milliseconds kConnectTimeout{1'000};
-// A peer that takes nothing in for this long is dialled anew.
+// Redial a peer that accepts nothing for this long.
 constexpr milliseconds kCallDeadline{2'000};
-// An answer is asked for this often, if there is anything to say, or when so much was told.
+// While there is traffic, request an acknowledgement at this interval or after this many bytes.
 constexpr milliseconds kAskPeriod{100};
 constexpr size_t kAskBytes = 256 << 10;
-// Not answered for: below what a connection takes before it is closed (Connection::kQueueBytesMax).
+// Limit on unacknowledged bytes. It is below the point where a connection closes
+// (Connection::kQueueBytesMax).
 constexpr size_t kUnansweredBytesMax = 4 << 20;
 constexpr milliseconds kPauseMin{50};
 constexpr milliseconds kPauseMax{500};
-// The leader sends a heartbeat each 100 ms; an answer this old is none.
+// The leader sends a heartbeat every 100 ms, so a response this old is stale.
 constexpr milliseconds kReachableFor{2'000};
 // Limits on addresses learnt from messages, whose senders choose both the id and the address.
 constexpr size_t kLearntMax = 64;
@@ -48,7 +49,7 @@ constexpr size_t kLearntAddressBytesMax = 512;
 
 }  // namespace
 
-// What lanes need of their owner, and outlive it with.
+// State shared with the lanes, which may outlive their owner.
 struct Peers::Shared {
   Shared(asio::any_io_executor on, PeersOptions with, std::function<void()> to)
       : loop(std::move(on)),
@@ -125,11 +126,11 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   std::deque<std::string> queue_;
   size_t queued_ = 0;
   std::shared_ptr<transport::RpcClient> client_;
-  std::chrono::nanoseconds asked_at_{};               // of the last batch that was asked
+  std::chrono::nanoseconds asked_at_{};               // time of the last ack request
   size_t told_bytes_ = 0;                             // since then
-  bool asking_ = false;                               // it is not answered yet
-  std::optional<Error> lost_;                         // why the connection is of no use any more
-  std::optional<std::chrono::nanoseconds> answered_;  // when the last batch was; empty: it was not
+  bool asking_ = false;                               // an ack is outstanding
+  std::optional<Error> lost_;                         // why the connection is unusable
+  std::optional<std::chrono::nanoseconds> answered_;  // last batch's ack time; empty if none
   milliseconds pause_ = kPauseMin;
   bool probing_ = false;
   bool pausing_ = false;
@@ -159,7 +160,7 @@ asio::awaitable<void> Peers::Lane::run() {
     const milliseconds time(draw(shared_->random));
     pause_ = std::min(pause_ * 2, kPauseMax);
     const auto until = base::mono_now() + time;
-    // Messages that come meanwhile ring the bell and find that it is not the time yet.
+    // New messages wake this loop but don't shorten the pause.
     pausing_ = true;
     while (!over() && pausing_ && base::mono_now() < until) {
       co_await wake_.changed_within(std::chrono::ceil<milliseconds>(until - base::mono_now()));
@@ -176,7 +177,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
   options.cluster = shared_->options.credentials.identity.cluster;
   options.connect_timeout = kConnectTimeout;
   std::string address = place_.address;
-  client_.reset();  // an answer that comes to it now is nobody's
+  client_.reset();  // late responses on it are ignored
   asking_ = false;
   SKEP_CO_TRY_ASSIGN(client_, co_await transport::RpcClient::connect(
                                   shared_->loop, std::move(address), std::move(options)));
@@ -188,7 +189,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
   co_return Status{};
 }
 
-// Pieces of a snapshot go one at a time: each is as large as a batch may be, and none is urgent.
+// Snapshot chunks are sent one at a time: each fills a batch, and none is urgent.
 asio::awaitable<Status> Peers::Lane::deliver() {
   std::string batch = take_batch();
   const auto client = client_;
@@ -220,7 +221,7 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
                                        std::string batch) {
   const Result<std::string> answer =
       co_await client->call(method_, std::move(batch), kCallDeadline);
-  if (client != client_) co_return;  // of a connection that was given up
+  if (client != client_) co_return;  // from an abandoned connection
   asking_ = false;
   if (answer) {
     note({});
@@ -231,7 +232,7 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
   wake_.notify();
 }
 
-// Later: whoever hears of it may destroy this lane.
+// The callback is posted, because it may destroy this lane.
 void Peers::Lane::note_generation(const std::string& answer) {
   rpc::RaftReply reply;
   if (!reply.ParseFromString(answer) || reply.generation() == 0) return;

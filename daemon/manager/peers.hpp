@@ -1,11 +1,11 @@
-// The way to the other managers: for each a link, dialled when there is something to say.
+// Links to the other managers, one per peer, dialled on demand.
 //
-// A link has two lanes, a connection each: the group's messages, and pieces of snapshots, so that a
-// snapshot never delays a heartbeat. On a lane one batch is on its way; what gathers meanwhile is
-// the next one. A lane that is full or broken loses what it was given: raft sends again what
-// matters, and nothing else may be kept for a peer that does not answer.
+// A link has two lanes with separate connections, for raft messages and for snapshot chunks, so a
+// snapshot never delays a heartbeat. A lane sends one batch at a time, and messages that arrive
+// meanwhile form the next. A full or broken lane drops messages: raft resends what matters, and
+// nothing else may pile up for an unresponsive peer.
 //
-// Whether a member answers is seen here and nowhere else. All on the daemon's loop.
+// This is the only place that tracks members' reachability. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,42 +24,41 @@ namespace asio = boost::asio;
 
 struct PeersOptions {
   transport::NodeCredentials credentials;
-  std::string own_address;  // host:port, told with every batch
-  uint64_t seed = 0;        // of the pauses' randomness
-  // A peer's answer is of this generation, each time; called later.
+  std::string own_address;  // host:port, sent with every batch
+  uint64_t seed = 0;        // for the backoff jitter
+  // Called asynchronously with the generation in each peer response.
   std::function<void(raft::Generation)> generation_seen;
 };
 
-// Who is behind a raft id, as far as it is known.
+// The node and address behind a raft id, as far as known.
 struct PeerPlace {
-  model::NodeId node;   // none: whoever proves to be a manager of the cluster
+  model::NodeId node;   // none: any authenticated manager of the cluster
   std::string address;  // host:port
   bool operator==(const PeerPlace&) const = default;
 };
 
 class Peers {
  public:
-  // `changed` is called, later, when a member began or ceased to answer.
+  // `changed` is called asynchronously when a member becomes reachable or unreachable.
   Peers(asio::any_io_executor loop, PeersOptions options, std::function<void()> changed);
   ~Peers();
   Peers(const Peers&) = delete;
   Peers& operator=(const Peers&) = delete;
 
-  // What the rows say: these members are there and no others. An address they know is better than
-  // one that was learnt.
+  // Sets the complete member list from the rows. These addresses take precedence over learnt ones.
   void set_places(std::map<raft::RaftId, PeerPlace> places);
-  // A message came from this member, and this is where it wants its answers: for one that the rows
-  // don't know yet. It lives: if it did not answer, it is dialled without further pause.
+  // Records the reply address from a member's message, in case the rows don't have it yet. The
+  // member is evidently alive, so if it was unreachable it is redialled immediately.
   void learn(raft::RaftId member, const std::string& address);
 
-  // On its way, or lost. A member without an address loses it.
+  // Sends on a best-effort basis. Drops the message if the member has no address.
   void send(const raft::Message& message);
-  // Finds out whether the member answers, though there is nothing to say.
+  // Checks whether the member responds, even with no messages to send.
   void probe(raft::RaftId member);
-  // True when its last batch was answered and no more than a few seconds have passed.
+  // Whether the member acknowledged its last batch, at most a few seconds ago.
   bool reachable(raft::RaftId member) const;
 
-  // For connections from now on, which are made anew.
+  // Later calls reconnect with these credentials.
   void set_credentials(transport::NodeCredentials credentials);
   void stop();
 

@@ -1,4 +1,4 @@
-// Requests gather, a draft is planned and proposed, the log answers, the store follows.
+// Batches requests, plans and proposes a draft, and applies committed entries to the store.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/queue.hpp"
 
@@ -18,12 +18,12 @@
 namespace skep::manager {
 namespace {
 
-// A snapshot is held back for a follower that is being sent the last one until the log is so many
-// times as long as it usually gets.
+// While a follower is receiving the last snapshot, the next one is deferred until the log reaches
+// this multiple of its usual length.
 constexpr uint64_t kHeldBackIntervals = 4;
 
-// What raft would refuse of a decision in parts. Asked before the first part is proposed: tasks
-// that committed while their spec did not would be a state nobody can carry on from.
+// Checks that raft would accept every part of a multi-part decision. Runs before the first part is
+// proposed, because tasks committed without their spec would be unrecoverable.
 Status acceptable(const std::vector<store::Part>& parts) {
   size_t total = 0;
   for (const auto& [transaction, bytes] : parts) {
@@ -138,7 +138,7 @@ asio::awaitable<Result<std::string>> Queue::submit_once(model::RequestId id, Ask
 
 asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id) {
   const auto start = [this](auto handler, Asked asked, model::RequestId request_id) {
-    // Answers are kept in copyable functions; a coroutine's handler is not copyable.
+    // Answer must be copyable, but a coroutine's handler isn't.
     auto shared = std::make_shared<decltype(handler)>(std::move(handler));
     Answer answer = [this, shared](Result<std::string> result) {
       asio::post(loop_, [shared, result = std::move(result)]() mutable {
@@ -201,7 +201,7 @@ void Queue::enqueue(Waiting waiting) {
   schedule_pump();
 }
 
-// Posted, so that everything that arrives in one turn of the loop shares a draft.
+// Posted, so that all requests from one loop iteration share a draft.
 void Queue::schedule_pump() {
   if (pump_scheduled_ || in_flight_ || stopped_) return;
   pump_scheduled_ = true;
@@ -214,7 +214,7 @@ void Queue::schedule_pump() {
 
 void Queue::pump() {
   if (!leading_ || in_flight_ || (waiting_.empty() && !planner_due_)) return;
-  // Nothing is taken while the lead is handed over: asking again and again would change nothing.
+  // Raft accepts no proposals during a leadership transfer, so retrying is pointless.
   held_back_ = raft().transferring();
   if (held_back_) return;
   planner_due_ = false;
@@ -247,7 +247,7 @@ void Queue::pump() {
   if (!parts.empty()) propose(std::move(parts), std::move(settled));
 }
 
-// Everything that waits; after a batch that could not be planned, one request at a time.
+// Takes all waiting requests, or one at a time after a batch failed planning.
 std::vector<Queue::Waiting> Queue::take_batch() {
   std::erase_if(waiting_, [&](const Waiting& waiting) {
     const auto before = waiting.id ? store_.answered(waiting.id) : nullptr;
@@ -264,18 +264,18 @@ std::vector<Queue::Waiting> Queue::take_batch() {
   return batch;
 }
 
-// The consequences of a batch have no end, or are too large to be stored. The one request that is to
-// blame is refused; to find it, each is tried by itself.
+// Handles a batch whose planning doesn't converge or whose result is too large to store. Each
+// request is retried alone to find and reject the one responsible.
 void Queue::drop(std::vector<Waiting> batch, const Error& why) {
   planner_.reset(store_);
   if (batch.size() == 1) {
     base::log_error("manager", "a request is refused: " + why.message);
     if (batch.front().answer) batch.front().answer(fail(why));
-    planner_due_ = true;  // what was due by itself is not the request's fault
+    planner_due_ = true;  // independently due work must still be planned
     schedule_pump();
   } else if (batch.empty()) {
-    // Not the fault of a request. It is tried again with the next one, which costs that one its
-    // answer, but neither the lead nor what runs.
+    // No request is at fault. Planning is retried with the next request, which then fails, but
+    // leadership and running tasks are unaffected.
     base::log_error("manager", why.message);
   } else {
     alone_ = batch.size();
@@ -311,7 +311,7 @@ Status Queue::apply(const raft::Committed& committed) {
   if (!own) {
     auto decoded = store::decode_transaction(*committed.entry.bytes);
     if (!decoded) {
-      // Its checksum was right and a leader made it, so it is of a newer program.
+      // The checksum is valid and a leader wrote the entry, so it must come from a newer version.
       unreadable_ = Error{ErrorKind::unimplemented, decoded.error().message}.within(
           "entry " + std::to_string(committed.entry.index.value));
       return fail(*unreadable_);
@@ -333,7 +333,7 @@ Status Queue::apply(const raft::Committed& committed) {
   return {};
 }
 
-// On another thread; `this` is for what is called on the loop.
+// Runs on another thread. `this` is used only by the returned function, on the loop.
 Result<std::function<void()>> Queue::load(raft::Index at, const std::string& state) {
   SKEP_TRY_ASSIGN(store::State rows, store::decode_state(state));
   const auto fresh = std::make_shared<store::Store>();
@@ -350,7 +350,7 @@ void Queue::note_role(const raft::RoleChange& change) {
   if (std::exchange(leading_, false)) {
     base::log_warning("manager", "no longer the leader: " + change.reason);
     deadline_timer_.cancel();
-    // Nothing of what waits was proposed, and nobody here would take it up.
+    // None of the waiting requests was proposed, and this manager won't process them now.
     const auto& broken = raft().broken();
     refuse_waiting({ErrorKind::unavailable, broken ? broken->message : "no longer the leader"});
   }
@@ -364,7 +364,7 @@ void Queue::note_broken() {
   });
 }
 
-// Who is elected while it reads a snapshot has everything in its log and too little in its store.
+// A manager elected while loading a snapshot has a complete log but an incomplete store.
 void Queue::maybe_lead() {
   if (leading_ || member_->loading_snapshot() || !raft().leader_is_ready()) return;
   leading_ = true;
@@ -384,10 +384,10 @@ void Queue::maybe_snapshot() {
                bytes_since_snapshot_ / kSnapshotIntervalBytes);
   const bool due = snapshot_due_ && applied >= snapshot_due_->value && since_last > 0;
   if (!due && intervals == 0) return;
-  // A slow follower would be sent one snapshot after the other and never have a whole one; a log
-  // that grows without end is worse.
+  // Otherwise a slow follower would keep getting new snapshots and never finish one. The delay is
+  // capped because an unbounded log is worse.
   if (intervals < kHeldBackIntervals && member_->sending_snapshot()) return;
-  // A copy of the state costs a moment; the encoding is the disk thread's.
+  // Copying the state is quick. The disk thread does the encoding.
   const auto state = std::make_shared<const store::State>(store_.dump());
   member_->take_snapshot({applied}, due ? 0 : cluster->spec.log_entries_for_slow_followers,
                          [state](const auto& sink) { return store::encode(*state, sink); });
@@ -405,7 +405,7 @@ void Queue::abandon_in_flight(const Error& why) {
   const InFlight lost = std::move(*in_flight_);
   in_flight_.reset();
   for (const Settled& one : lost.settled) one.answer(fail(why));
-  // What the planner believes rests on the draft that is gone.
+  // The planner's state was based on the dropped draft.
   planner_.reset(store_);
   planner_due_ = true;
   schedule_pump();
@@ -418,7 +418,7 @@ void Queue::arm_deadline() {
     return;
   }
   deadline_timer_.expires_after(std::max(*next - now(), model::Nanoseconds(0)));
-  // Cancelling doesn't reach a wait that is over already and only waits for its turn.
+  // Cancelling doesn't affect a handler that is already queued.
   deadline_timer_.async_wait(
       [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
         if (error || alive.expired()) return;

@@ -1,26 +1,26 @@
-// The one queue: every write to the cluster's state passes here, in one order.
+// The single queue that orders all writes to the cluster state.
 //
-// A request is a function that changes a Draft. Requests that arrive while a transaction is on its
-// way to the disk gather; when it has been applied they are laid on one new Draft, the planner
-// works out what follows from all of them, and the whole difference is proposed at once. Batches so
-// grow with load, and a caller is answered when his change and its consequences are durable.
+// A request is a function that modifies a Draft. Requests accumulate while a transaction is being
+// persisted. Once it is applied, they all run on one new Draft, the planner adds their
+// consequences, and the combined change is proposed. Batches thus grow with load. A caller gets its
+// response when its change and the consequences are durable.
 //
-// Consensus is a RaftMember's, which the queue stands on: the queue proposes, and applies what was
-// committed, on followers as on the leader. On a follower every request is refused: whoever wants
-// a write takes it to the leader.
+// A RaftMember provides consensus. The queue proposes entries, and applies committed ones on both
+// leader and followers. A follower rejects every request; the caller must send writes to the
+// leader.
 //
-// A request may carry an id of the client's making. Its outcome is then committed together with
-// what it did, and every manager remembers it for a while (core/store/state.hpp): asked again, it
-// is answered the same and does nothing. That is what makes "outcome unknown" bearable: repeating
-// is safe. A request that is refused is not remembered, since it did nothing.
+// A request may carry a client-chosen id. Its outcome is then committed with its changes, and every
+// manager remembers it for a while (core/store/state.hpp). A retry gets the same response and has
+// no effect, so it is safe to retry after "outcome unknown". Rejected requests aren't remembered,
+// since they changed nothing.
 //
-// One transaction is in flight at a time, so a Draft always lies on the committed state: with one
-// voter and group commit a stack of drafts would add nothing (docs/decisions/0002). When the
-// outcome of a proposal can't be known, every waiting caller is told so at once, and the planner
-// starts anew from the committed state.
+// Only one transaction is in flight at a time, so a Draft is always based on the committed state.
+// With one voter and group commit, stacking drafts would gain nothing (docs/decisions/0002). If a
+// proposal's outcome can't be known, all waiting callers are notified immediately and the planner
+// restarts from the committed state.
 //
-// All on the daemon's loop. The store's rows may be kept; the store itself is valid while the queue
-// is.
+// Runs on the daemon's loop. Callers may keep the store's rows; the store itself lives as long as
+// the queue.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -43,7 +43,7 @@ namespace skep::manager {
 
 namespace asio = boost::asio;
 
-// Waiting callers beyond this are refused: something downstream does not move.
+// Callers beyond this limit are rejected, since something downstream is stuck.
 inline constexpr size_t kWaitingMax = 10'000;
 
 // The log is held in memory, so a snapshot is taken after this many bytes of entries, even if the
@@ -52,34 +52,34 @@ inline constexpr uint64_t kSnapshotIntervalBytes = 64 << 20;
 
 class Queue {
  public:
-  // Checks and changes the draft, or returns an error and leaves it as it was. May be called again
-  // with another draft when the first one was dropped.
+  // Validates and modifies the draft, or returns an error and leaves it unchanged. May be called
+  // again with a new draft if the first is dropped.
   using Request = std::function<Status(store::Draft&)>;
 
   struct Events {
-    // After each applied entry, before the callers it answers.
+    // Called after each entry is applied, before its callers get their responses.
     std::function<void(const store::Applied&)> applied;
-    // This manager leads, and its state is the whole truth.
+    // This manager is now the leader and its state is up to date.
     std::function<void()> leading;
-    // It leads no more, or another leader is known.
+    // This manager lost leadership or learned of a new leader.
     std::function<void()> following;
-    // The store was replaced by a snapshot of the leader's: what was known of rows may be wrong.
+    // A snapshot from the leader replaced the store, so state derived from rows may be stale.
     std::function<void()> reloaded;
     // A message for another manager.
     std::function<void(const raft::Message&)> send;
-    // The disk failed: nothing is acknowledged any more until the log was read again. Or, with
-    // `unimplemented`, an entry needs a newer program. Once, in a turn of the loop of its own.
+    // The disk failed, and nothing is acknowledged until the log is reloaded. With `unimplemented`,
+    // an entry requires a newer version instead. Called once, in its own loop iteration.
     std::function<void(const Error&)> broken;
   };
 
-  // Takes up what `loaded` holds, and tells nothing before start(). `ids` is used within this call
-  // only. Errors: what Raft::start says, or a snapshot that can't be read.
+  // Restores from `loaded`. No events fire before start(). `ids` is used only during this call.
+  // Errors: those of Raft::start, or an unreadable snapshot.
   static Result<std::unique_ptr<Queue>> open(asio::io_context& loop,
                                              std::unique_ptr<storage::LogStore> log,
                                              const storage::Loaded& loaded, model::IdSource& ids,
                                              planner::Planner planner, Events events);
-  // Begins: entries of the log are applied and told, at once and within this call, so that whoever
-  // is told must hold this queue by now. Once.
+  // Applies the log's entries and fires their events synchronously, so listeners must already hold
+  // this queue. Call once.
   void start();
   ~Queue();
   Queue(const Queue&) = delete;
@@ -88,35 +88,35 @@ class Queue {
   // Resolves when the request and its consequences are committed, or with the request's own error.
   // unknown_outcome: it may or may not have been committed. unavailable: there is no leader.
   asio::awaitable<Status> submit(Request request);
-  // The same for a request with an id, which is not none; resolves with what the request returned:
-  // a few bytes for the asker, at most store::kAnswerBytesMax. One that was answered before gets
-  // that answer, on a follower too; one that is on its way joins the wait of the first.
+  // The same for a request with a non-empty id. Returns the request's result, at most
+  // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
+  // A duplicate of a request in progress waits for the original.
   using Asked = std::function<Result<std::string>(store::Draft&)>;
   asio::awaitable<Result<std::string>> submit_once(model::RequestId id, Asked request);
-  // The same without an answer, for what is repeated until it holds. Never refused for being one
-  // too many.
+  // The same without a response, for requests that are repeated until they take effect. Exempt from
+  // the queue limit.
   void post(Request request);
 
-  // The cluster's time: never goes back, and never stands still though the machine's clock was set
-  // back. What goes into rows and what deadlines are compared with. Advances with each call.
+  // The cluster's time, used in rows and for deadlines. It increases with every call and keeps
+  // advancing even if the machine's clock is set back.
   model::WallTime now();
   bool leading() const;
   const store::Store& store() const { return store_; }
-  // What is in the log now is to go into a snapshot, and out of the log, as soon as that can be.
+  // Snapshots and compacts the current log as soon as possible.
   void snapshot_soon();
   RaftMember& member() { return *member_; }
   const RaftMember& member() const { return *member_; }
-  // Ends all waiting with `cancelled`; nothing is proposed any more.
+  // Fails all waiters with `cancelled` and stops proposing.
   void stop();
 
  private:
   using Answer = std::function<void(const Result<std::string>&)>;
   struct Waiting {
     Asked request;
-    Answer answer;        // null: nobody waits
+    Answer answer;        // null: no waiter
     model::RequestId id;  // or none
   };
-  // Who is to be told `result` once it is committed.
+  // A caller that receives `result` once it is committed.
   struct Settled {
     Answer answer;
     std::string result;
@@ -154,19 +154,19 @@ class Queue {
   store::Store store_;
   planner::Planner planner_;
   std::vector<Waiting> waiting_;
-  size_t alone_ = 0;  // so many requests are planned one by one
+  size_t alone_ = 0;  // requests left to plan one by one
   std::optional<InFlight> in_flight_;
-  // Requests with an id that wait or are in flight, with who asked for them again.
+  // Waiting or in-flight requests that have an id, and the callers that retried them.
   std::map<model::RequestId, std::vector<Answer>> once_;
   asio::steady_timer deadline_timer_;
-  model::WallTime last_time_;                             // that now() gave or an entry carried
+  model::WallTime last_time_;                             // latest from now() or from an entry
   std::chrono::nanoseconds last_mono_{};                  // when that was
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
   std::optional<raft::Index> snapshot_due_;               // covers this, and keeps no entries
   uint64_t bytes_since_snapshot_ = 0;                     // of applied entries
   bool pump_scheduled_ = false;
   bool planner_due_ = false;
-  bool held_back_ = false;  // the pump waits for the end of a hand-over
+  bool held_back_ = false;  // the pump awaits a leadership transfer
   bool leading_ = false;
   bool stopped_ = false;
   bool broken_told_ = false;

@@ -1,4 +1,4 @@
-// Steps, their outputs, and the clock.
+// Runs raft steps, handles their outputs and drives the tick.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/raft_member.hpp"
 
@@ -14,7 +14,7 @@
 namespace skep::manager {
 namespace {
 
-// A disk that takes longer than this for one flush is told of.
+// A flush that takes longer than this is reported.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
 
@@ -92,7 +92,7 @@ void RaftMember::transfer(raft::RaftId to) {
 
 asio::awaitable<Status> RaftMember::change(raft::Configuration configuration) {
   const auto start = [this](auto handler, raft::Configuration wanted) {
-    // Answers are kept in copyable functions; a coroutine's handler is not copyable.
+    // Answer must be copyable, but a coroutine's handler isn't.
     auto shared = std::make_shared<decltype(handler)>(std::move(handler));
     const raft::ProposalId id = next_proposal();
     changes_[id] = [shared](Status status) { std::move (*shared)(std::move(status)); };
@@ -145,7 +145,7 @@ bool RaftMember::sending_snapshot() const {
   });
 }
 
-// Later, so that whoever is woken finds this member at rest.
+// Posted, so that the caller doesn't resume in the middle of a step.
 void RaftMember::answer(Answer answer, Status status) {
   asio::post(loop_, [answer = std::move(answer), status = std::move(status)]() mutable {
     answer(std::move(status));
@@ -224,7 +224,7 @@ void RaftMember::carry_out(raft::Output output) {
   }
 }
 
-// One that is cut off becomes a candidate again and again; that is told once.
+// A partitioned member becomes a candidate repeatedly. Log that only once.
 void RaftMember::log_role(const raft::RoleChange& change) {
   const bool told = logged_role_ && logged_role_->role == change.role &&
                     logged_role_->term == change.term && logged_role_->leader == change.leader;
@@ -298,7 +298,7 @@ void RaftMember::store_chunk(raft::StoreChunk chunk) {
   });
 }
 
-// A snapshot that can't be read back is a disk that lost what it had promised.
+// If a snapshot can't be read back, the disk has lost acknowledged data.
 void RaftMember::load_snapshot(raft::SnapshotPointer at) {
   loading_ = at;
   committed_.clear();  // the snapshot covers them
@@ -307,7 +307,7 @@ void RaftMember::load_snapshot(raft::SnapshotPointer at) {
         if (alive.expired() || loading_ != at) return;  // a newer one is on its way
         if (!snapshot) return take_up(at, fail(snapshot.error()));
         asio::post(reader_, [this, at, alive, state = std::move(snapshot->state)] {
-          // Valid without a look at `alive`: the destructor waits for this.
+          // Safe without checking `alive`, because the destructor waits for this job.
           auto loaded = events_.load(at.index, state);
           asio::post(loop_, [this, at, alive, loaded = std::move(loaded)]() mutable {
             if (!alive.expired() && loading_ == at) take_up(at, std::move(loaded));
@@ -344,7 +344,7 @@ void RaftMember::tell_entries() {
     }
     if (const Status applied = events_.committed(committed); !applied) {
       unreadable_ = true;
-      told_ = before;  // no read may take the state for fresh
+      told_ = before;  // reads must not treat this as fresh
       return step(raft::PersistFailed{{}, applied.error().message});
     }
   }
@@ -362,7 +362,7 @@ void RaftMember::tell_reads() {
   }
 }
 
-// A lone voter has nothing to time once it leads; the tick then rests.
+// A sole voter needs no ticks once it is the leader.
 bool RaftMember::needs_ticks() const {
   return !raft_.leader_is_ready() || raft_.configuration().members().size() > 1;
 }

@@ -1,13 +1,13 @@
-// This manager's place in the group: it gives raft time, disk and messages, and tells what became
-// of it.
+// This manager's raft member. It feeds raft with time, disk results and messages, and reports the
+// outcomes.
 //
-// One step at a time: what happens during a step (an answer that is there at once, a listener who
-// proposes) waits for its end. What a step asks for is carried out in the order that raft demands:
-// the disk is asked first, messages go out, a snapshot that came in is loaded, and only then are
-// entries told; while a snapshot is being read from the disk the entries behind it wait.
+// Steps never nest: input that arrives during a step (an immediate response, a listener's proposal)
+// waits until it ends. A step's outputs are handled in the order that raft requires: issue disk
+// writes, send messages, load any received snapshot, then deliver entries. While a snapshot is
+// loading from disk, later entries wait.
 //
-// Knows nothing of the cluster: entries are bytes, and where a message goes is the listener's
-// business. All on the daemon's loop; listeners are called there and must not destroy the member.
+// It knows nothing about the cluster: entries are bytes, and the listener routes messages.
+// Everything runs on the daemon's loop, including listeners, which must not destroy the member.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,30 +30,30 @@ namespace skep::manager {
 
 namespace asio = boost::asio;
 
-// The real length of raft's tick (architecture.md, "Time").
+// The duration of a raft tick.
 inline constexpr std::chrono::milliseconds kTick{50};
 
 class RaftMember {
  public:
   struct Events {
-    // An entry is to be applied; in order, each once. Errors: it can't be read. Then none after it
-    // is told, and this member takes no part any more, as one whose disk failed.
+    // Applies an entry. Called once per entry, in order. Errors: the entry is unreadable. No later
+    // entry is then delivered, and the member stops participating, as after a disk failure.
     std::function<Status(const raft::Committed&)> committed;
-    // The state machine is to be replaced by this snapshot's. Called on a thread of its own, so
-    // that a big state does not hold up the loop; what it returns is called on the loop, and
-    // destroyed on that thread again, with whatever it took out. Errors: it can't be read.
+    // Replaces the state machine with this snapshot. Called on a separate thread, so that a large
+    // state doesn't block the loop. The returned function runs on the loop and is then destroyed on
+    // that thread, along with the state it replaced. Errors: the snapshot is unreadable.
     std::function<Result<std::function<void()>>(raft::Index, const std::string& state)> load;
     std::function<void(const raft::Dropped&)> dropped;
     std::function<void(const raft::RoleChange&)> role;
-    // A message for another member, on its way or lost: raft sends again what matters.
+    // Sends a message to another member. It may be lost; raft resends what matters.
     std::function<void(const raft::Message&)> send;
     // Called for each incoming message. On an error the message is logged and dropped.
     std::function<Status(raft::RaftId)> check_sender;
-    // A step is over and all of the above was told.
+    // Called after a step, once all of the above events have fired.
     std::function<void()> settled;
   };
 
-  // Takes up what the disk holds, and tells nothing before start(). Errors: what Raft::start says.
+  // Restores the state from disk. No events fire before start(). Errors: those of Raft::start.
   static Result<std::unique_ptr<RaftMember>> open(asio::io_context& loop,
                                                   std::unique_ptr<storage::LogStore> log,
                                                   const storage::Loaded& loaded, uint64_t seed,
@@ -62,51 +62,51 @@ class RaftMember {
   RaftMember(const RaftMember&) = delete;
   RaftMember& operator=(const RaftMember&) = delete;
 
-  // Begins: what the disk holds is told at once and within this call. Once.
+  // Starts the member and synchronously delivers the stored state. Call once.
   void start();
-  // Nothing is told and nothing goes to the disk any more; reads and changes that wait are
-  // answered `cancelled`.
+  // Stops all events and disk writes. Waiting reads and changes fail with `cancelled`.
   void stop();
 
-  // A number for propose(); the asker notes it first, because the answer may come at once.
+  // An id for propose(). Record it before proposing, because the outcome may arrive immediately.
   raft::ProposalId next_proposal() { return {++last_proposal_}; }
-  // Asks for an entry; what becomes of it is told by `committed` or `dropped`.
+  // Proposes an entry. `committed` or `dropped` reports the outcome.
   void propose(raft::ProposalId id, std::string bytes);
   void receive(raft::Message message);
-  // Asks a leader to hand over; zero: to whoever is best fit.
+  // Requests a leadership transfer. Zero selects the best candidate.
   void transfer(raft::RaftId to);
   // Resolves when the new configuration is in force and committed. Errors: as ChangeConfiguration.
   asio::awaitable<Status> change(raft::Configuration configuration);
-  // Resolves when the applied state is as fresh as the moment of asking. Errors: unavailable.
+  // Waits until everything committed before the call has been applied. Errors: unavailable.
   asio::awaitable<Status> read();
 
-  // Keeps a snapshot of the state after `applied`, which `write` gives (Persister::save_snapshot).
-  // Requires: none is being kept.
+  // Saves a snapshot of the state as of `applied`, produced by `write` (Persister::save_snapshot).
+  // Requires: no save is in progress.
   void take_snapshot(raft::Index applied, uint64_t keep_entries,
                      storage::Persister::SnapshotWrite write);
-  // A member that answers is being sent the last one. A new one would make it begin anew.
+  // Whether a reachable member is receiving the last snapshot. A new one would restart the
+  // transfer.
   bool sending_snapshot() const;
 
   // See Persister. Errors: the disk's.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
 
-  // Why nothing new should be proposed: the disk is nearly full. Nullopt while it is not.
+  // Set while the disk is nearly full and nothing new should be proposed.
   const std::optional<Error>& read_only() const { return read_only_; }
-  // The same, or that the disk has not answered for a while; empty while all is well.
+  // A warning that the disk is nearly full or unresponsive. Empty if it is healthy.
   std::string disk_complaint() const;
   const storage::Identity& identity() const { return identity_; }
   bool saving_snapshot() const { return saving_; }
-  // A snapshot came in and is being read: entries behind it are committed, but not told yet.
+  // Whether a received snapshot is loading. Later entries are committed but not yet delivered.
   bool loading_snapshot() const { return loading_.has_value(); }
 
   const raft::Raft& raft() const { return raft_; }
-  // Of all members; empty unless this one leads.
+  // Every member's progress. Empty except on the leader.
   std::vector<raft::MemberProgress> progress() const;
 
  private:
   using Answer = std::function<void(Status)>;
   struct Read {
-    std::optional<raft::Index> index;  // once it is known; then it waits to be applied
+    std::optional<raft::Index> index;  // once known, the index to wait for
     Answer answer;
   };
 
@@ -136,15 +136,15 @@ class RaftMember {
   Events events_;
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
   storage::Persister persister_;
-  std::deque<raft::Input> inputs_;         // that came during a step
-  std::deque<raft::Committed> committed_;  // not told yet: a snapshot is being read
+  std::deque<raft::Input> inputs_;         // received during a step
+  std::deque<raft::Committed> committed_;  // held back while a snapshot loads
   std::map<raft::ReadId, Read> reads_;
   std::map<raft::ProposalId, Answer> changes_;
   asio::steady_timer tick_timer_;
-  asio::steady_timer silence_timer_;  // runs while a persist is on its way
+  asio::steady_timer silence_timer_;  // runs while a persist is in flight
   bool disk_silent_ = false;
-  std::optional<raft::SnapshotPointer> loading_;  // being read from the disk, to be told
-  raft::Index told_;                              // the last entry that was told, or the snapshot's
+  std::optional<raft::SnapshotPointer> loading_;  // being read from disk for delivery
+  raft::Index told_;                              // the last entry delivered, or the snapshot's
   uint64_t last_proposal_ = 0;
   uint64_t last_read_ = 0;
   bool stepping_ = false;
@@ -155,7 +155,8 @@ class RaftMember {
   std::optional<Error> read_only_;
   std::optional<raft::RoleChange> logged_role_;
   transport::LimitedLog refusal_log_;
-  // Of snapshots that came in. Last: it is joined before the rest goes.
+  // Loads received snapshots. Declared last, so it is joined before the other members are
+  // destroyed.
   asio::thread_pool reader_{1};
 };
 

@@ -16,7 +16,8 @@
 namespace skep::manager {
 namespace {
 
-// All that the log holds, committed or not; `time` becomes that of the last entry, if it is later.
+// Applies every entry in the log, committed or not. Advances `time` to the last entry's if that is
+// later.
 Result<store::Store> everything_in(const storage::Loaded& loaded, model::WallTime* time) {
   store::Store all;
   if (!loaded.snapshot.state.empty()) {
@@ -36,7 +37,7 @@ Result<store::Store> everything_in(const storage::Loaded& loaded, model::WallTim
   return all;
 }
 
-// As any manager of the cluster would sign it, also while one root takes another's place.
+// Signs as any of the cluster's managers would, including during a root rotation.
 Result<transport::NodeCredentials> credentials_of(const model::Cluster& cluster, model::NodeId node,
                                                   model::WallTime now) {
   SKEP_TRY_ASSIGN(transport::KeyAndRequest made, transport::make_request());
@@ -50,7 +51,7 @@ Result<transport::NodeCredentials> credentials_of(const model::Cluster& cluster,
                                       certificate + signer.chain_pem, std::move(made.key_pem));
 }
 
-// As if a leader had sent it.
+// Installs the snapshot as if a leader had sent it.
 Status install(storage::LogStore& log, const raft::SnapshotPointer& at, const std::string& state) {
   const std::string_view all = state;
   uint64_t offset = 0;

@@ -1,4 +1,4 @@
-// A call may begin, or come back from a wait, in the turn after the manager was destroyed.
+// A call may start or resume in the loop iteration after the manager was destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/routes.hpp"
 

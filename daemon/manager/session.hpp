@@ -52,9 +52,9 @@ struct Session {
   AssignmentFeed feed;
   bool first_item = true;
   bool row_dirty = false;
-  std::string told_roots;  // what the node was told to trust, and whose certificate to have
+  std::string told_roots;  // the trusted roots and wanted issuer last sent to the node
   std::string told_wanted;
-  bool managers_dirty = true;        // the node was not told of all managers yet
+  bool managers_dirty = true;        // the node's manager list is out of date
   std::optional<std::string> ended;  // why
   async::Signal row_signal;
   async::Signal task_signal;

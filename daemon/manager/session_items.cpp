@@ -13,7 +13,7 @@
 namespace skep::manager {
 namespace {
 
-// Of a rotation's renewals: so much for each node, and no more than that in all.
+// The window over which a rotation's renewals are spread: the time per node, and the overall cap.
 constexpr std::chrono::milliseconds kRenewalSpread{10};
 constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
 
@@ -47,7 +47,7 @@ std::string SessionItems::redirect(model::NodeId node) const {
   return item.SerializeAsString();
 }
 
-// All managers, the leader first. A manager's own node is told how to reach it without a network.
+// Lists all managers, leader first. A manager's own node gets a local address for it.
 void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) const {
   item->set_has_managers(true);
   std::vector<PeerPlace> managers = roster_.managers();
@@ -62,8 +62,8 @@ void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) cons
   }
 }
 
-// All nodes hear of a new root at once; their renewals are spread, or the handshakes and signatures
-// would hold up everything else.
+// All nodes learn of a new root at once. Their renewals are spread out so that handshakes and
+// signing don't stall everything else.
 void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) const {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) return;

@@ -1,4 +1,4 @@
-// Making roots, signing across, drawing tokens.
+// Generates roots, cross-signed certificates and tokens.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/trust.hpp"
 

@@ -1,12 +1,11 @@
-// What `swarm update`, `swarm ca` and `swarm unlock-key` change of the cluster's secrets, made
-// ready as rows.
+// Prepares the changes that `swarm update`, `swarm ca` and `swarm unlock-key` make to the cluster's
+// secrets.
 //
-// Keys, certificates and tokens can't be made by the deciding rooms, which draw nothing: they are
-// made here, from the cluster as it is now, and handed to planner::update_cluster. That checks that
-// nothing has changed meanwhile, so the two may be far apart (a follower may ask, the leader
-// decide).
+// The core modules use no randomness, so keys, certificates and tokens are generated here from the
+// current cluster row and passed to planner::update_cluster. That verifies that nothing has changed
+// since, so a follower can prepare a change for the leader to apply.
 //
-// Any thread; some milliseconds.
+// Callable from any thread. Takes a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,8 +16,8 @@
 
 namespace skep::manager {
 
-// A new root is asked for by another number in spec.force_rotate, or by one that is given. Errors
-// (invalid): the given root is none, or has no key.
+// Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
+// supplied root is invalid or has no key.
 Result<planner::TrustChange> prepare_trust_change(const model::Cluster& cluster,
                                                   const model::ClusterSpec& spec,
                                                   const TokenRotation& rotate, model::WallTime now);

@@ -1,5 +1,5 @@
-// Writes on the wire. Rows carry specs whose messages are their own: what is not said in
-// node_rpc.proto of a row is not looked at.
+// The wire format of writes. Some specs travel inside a row's message; row fields that
+// node_rpc.proto doesn't mention are ignored.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"

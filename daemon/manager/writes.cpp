@@ -1,4 +1,4 @@
-// Writes to changes of a draft, and the rules of who may be a manager.
+// Applies writes to a draft, and enforces the rules on which nodes may be managers.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes.hpp"
 
@@ -18,11 +18,11 @@ raft::RaftId member_of(const model::Node& node) {
   return {node.manager ? node.manager->raft_id : 0};
 }
 
-// Whether the group could still decide without this member, going by who answers now.
+// Checks that the currently reachable members would still form a quorum without this one.
 Status may_lose(const model::Node& node, const GroupFacts& facts) {
   const raft::RaftId member = member_of(node);
   const std::vector<raft::RaftId>& voters = facts.configuration.voters;
-  if (voters.size() < 2) return {};  // the last one is never let go anyway
+  if (voters.size() < 2) return {};  // the last voter is never removed
   if (std::find(voters.begin(), voters.end(), member) == voters.end()) return {};
   size_t answering = 0;
   for (const raft::RaftId voter : voters) {
@@ -57,7 +57,7 @@ struct Performer {
     }
     const bool promoted =
         node && node->spec.role == NodeRole::worker && write.spec.role == NodeRole::manager;
-    // A node that hasn't described itself yet is asked when it wants to be of the group.
+    // A node that hasn't described itself yet is checked when it asks to join the group.
     if (promoted && !node->description.hostname.empty()) {
       SKEP_TRY(
           planner::can_manage(draft, node->description.feature_level, planner::described(*node)));
@@ -111,8 +111,8 @@ struct Performer {
   }
 };
 
-// Only a raft id is given out here; the leader's Members then take the node in, once it can be
-// reached. Repeating this gives the same id, so that a lost answer does no harm.
+// This only assigns a raft id. The leader's Members adds the node once it is reachable. A retry
+// returns the same id, so a lost response is harmless.
 Result<std::string> Performer::operator()(const JoinGroup& write) {
   const store::Row<model::Node> node = draft.node(write.node);
   if (!node) return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");

@@ -1,10 +1,10 @@
-// The writes that may be asked of any manager, as values: done here by the leader, sent to it by
-// every other one.
+// The writes that any manager accepts, as values. The leader performs them, and other managers
+// forward them to it.
 //
-// Each struct is one call of Control, or of the node RPC, with everything that has to be decided
-// where it arrived (fresh secrets, addresses) already in it. perform() turns one into a change of a
-// draft and yields what the caller is told. A new write is a struct here, a message in
-// node_rpc.proto and a case in each of the three functions.
+// Each struct is one Control or node RPC call, and already includes everything that the receiving
+// manager must determine (new secrets, addresses). perform() applies it to a draft and returns the
+// caller's result. To add a write, add a struct here, a message in node_rpc.proto and a case in
+// each of the three functions.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -48,7 +48,7 @@ struct UpdateService {
   uint64_t version = 0;
   model::ServiceSpec spec;
 };
-// The spec before the present one becomes the present one.
+// Restores the service's previous spec.
 struct RollbackService {
   model::ServiceId service;
   uint64_t version = 0;
@@ -80,14 +80,14 @@ struct AdmitNode {
   model::WallTime certificate_expires_at;
   model::Issuer issuer;  // of its certificate
 };
-// A node with a manager's certificate wants to be of the group.
+// A node with a manager certificate asks to join the group.
 struct JoinGroup {
   model::NodeId node;
   std::string address;  // host:port
-  raft::RaftId member;  // that its log was made for; zero: it has none
+  raft::RaftId member;  // its log's raft id; zero if it has no log
   model::FeatureLevel feature_level = model::FeatureLevel::base;  // that its program reads
 };
-// A manager goes for good.
+// A manager leaves permanently.
 struct LeaveGroup {
   model::NodeId node;
 };
@@ -96,19 +96,19 @@ using Write = std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService,
                            RemoveService, CreateConfig, UpdateConfig, RemoveConfig, AdmitNode,
                            JoinGroup, LeaveGroup, RollbackService, CreateNetwork, RemoveNetwork>;
 
-// What the leader knows beside the rows.
+// The leader's state that isn't in the rows.
 struct GroupFacts {
   raft::Configuration configuration;
   std::function<bool(raft::RaftId)> reachable;
 };
 
-// Changes the draft, or returns an error and leaves it as it was. The text is what was made: the id
-// of a service, network or config or, of JoinGroup, the raft id; empty otherwise.
+// Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created
+// service, network or config, the raft id for JoinGroup, and otherwise an empty string.
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 
-// Whether all managers can read what the write leads to. perform() refuses it otherwise, but only
-// in a program that knows feature levels: who forwards a write to the leader asks this first.
+// Checks that all managers can read the write's result. perform() checks this too, but only in
+// versions that know feature levels, so call this before forwarding a write to the leader.
 Status readable_by_all(const Write& write, const store::View& view);
 
 void encode(const Write& write, rpc::ForwardRequest* to);

@@ -8,8 +8,8 @@
 
 namespace skep::membership {
 
-// Where this manager's own agent finds it: loopback if it listens there, else the one address it
-// does listen on.
+// The address at which this manager's own agent reaches it: loopback if it listens there, otherwise
+// its listen address.
 std::string own_address(const std::string& listen_address) {
   auto place = transport::parse_host_port(listen_address);
   if (!place) return "127.0.0.1:" + std::to_string(transport::kNodePort);

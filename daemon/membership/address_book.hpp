@@ -15,7 +15,7 @@
 
 namespace skep::membership {
 
-// Where a manager's own agent finds it, given where it listens.
+// The address at which a manager's own agent reaches it, given its listen address.
 std::string own_address(const std::string& listen_address);
 
 // The addresses of a cluster's first manager. An empty argument selects the default.

@@ -1,4 +1,4 @@
-// getifaddrs, and the sentence for a machine with many addresses.
+// Lists addresses with getifaddrs and builds the error message for a machine that has several.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/advertise.hpp"
 
@@ -33,7 +33,7 @@ Result<std::vector<InterfaceAddress>> global_addresses() {
   for (const ifaddrs* entry = list; entry; entry = entry->ifa_next) {
     if (!entry->ifa_addr || entry->ifa_addr->sa_family != AF_INET) continue;
     if ((entry->ifa_flags & IFF_LOOPBACK) != 0 || (entry->ifa_flags & IFF_UP) == 0) continue;
-    // The node-local bridge is ours and leads nowhere.
+    // Skip our node-local bridge: other nodes can't reach it.
     if (std::string_view(entry->ifa_name).starts_with("skep")) continue;
     char text[INET_ADDRSTRLEN];
     const auto* address = reinterpret_cast<const sockaddr_in*>(entry->ifa_addr);

@@ -53,7 +53,7 @@ bool Keyring::log_is_locked() const {
   return keys && *keys && (*keys)->locked();
 }
 
-// Both locks are tried before anything is begun.
+// Tries the key on both files before starting anything.
 Result<transport::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
                                                    const storage::UnlockKey& key) const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();

@@ -15,7 +15,7 @@
 
 namespace skep::membership {
 
-using LockKey = std::optional<storage::UnlockKey>;  // none: nothing is sealed
+using LockKey = std::optional<storage::UnlockKey>;  // none: not locked
 
 class Keyring {
  public:
@@ -47,7 +47,8 @@ class Keyring {
  private:
   std::string pki_dir_;
   std::string log_key_path_;
-  // What node.pem opens with, the key of the raft log among them: one but while it changes.
+  // The keys that open node.pem, including the raft log's. There is only one, except during a key
+  // change.
   std::vector<LockKey> keys_ = {std::nullopt};
 };
 

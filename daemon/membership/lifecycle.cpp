@@ -41,17 +41,17 @@ Lifecycle::Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addr
 asio::awaitable<Status> Lifecycle::load() {
   SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored, keyring_.load_credentials());
   if (!stored) {
-    // A leave that was cut short may have left tasks that nobody owns.
+    // An interrupted leave may have left orphaned tasks.
     host_.agent().assign_nothing();
     co_return Status{};
   }
   auto* plain = std::get_if<transport::NodeCredentials>(&*stored);
   if (plain && plain->identity.role == model::NodeRole::worker) {
-    // What a crash right after the demotion left, which may be sealed with a key of the managers'.
+    // Leftovers from a crash right after demotion. They may be encrypted with the managers' key.
     if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
-  // For what is told of this node; who needs the addresses reads them again.
+  // Only for status reporting. Code that needs the addresses reloads them.
   SKEP_CO_TRY_ASSIGN(auto addresses, addresses_.read());
   if (addresses) addresses_.set(std::move(*addresses));
   state_.become_locked(std::move(*stored));
@@ -74,13 +74,13 @@ asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials
   const bool knows_others =
       std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),
                   [&](const auto& known) { return known.node != credentials.identity.node; });
-  // A log that is gone is for the other managers to judge, if there are any.
+  // If the log is missing and there are other managers, leave the decision to them.
   if (is_manager && (manager_.has_log() || !knows_others)) {
-    // A log that can't be taken up is no reason to leave the containers alone.
+    // Keep managing the containers even if the log can't be loaded.
     const Status started = manager_.start(credentials);
     if (!started && !manager_.log_health().failed()) co_return started;
-    // A lone manager serves nobody before the end of the log is applied: what was acknowledged
-    // before the restart would seem to be gone. In a group every read asks how far the group is.
+    // A sole manager must apply its whole log before serving, or writes acknowledged before the
+    // restart would appear lost. In a larger group, every read checks the group's progress.
     if (manager_.running() && manager_->alone()) {
       const Status ready = co_await manager_->ready();
       if (!ready && !manager_.log_health().failed()) co_return ready;
@@ -90,7 +90,7 @@ asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials
   co_return Status{};
 }
 
-// --- into a cluster
+// --- joining a cluster
 
 asio::awaitable<Result<model::NodeId>> Lifecycle::init(manager::InitRequest request) {
   SKEP_CO_TRY(state_.may_enter());
@@ -116,7 +116,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
                                                                  MembershipFile addresses) {
   SKEP_CO_TRY_ASSIGN(NewCluster made,
                      make_cluster(std::move(request), addresses.advertise_address));
-  erase();  // what an init that was cut short may have left
+  erase();  // leftovers of an interrupted init
   if (made.cluster.spec.auto_lock_managers) {
     SKEP_CO_TRY_ASSIGN(const storage::UnlockKey key, storage::UnlockKey::random());
     made.cluster.unlock_key = key.text();
@@ -132,7 +132,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
   };
   SKEP_CO_TRY(manager_.start(made.credentials, founding));
   SKEP_CO_TRY(co_await manager_->ready());
-  // Only now is there a cluster to come back to.
+  // Only from here on does a restart rejoin the cluster.
   SKEP_CO_TRY(persist(made.credentials));
   session_.start(std::move(made.credentials));
   SKEP_CO_TRY(co_await session_.wait_until_connected(kSessionWait));
@@ -146,7 +146,7 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   if (request.remote_addresses.empty()) {
     co_return fail(ErrorKind::invalid, "at least one remote address of a manager is needed");
   }
-  // What is wrong with the request is told before a manager admits this node.
+  // Validate the request before a manager admits this node.
   MembershipFile addresses;
   addresses.listen_address = request.listen_address;
   if (!request.advertise_address.empty()) {
@@ -165,7 +165,7 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   auto credentials = co_await transport::obtain_certificate(loop_, std::move(order));
   state_.end_entering();
   if (!credentials) co_return fail(credentials.error());
-  erase();  // what an init or a restoration that was cut short may have left
+  erase();  // leftovers of an interrupted init or restore
   addresses_.set(std::move(addresses));
   const Status kept = persist(*credentials);
   if (!kept) {
@@ -194,7 +194,7 @@ asio::awaitable<Status> Lifecycle::wait_until_voter(std::chrono::seconds limit) 
   co_return fail(ErrorKind::deadline, kJoinTimeoutMessage);
 }
 
-// --- and out of it
+// --- leaving a cluster
 
 Status Lifecycle::may_leave(bool force) const {
   if (state_.outside() || state_.leaving()) {
@@ -229,14 +229,14 @@ asio::awaitable<Status> Lifecycle::leave(bool force) {
   if (manager_.running() && !last_manager) co_await leave_group();
   if (!last_manager) co_await session_.announce_leave();
   close();
-  // The membership goes first: should the daemon die now, it must not come back as a member.
+  // Remove the membership first, so that the daemon doesn't restart as a member if it dies now.
   erase();
   Status removed = co_await host_.agent().remove_all(kLeaveWait);
   state_.end_leaving();
   co_return removed;
 }
 
-// Best effort: whoever leaves with force does not stay because the others can't be asked.
+// Best effort: a forced leave proceeds even if the other managers are unreachable.
 asio::awaitable<void> Lifecycle::leave_group() {
   const auto end = base::mono_now() + kLeaveGroupWait;
   const model::NodeId self = state_.identity().node;
@@ -250,7 +250,7 @@ asio::awaitable<void> Lifecycle::leave_group() {
   while (manager_.running() && manager_->in_group() && base::mono_now() < end) {
     co_await async::sleep_for(kGroupPoll);
   }
-  // The session may be on its way to the new leader.
+  // The session may still be reconnecting to the new leader.
   while (session_.is_open() && !session_.connected() && base::mono_now() < end) {
     co_await async::sleep_for(kGroupPoll);
   }

@@ -1,9 +1,9 @@
 // Takes the node into a cluster and out of it: init, join, leave, and resuming after a restart.
 //
-// What is durable: pki/ (being a member at all), membership.json (addresses and known managers),
-// raft.db (managers). They are written before the step they stand for is acknowledged and removed
-// when the node leaves; a daemon that dies in the middle of an init or join comes back as if it had
-// not been asked.
+// The durable state is pki/ (which establishes membership), membership.json (addresses and known
+// managers) and raft.db (managers only). Each is written before its step is acknowledged, and
+// removed when the node leaves. If the daemon dies during an init or join, it restarts as if the
+// request had never been made.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

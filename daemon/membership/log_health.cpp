@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kBackoffMin{1'000};
 constexpr std::chrono::milliseconds kBackoffMax{30'000};
-// A manager that has worked for so long begins anew with the shortest pause.
+// The backoff resets once a manager has been healthy for this long.
 constexpr std::chrono::seconds kStableAfter{60};
 
 }  // namespace

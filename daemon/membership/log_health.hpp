@@ -1,17 +1,17 @@
-// What a manager does when its log can't be written or not be read (docs/storage.md has the table).
+// Handles a manager's log becoming unwritable or unreadable (see the table in docs/storage.md).
 //
-// A failed write latches the store: nothing may be relied on that was not acknowledged by then. So
-// the Manager is closed, as by a crash, and the log is read again from the disk after a pause; if
-// all of it is there it is taken up and the group brings it up to date. The pause doubles from one
-// second to half a minute while the disk goes on failing, also when the log can be read but not
-// written.
+// A failed write latches the store, and only data acknowledged before it is reliable. So the
+// Manager is closed as if it had crashed, and the log is reloaded from disk after a delay. If it is
+// intact, the manager resumes and catches up from the group. The delay doubles from 1 s to 30 s
+// while the disk keeps failing, even if only writes fail.
 //
-// A log that was read and is damaged is never taken up again in this run: what was acknowledged may
-// be missing from it, and only the other managers know. Its node goes on as a worker would, until
-// they demote it (which deletes the log) and promote it again. The same holds for a log that a
-// newer skep wrote, until that one is installed here again (core/model/feature_level.hpp).
+// A corrupt log is never reloaded in this run: acknowledged entries may be missing, and only the
+// other managers can tell. The node acts as a worker until it is demoted (which deletes the log)
+// and promoted again. The same applies to a log written by a newer skep, until that version is
+// reinstalled (core/model/feature_level.hpp).
 //
-// The containers take no notice: the agent has a session with another manager, or none for a while.
+// Containers are unaffected. The agent connects to another manager or runs without a session for a
+// while.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

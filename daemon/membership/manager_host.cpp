@@ -75,8 +75,8 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
   manager::ManagerOptions options = manager_options(credentials);
   if (founding) SKEP_TRY(manager::Manager::found(options));
   const model::NodeId node = credentials.identity.node;
-  // What can't be written now may be the next time, if what was written is whole. What this program
-  // can't read, it never can.
+  // A write failure may be transient, provided the log is intact. An entry that is too new for this
+  // version is permanent.
   options.log_failed = [this, node](const Error& why) {
     const bool too_new = why.kind == ErrorKind::unimplemented;
     log_failed(node, {too_new ? why.kind : ErrorKind::unavailable, why.message});
@@ -105,7 +105,7 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
   return {};
 }
 
-// The entries of the log were told as events when they were new.
+// Suppresses events, since they were published when the entries were first applied.
 Status ManagerHost::start_without_events(const transport::NodeCredentials& credentials) {
   events_muted_ = true;
   Status started = start(credentials);
@@ -139,7 +139,7 @@ Status ManagerHost::replace_log(raft::RaftId member, raft::Generation generation
   const Status made =
       manager::Manager::prepare(manager_options(state_.credentials()), member, generation);
   if (!made) {
-    remove_log();  // what is half there would be taken for one that lost its content
+    remove_log();  // a partial log would look like one that lost its content
     return made;
   }
   return {};
@@ -158,7 +158,7 @@ void ManagerHost::remove_log() {
   if (error) base::log_error("node", data_dir_.string() + ": " + error.message());
 }
 
-// Closes nothing: it may be the Manager who calls.
+// Doesn't close anything, because the caller may be the Manager.
 void ManagerHost::log_failed(model::NodeId node, const Error& why) {
   log_health_.record_failure(node, why, base::mono_now());
   base::log_error("node", log_health_.message());

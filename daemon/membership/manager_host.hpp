@@ -50,7 +50,7 @@ class ManagerHost {
                manager::Queue::Request founding = nullptr);
   // Like start(), but publishes no events for the entries that it replays.
   Status start_without_events(const transport::NodeCredentials& credentials);
-  // If this manager leads, another one does when this is over, or the limit is.
+  // If this manager leads, transfers leadership and waits up to `limit` for that to finish.
   asio::awaitable<void> hand_over(std::chrono::milliseconds limit);
   // Destroys the Manager, if there is one. The log stays.
   void close() { manager_.reset(); }

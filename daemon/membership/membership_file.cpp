@@ -1,4 +1,4 @@
-// JSON on disk, atomically.
+// Reads the file as JSON and writes it atomically.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/membership_file.hpp"
 
@@ -20,7 +20,7 @@ tl::unexpected<Error> io_error(const std::filesystem::path& file) {
   return fail(ErrorKind::internal, file.string() + ": " + std::strerror(errno));
 }
 
-// Throws json::exception when a member has another type.
+// Throws json::exception if a member has the wrong type.
 MembershipFile membership_of(const json& document) {
   MembershipFile membership;
   membership.listen_address = document.value("listen", "");
@@ -56,8 +56,8 @@ Status save_membership(const std::filesystem::path& file, const MembershipFile& 
   ::close(fd);
   errno = why;
   if (!written || ::rename(fresh.c_str(), file.c_str()) != 0) return io_error(file);
-  // The name too must outlive a power cut: a certificate without this file keeps skepd from
-  // starting.
+  // The directory entry must also survive a power loss: skepd won't start with a certificate but
+  // without this file.
   const std::filesystem::path folder = file.parent_path();
   const int directory = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (directory < 0) return io_error(folder);
@@ -70,8 +70,7 @@ Status save_membership(const std::filesystem::path& file, const MembershipFile& 
 }
 
 Result<std::optional<MembershipFile>> load_membership(const std::filesystem::path& file) {
-  // Only a file that isn't there means "no cluster": a node whose disk fails must not forget its
-  // own.
+  // Only a missing file means "no cluster". A disk error must not make a node forget its cluster.
   std::error_code error;
   const bool is_there = std::filesystem::exists(file, error);
   if (error) return fail(ErrorKind::internal, file.string() + ": " + error.message());

@@ -1,7 +1,7 @@
 // membership.json: the addresses a node needs to find its cluster again after a restart.
 //
-// Who the node is stands in its certificate; this file only says where it listens and where the
-// managers are. Written beside its place and renamed, so that it is there whole or not at all.
+// The node's identity is in its certificate; this file holds only its own and the managers'
+// addresses. It is replaced atomically by renaming a temporary file.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,11 +19,11 @@ struct MembershipFile {
   std::string listen_address;     // host:port; managers
   std::string advertise_address;  // host:port of a manager, host of a worker
   std::vector<agent::ManagerAddress> managers;
-  raft::Generation generation;  // of the group of managers; the first until it was told
+  raft::Generation generation;  // of the manager group; initially the first
 };
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership);
-// nullopt: there is none.
+// Returns nullopt if the file doesn't exist.
 Result<std::optional<MembershipFile>> load_membership(const std::filesystem::path& file);
 
 }  // namespace skep::membership

@@ -9,7 +9,7 @@
 namespace skep::membership {
 namespace {
 
-constexpr std::chrono::seconds kHandOverWait{1};  // an election without it takes no longer
+constexpr std::chrono::seconds kHandOverWait{1};  // a plain election takes no longer
 
 }  // namespace
 
@@ -52,7 +52,8 @@ asio::awaitable<void> Node::stop() {
   host_.stop_monitoring();
   loops_.role.stop();
   loops_.lock.stop();
-  // Before another manager leads: a new session with it would say that the node is back.
+  // Stop the session before the leadership transfer. A session with the new leader would signal
+  // that the node is back.
   co_await session_.stop();
   if (manager_.running() && !manager_->alone()) co_await manager_.hand_over(kHandOverWait);
   co_await host_.agent().stop();

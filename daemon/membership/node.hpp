@@ -39,10 +39,10 @@ class Node {
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  // Loads the drivers, starts the agent, and takes up the membership that the disk holds. Errors:
-  // what keeps the daemon from being of any use (a plugin refused, a damaged database).
+  // Loads the drivers, starts the agent and resumes the membership stored on disk. Errors: anything
+  // that makes the daemon unusable (a rejected plugin, a corrupt database).
   asio::awaitable<Status> start();
-  // Ends everything but the containers. The managers are told that this node will be back.
+  // Stops everything except the containers, and tells the managers that this node will be back.
   asio::awaitable<void> stop();
 
   // Requires: start() succeeded.

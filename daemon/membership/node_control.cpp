@@ -40,7 +40,7 @@ manager::Membership NodeControl::membership() const {
   if (!state_.member()) return out;
   out.node = state_.identity().node;
   out.cluster = state_.identity().cluster;
-  // While it is being taken in, a manager has nothing to show yet.
+  // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
   out.state = LocalState::active;
   if (!state_.error().empty()) {

@@ -1,4 +1,4 @@
-// One line in one file.
+// The name is stored as a single line.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_name.hpp"
 

@@ -1,4 +1,4 @@
-// The name by which drivers know this node: labels of containers, cgroups and bridges carry it.
+// The name that drivers use for this node. It appears in container labels, cgroups and bridges.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,8 +8,8 @@
 
 namespace skep::membership {
 
-// What `file` holds; the first time `hostname`, which is then kept there. So a machine that is
-// renamed still finds its containers. Blocks for a flush. Errors: internal, with the path.
+// Returns the name stored in `file`, storing `hostname` there on first use, so a renamed machine
+// still finds its containers. Blocks for a flush. Errors: internal, with the path.
 Result<std::string> lasting_name(const std::string& file, const std::string& hostname);
 
 }  // namespace skep::membership

@@ -13,8 +13,8 @@
 namespace skep::membership {
 namespace {
 
-// How long a node that stops in good order is counted as alive: enough for an upgrade of skepd,
-// short enough that a machine that is being shut down is missed.
+// How long a gracefully stopped node is considered alive. Long enough to upgrade skepd, and short
+// enough to notice a machine that was shut down.
 constexpr uint32_t kAwayMs = 30'000;
 
 }  // namespace
@@ -38,7 +38,7 @@ void NodeSession::start(transport::NodeCredentials credentials) {
   options.credentials = std::move(credentials);
   options.managers = addresses_.get().managers;
   options.generation = addresses_.get().generation;
-  // A manager reaches itself over loopback, whatever happens to its link.
+  // A manager reaches itself over loopback, regardless of its network link.
   if (manager_.running()) {
     std::erase_if(options.managers,
                   [&](const auto& known) { return known.node == state_.identity().node; });
@@ -132,7 +132,7 @@ agent::SessionEvents NodeSession::session_events() {
 
 void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) {
   for (agent::ManagerAddress& known : managers) {
-    // Loopback is no address to come back by from elsewhere, nor to be shown.
+    // Don't store or display the loopback address. It is useless anywhere else.
     if (known.node == state_.identity().node) known.address = addresses_.get().advertise_address;
   }
   if (managers == addresses_.get().managers) return;
@@ -144,7 +144,7 @@ void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) 
 }
 
 Status NodeSession::generation_changed(raft::Generation generation) {
-  // Nobody of the group has told this manager: it may be that nobody knows its address.
+  // No group member has notified this manager, perhaps because none knows its address.
   if (manager_.running() && raft::ordinal(manager_->generation()) < raft::ordinal(generation)) {
     manager_.supersede(generation);
   }
@@ -153,7 +153,7 @@ Status NodeSession::generation_changed(raft::Generation generation) {
   return addresses_.commit(std::move(updated));
 }
 
-// On disk first: what the managers are told of is what this node is after a crash.
+// Persist first, so that what we report to the managers still holds after a crash.
 Status NodeSession::certificate_changed(const transport::NodeCredentials& fresh) {
   SKEP_TRY(keyring_.save_credentials(fresh));
   if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));

@@ -16,7 +16,7 @@ fs::path own_program() {
   return fs::read_symlink("/proc/self/exe", error);
 }
 
-// The folder of the shipped plugins, seen from the running program: bin/../lib/skep/plugins.
+// The folder of the shipped plugins, relative to the running program: bin/../lib/skep/plugins.
 fs::path shipped_plugins() {
   std::error_code error;
   const fs::path beside = own_program().parent_path().parent_path();

@@ -53,7 +53,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
     addresses.advertise_address = transport::HostPort{host, listen.port}.str();
   }
   SKEP_CO_TRY(force_group_of_one(addresses));
-  // Which says that it leads, too. Somebody may leave meanwhile, and take the manager along.
+  // An established session also proves leadership. A concurrent leave may destroy the manager.
   SKEP_CO_TRY(co_await wait_for_own_session(kOwnSessionWait));
   co_return state_.identity().node;
 }
@@ -92,7 +92,7 @@ asio::awaitable<Status> Recovery::wait_for_own_session(std::chrono::seconds limi
                  "will continue in the background.");
 }
 
-// --- saved and restored --------------------------------------------------------------------
+// --- save and restore ----------------------------------------------------------------------
 
 asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
     std::optional<std::string> passphrase) {
@@ -104,7 +104,7 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
   const storage::ArchiveManifest manifest{
       present.cluster()->id, manager_->generation(), raft::Index{present.applied_index()},
       manager_->queue().member().raft().term(), base::wall_now()};
-  // A copy of the state costs a moment; the rest is the thread's.
+  // Copying the state is quick. The worker thread does the rest.
   const auto state = std::make_shared<const store::State>(present.dump());
   const auto made = std::make_shared<std::optional<storage::NamelessFile>>();
   std::function<Status()> save = [state, manifest, passphrase, made,
@@ -135,7 +135,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
   base::RandomIds ids;
   const manager::Survivor self{model::NodeId{ids.next()}, addresses.advertise_address};
   const auto random = ids.next().low;
-  lifecycle_.erase();  // what an init or a restoration that was cut short may have left
+  lifecycle_.erase();  // leftovers of an interrupted init or restore
   const auto made = std::make_shared<manager::RestoredGroup>();
   std::function<Status()> work = [request, self, random, made,
                                   log_path = manager_.log_path()]() -> Status {
@@ -152,13 +152,13 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
   keyring_.set_key(made->unlock_key);
   SKEP_CO_TRY(manager_.start_without_events(credentials));
   SKEP_CO_TRY(co_await manager_->ready());
-  // Only now is there a cluster to come back to.
+  // Only from here on does a restart rejoin the cluster.
   SKEP_CO_TRY(lifecycle_.persist(credentials));
   base::log_warning("node", "restored cluster " + credentials.identity.cluster.str() +
                                 " from a snapshot, as node " + self.node.str() + ": generation " +
                                 raft::text(manager_->generation()));
   session_.start(credentials);
-  // From here on others may have come back to it: it is not taken away any more.
+  // Other nodes may have reconnected by now, so the restore is no longer rolled back.
   const Status connected = co_await wait_for_own_session(kOwnSessionWait);
   if (!connected) base::log_warning("node", connected.error().message);
   co_return self.node;

@@ -1,13 +1,12 @@
-// What a node does when the managers' quorum is lost for good, and against the loss of them all.
+// Recovery from a permanent loss of quorum, and snapshots to guard against losing all managers.
 //
-// Forced: the manager is stopped, its log is changed in one transaction
-// (daemon/manager/recovery.hpp), and a manager starts on it again; all of that within one turn of
-// the loop, so that nobody finds it half done. The agent, its containers and its session know
-// nothing of it: the session finds the port closed and dials again. Should the daemon die at any
-// moment, the log says whether it was done.
+// Forcing a new cluster stops the manager, changes its log in one transaction
+// (daemon/manager/recovery.hpp) and restarts it. All of this happens in one loop iteration, so no
+// intermediate state is visible. The agent and its containers are unaffected, and the session
+// simply redials. If the daemon dies at any point, the log determines whether the change happened.
 //
-// Restored: a log is made of the archive, and the certificate that makes this node a member is kept
-// last, as in an init. Reading and writing archives is a thread's, not the loop's.
+// Restoring creates a log from the archive. As in an init, the certificate that makes this node a
+// member is persisted last. Archives are read and written off the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -45,7 +45,8 @@ asio::awaitable<void> RoleKeeper::run() {
 
 asio::awaitable<Status> RoleKeeper::reconcile() {
   if (!state_.member() || state_.entering() || state_.leaving()) co_return Status{};
-  // The certificate follows the row by itself (agent/session.hpp); everything else follows it.
+  // The session updates the certificate to match the row (agent/session.hpp). Everything else
+  // follows the certificate.
   if (state_.identity().role == NodeRole::worker) {
     if (manager_.running() || manager_.log_health().failed() || manager_.superseded()) {
       base::log_info("node", "this node is a worker now");
@@ -63,12 +64,13 @@ asio::awaitable<Status> RoleKeeper::reconcile() {
     co_return Status{};
   }
   const std::optional<model::Node>& row = state_.member()->row;
-  if (row && row->spec.role == NodeRole::worker) co_return Status{};  // on its way out
+  if (row && row->spec.role == NodeRole::worker) co_return Status{};  // being demoted
   if (manager_.log_health().failed()) co_return manager_.recover_log();
   co_return co_await join_group();
 }
 
-// The managers dial this node at the address they see it come from, unless it was told another one.
+// The managers dial this node at the source address they see, unless another address was
+// configured.
 Status RoleKeeper::choose_group_address() {
   const std::string listen =
       addresses_.get().listen_address.empty() ? "0.0.0.0" : addresses_.get().listen_address;
@@ -115,7 +117,7 @@ asio::awaitable<Status> RoleKeeper::join_group() {
   co_return fail(ErrorKind::unavailable, "waiting to be taken into the group of managers");
 }
 
-// In a locked swarm the new log is sealed before anything is in it.
+// In a locked swarm, the new log is locked before anything is written to it.
 Status RoleKeeper::start_on_new_log(const Admission& admission) {
   keyring_.add_key(admission.unlock_key);
   SKEP_TRY(keyring_.save_credentials(state_.credentials()));
@@ -128,7 +130,7 @@ Status RoleKeeper::start_on_new_log(const Admission& admission) {
   return {};
 }
 
-// Any other manager will do: it has the leader decide.
+// Any other manager will do, since it forwards the request to the leader.
 asio::awaitable<Result<RoleKeeper::Admission>> RoleKeeper::ask_to_join(raft::RaftId own) {
   rpc::JoinRaftRequest request;
   request.set_address(addresses_.get().advertise_address);

@@ -33,8 +33,8 @@ struct Locked {
 
 struct Member {
   transport::NodeCredentials credentials;
-  std::optional<model::Node> row;  // of this node, as its managers last told it
-  bool was_connected = false;      // a session has stood since the membership was taken up
+  std::optional<model::Node> row;  // this node's, as last sent by the managers
+  bool was_connected = false;      // a session was established since joining or resuming
 };
 
 class State {

@@ -13,7 +13,7 @@ namespace skep::membership {
 namespace {
 
 constexpr std::chrono::milliseconds kLockPoll{10};
-// An answer does not wait longer than this for the own disk; the change itself goes on.
+// The longest a response waits for the local disk. The change itself continues.
 constexpr std::chrono::seconds kLockWait{5};
 
 }  // namespace
@@ -73,7 +73,7 @@ Result<LockKey> SwarmLock::wanted_key() const {
   return LockKey(std::move(key));
 }
 
-// Also when there is nothing to follow.
+// Also true if there is nothing to sync with.
 bool SwarmLock::in_sync() const {
   if (!manager_.running() || !state_.member() ||
       state_.identity().role != model::NodeRole::manager) {
@@ -92,11 +92,11 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   }
   const uint64_t start = manager_.starts();
   const Status sealed = co_await manager_->set_unlock_key(wanted);
-  // Demoted or gone meanwhile: whoever did that saw to the files.
+  // The node was demoted or left meanwhile, and that code has handled the files.
   if (!manager_.running() || manager_.starts() != start || !state_.member()) co_return Status{};
   SKEP_CO_TRY(sealed);
   keyring_.set_key(wanted);
-  // Also when nothing changed: a crash may have come between the two files.
+  // Write even if nothing changed: a crash may have occurred between the two file updates.
   if (changes || wanted) SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
   synced_start_ = start;
   if (changes) {

@@ -1,14 +1,14 @@
-// The swarm's lock on this node: waiting for the unlock key, and following it when it changes.
+// The swarm lock on this node: waits for the unlock key and tracks key changes.
 //
-// Two files of a manager are sealed: the data keys of its raft log (raft.key) and its TLS key
-// (pki/node.pem). They can't change in one step, so raft.key decides and node.pem gives way:
-// whatever raft.key needs, be it nothing, opens node.pem too, at every moment. For a change
-// node.pem is first sealed with the old key and with the new one, then raft.key changes, then
-// node.pem is sealed with the new one alone. A crash anywhere leaves a manager that one key
-// unlocks.
+// A manager has two encrypted files: its raft log's data keys (raft.key) and its TLS key
+// (pki/node.pem). They can't be updated atomically, so raft.key is authoritative: at all times, the
+// key that opens raft.key (or no key) also opens node.pem. A key change first encrypts node.pem
+// with both the old and the new key, then updates raft.key, then encrypts node.pem with the new key
+// alone. After a crash at any point, a single key unlocks the manager.
 //
-// The key that counts is the cluster's row. Each manager follows it by itself and again after each
-// start, so a manager that was away when the key changed opens with its old one once more.
+// The cluster's row holds the authoritative key. Each manager syncs with it independently,
+// including after each start. A manager that was down during a key change therefore needs its old
+// key one more time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

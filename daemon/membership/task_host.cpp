@@ -69,7 +69,7 @@ asio::awaitable<Status> TaskHost::start_drivers() {
     notify_description_changed();
     co_return swapped;
   };
-  // Later, because whoever tells is in the middle of it.
+  // Posted, because the notifier is in the middle of a state change.
   options.changed = [this] {
     asio::post(loop_, [this] {
       notify_description_changed();
@@ -79,8 +79,8 @@ asio::awaitable<Status> TaskHost::start_drivers() {
   options.fresh_config = [this](const std::string& name) { return fresh_config(name); };
   drivers_ =
       co_await drivers::DriverSet::load(std::move(configs), std::move(place), std::move(options));
-  // A driver that the operator named and that does not load is a mistake to be told, not worked
-  // around. One whose process dies is unhealthy, and comes back.
+  // A configured driver that fails to load is reported as an error, not worked around. A driver
+  // whose process dies is only unhealthy, and is restarted.
   for (const drivers::DriverState& state : drivers_->states()) {
     if (state.refused) co_return fail(*state.refused);
   }
@@ -178,8 +178,8 @@ void TaskHost::notify_description_changed() {
   if (!stopping_) events_.description_changed();
 }
 
-// An unhealthy driver is left out, so that nothing is placed here that needs it; without a runtime
-// nothing is placed here at all. What runs goes on.
+// Omits unhealthy drivers, so that tasks that need them aren't scheduled here. Without a runtime,
+// no tasks are. Running tasks continue.
 model::NodeDescription TaskHost::description() const {
   std::vector<model::EnginePlugin> plugins;
   std::string trouble;
@@ -201,7 +201,7 @@ model::NodeDescription TaskHost::description() const {
         if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
         continue;
       }
-      // A user may name it either way.
+      // Users may refer to it by either name.
       plugins.push_back({"Volume", model::volume_driver_name(state.id)});
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
     }

@@ -60,8 +60,8 @@ class TaskHost {
   asio::any_io_executor loop_;
   const base::Config& config_;
   Events events_;
-  std::string hostname_;  // as people see it now
-  std::string name_;      // by which drivers know this node, see node_name.hpp
+  std::string hostname_;  // current display name
+  std::string name_;      // the name that drivers use; see node_name.hpp
   bool stopping_ = false;
   async::Signal drivers_changed_;
   VolumePluginDiscovery discovery_;

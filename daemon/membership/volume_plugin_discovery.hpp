@@ -1,8 +1,8 @@
-// Docker volume plugins become drivers of this node, also while it runs.
+// Registers Docker volume plugins as drivers, including plugins that appear at runtime.
 //
-// The directories are polled, because they may not exist yet and inotify can't watch those. A
-// driver stays until skepd ends: a plugin whose socket is gone is usually just restarting, and may
-// be owed an Unmount. Meanwhile its probe fails, which takes it out of the node's description.
+// The directories are polled, because inotify can't watch ones that don't exist yet. A driver stays
+// until skepd exits: a plugin whose socket is gone is usually just restarting, and may still need
+// an Unmount. Meanwhile its probe fails, which removes it from the node's description.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

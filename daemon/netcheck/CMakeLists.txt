@@ -1,2 +1,2 @@
-# What a check of the networks finds, for the agent, the manager and the API. No I/O.
+# Network check results, shared by the agent, the manager and the API. No I/O.
 skep_library(skep_netcheck SOURCES drift_log.cpp view_digest.cpp LINK skep_endpoints skep_model)

@@ -1,4 +1,4 @@
-// A difference is identified by its network and its sentence.
+// A difference is identified by its network and its message.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/drift_log.hpp"
 

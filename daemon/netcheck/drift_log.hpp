@@ -1,4 +1,4 @@
-// A node's memory of its audits: what differs, what was repaired lately, and when to repair again.
+// A node's audit history: current drift, recent repairs, and when to repair again.
 //
 // A new difference is repaired at once. One that survives its repair is tried again with a growing
 // delay. A difference counts as repaired only when its network could be checked again. No I/O;
@@ -18,11 +18,12 @@ class DriftLog {
   static constexpr std::chrono::seconds kRetryFirst{2};
   static constexpr std::chrono::seconds kRetryMax{60};
   static constexpr std::chrono::minutes kRepairedKeptFor{10};
-  // Findings of each state in a report, and the length of each. A flushed table has thousands.
+  // Limits on a report's findings per state, and on their length. A flushed table produces
+  // thousands.
   static constexpr size_t kShownMax = 100;
   static constexpr size_t kTextBytesMax = 1024;
 
-  // Takes the result of an audit. Gives the differences that are new, and those that have gone.
+  // Records an audit's result. Returns the new and the resolved differences.
   std::vector<Finding> record(std::set<Finding> found, std::chrono::nanoseconds now);
 
   // The networks that have differences, if it is time to repair them. Counts as an attempt.

@@ -20,7 +20,7 @@ namespace skep::netcheck {
 struct Finding {
   enum class State : uint8_t {
     present,    // a difference that was there at the time of the check
-    repaired,   // a difference that has gone lately
+    repaired,   // a recently resolved difference
     unchecked,  // `text` says why nothing is known
   };
 
@@ -31,7 +31,7 @@ struct Finding {
   auto operator<=>(const Finding&) const = default;
 };
 
-// A digest for each topic of the feed of endpoints.
+// A digest for each topic of the endpoint feed.
 using ViewDigests = std::map<model::NetworkId, uint64_t>;
 
 struct NodeReport {

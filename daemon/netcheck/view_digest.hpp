@@ -1,4 +1,4 @@
-// Compares a node's copy of the feed of endpoints with the store, by one number for each topic.
+// Compares a node's copy of the endpoint feed with the store, using one number per topic.
 //
 // Nodes of different versions compare these numbers, so the fields that go into them must not
 // change. An empty topic has the digest 0, like one that is missing.
@@ -11,10 +11,10 @@
 
 namespace skep::netcheck {
 
-// Costs the whole table.
+// Scans the whole table.
 uint64_t digest_of(const endpoints::Table& table);
 
-// Every network's topic and the directory, derived from the rows. Costs the whole store.
+// Every network's topic and the directory, derived from the rows. Scans the whole store.
 std::map<endpoints::Topic, endpoints::Table> topics_of(const store::View& store);
 ViewDigests digests_of(const store::View& store);
 

@@ -1,4 +1,4 @@
-# The raft log on disk, sealed, and the one thread that writes it.
+# The encrypted raft log on disk, and the thread that writes it.
 find_package(SQLite3 REQUIRED GLOBAL)
 find_package(ZLIB REQUIRED GLOBAL)
 find_package(OpenSSL 3 REQUIRED GLOBAL)

@@ -1,4 +1,4 @@
-// Head, key, chunks; see the header.
+// The archive's header, key and chunks. archive.hpp describes the format.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/archive.hpp"
 
@@ -17,11 +17,11 @@ constexpr std::string_view kMagic = "skep snapshot 1\n";
 constexpr std::string_view kFamily = "skep snapshot ";
 constexpr size_t kHeadBytesMax = 4096;
 constexpr size_t kChunkBytes = 256 << 10;
-// 64 MiB and some tenths of a second for one guess.
+// Each guess costs 64 MiB and a few tenths of a second.
 constexpr uint64_t kScryptLogN = 16;
 constexpr uint64_t kScryptR = 8;
 constexpr uint64_t kScryptP = 2;
-// What a file may ask of who reads it.
+// The highest cost that a file may impose on its reader.
 constexpr uint64_t kScryptLogNMax = 20;
 constexpr uint64_t kScryptRMax = 16;
 constexpr uint64_t kScryptPMax = 16;
@@ -114,7 +114,7 @@ Result<Secret> derive(const std::string& passphrase, std::string_view salt, cons
 Result<Secret> key_for(const Lines& head, const std::optional<std::string>& passphrase) {
   const auto key = head.find("key");
   if (key == head.end()) return damaged("its head names no key");
-  // Who asks for a sealed one would otherwise take any that somebody put in its place.
+  // Otherwise an attacker could substitute an unencrypted archive for an encrypted one.
   if (key->second == "none" && passphrase) {
     return fail(ErrorKind::invalid,
                 "the snapshot is not sealed: it is restored without a passphrase, if at all");
@@ -172,7 +172,7 @@ Result<ArchiveManifest> decode_manifest(std::string_view text) {
   return manifest;
 }
 
-// What is left to be read.
+// The unread input.
 struct Bytes {
   std::string_view left;
 
@@ -221,7 +221,7 @@ Result<ArchiveWriter> ArchiveWriter::begin(const ArchiveManifest& manifest,
                                            Sink sink) {
   Lines head;
   head["key"] = passphrase ? "scrypt" : "none";
-  // Without a passphrase too: what makes one file's chunks no other's.
+  // The salt is used even without a passphrase, because it binds the chunks to this file.
   SKEP_TRY_ASSIGN(const Secret salt, Secret::random());
   head["salt"] = hex(salt.bytes());
   if (passphrase) {
@@ -290,7 +290,7 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
     last = bytes.left.size() <= kArchiveEnd.size();
     const Result<std::string> plain = seal.open(about_chunk(number, last, head), sealed);
     if (!plain) {
-      // A chunk that does not open as the last one but does as another is followed by nothing.
+      // If the final chunk decrypts only as a non-final one, the file is truncated.
       if (last && seal.open(about_chunk(number, false, head), sealed)) return cut_short();
       return damaged(name + " does not open");
     }

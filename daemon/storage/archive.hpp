@@ -1,18 +1,18 @@
-// A cluster's state in one file that an operator keeps: what `snapshot save` writes.
+// The archive that `snapshot save` writes: a cluster's state in a single file for the operator to
+// keep.
 //
-// It holds everything a cluster is, the key of its root included, so it is sealed with a key
-// derived from a passphrase (scrypt). Layout; numbers are least significant byte first:
+// It holds the entire cluster state, including the root key, so it is encrypted with a key
+// derived from a passphrase (scrypt). Layout, with little-endian numbers:
 //   "skep snapshot 1\n"
-//   u32 size, the head as lines of "name value", u32 CRC-32 of all so far
-//   u32 size, a sealed nothing: by which a wrong passphrase is told from a damaged file
-//   u32 size, a sealed chunk of at most 256 KiB   as often as there are chunks; the first one is
-//                                                 the manifest
+//   u32 size, the header as lines of "name value", u32 CRC-32 of all preceding bytes
+//   u32 size, an encrypted empty record, to distinguish a wrong passphrase from corruption
+//   u32 size, an encrypted chunk of at most 256 KiB (repeated; the first is the manifest)
 //   "skep end"
-// A chunk is sealed about (number, is it the last, the head), so one that is missing, damaged, of
-// another file or in another place does not open. Without a passphrase the key is 32 zero bytes:
-// damage is still found, but anyone can read it.
+// A chunk's associated data is (number, last flag, header), so a missing, corrupt, foreign or
+// reordered chunk fails to decrypt. Without a passphrase the key is 32 zero bytes: corruption
+// is still detected, but anyone can read the file.
 //
-// Bytes in memory and a sink; files are the caller's. Any thread.
+// Works on in-memory bytes and a sink; the caller handles files. Callable from any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,21 +35,21 @@ struct ArchiveManifest {
   model::ClusterId cluster;
   raft::Generation generation;
   raft::Index index;  // the last entry that the state covers
-  raft::Term term;    // of the group when it was saved, or later than that entry's
+  raft::Term term;    // the group's when saved; may be later than that entry's
   model::WallTime saved_at;
   bool operator==(const ArchiveManifest&) const = default;
 };
 
-// Writes one archive. An error of the sink ends it.
+// Writes one archive. A sink error aborts it.
 class ArchiveWriter {
  public:
   using Sink = std::function<Status(std::string_view)>;
 
-  // Derives the key (some tenths of a second, 64 MiB) and writes head and manifest. No passphrase:
-  // see above.
+  // Derives the key (a few tenths of a second, 64 MiB) and writes the header and manifest. See
+  // above for archives without a passphrase.
   static Result<ArchiveWriter> begin(const ArchiveManifest& manifest,
                                      const std::optional<std::string>& passphrase, Sink sink);
-  // The state, in pieces of any size.
+  // Appends state bytes, in pieces of any size.
   Status append(std::string_view bytes);
   Status finish();
 
@@ -62,7 +62,7 @@ class ArchiveWriter {
   Seal seal_;
   std::string head_;
   Sink sink_;
-  std::string buffered_;  // at most one chunk: whether it is the last is not known yet
+  std::string buffered_;  // at most one chunk, held until we know if it is the last
   uint64_t chunks_ = 0;
 };
 
@@ -71,8 +71,8 @@ struct Archive {
   std::string state;
 };
 
-// Reads and checks all of it. Errors, each one sentence: invalid (no archive, damaged, cut short, a
-// passphrase that is missing), denied (a wrong passphrase), unimplemented (a later format).
+// Reads and verifies the whole archive. Errors, each one sentence: invalid (not an archive,
+// corrupt, truncated, missing passphrase), denied (wrong passphrase), unimplemented (newer format).
 Result<Archive> read_archive(std::string_view file, const std::optional<std::string>& passphrase);
 
 }  // namespace skep::storage

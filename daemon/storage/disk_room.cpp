@@ -1,5 +1,5 @@
-// See the header. The ballast is made under a temporary name: one that is half there would be
-// counted on and not be found.
+// The ballast is created under a temporary name, so that we never count on a partially allocated
+// one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/disk_room.hpp"
 
@@ -29,7 +29,7 @@ void Ballast::check() {
 }
 
 void Ballast::keep() {
-  // Not being able to is no failure of the log: the next check tries again.
+  // A failure here isn't a log failure. The next check retries.
   const std::string temporary = path_ + ".tmp";
   const Status made = files_.allocate(temporary, limits_.ballast_bytes);
   there_ = made && files_.rename(temporary, path_);

@@ -1,9 +1,9 @@
-// How much room the log's disk has, and a file that is given up when there is none.
+// Tracks free space on the log's disk, and keeps a ballast file to delete when it runs out.
 //
-// Long before the disk is full the store says `read_only`: the manager then refuses what makes the
-// log grow, and a leader hands over. If the disk fills up all the same (others write to it too),
-// the ballast is deleted, so that what is on its way, compaction and a restart find room. It comes
-// back by itself when there is room for it.
+// The store reports `read_only` well before the disk is full. The manager then rejects writes that
+// grow the log, and a leader transfers leadership. If other writers fill the disk anyway, the
+// ballast is deleted to make space for writes in flight, compaction and a restart. It is recreated
+// automatically once there is space.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,8 +15,8 @@
 namespace skep::storage {
 
 struct RoomLimits {
-  uint64_t ballast_bytes = 64 << 20;  // zero: none is kept
-  // Read-only below this, and until there is a quarter more again.
+  uint64_t ballast_bytes = 64 << 20;  // zero: no ballast
+  // The store becomes read-only below this, until free space is 25% above it.
   uint64_t low_bytes = 128 << 20;
 };
 
@@ -29,13 +29,13 @@ struct DiskRoom {
 // One thread at a time.
 class Ballast {
  public:
-  // `files` outlives it.
+  // `files` must outlive this object.
   Ballast(FileSystem& files, std::string folder, RoomLimits limits);
 
-  // Looks at the disk; makes the ballast if it is missing and there is room for it. Cheap. A disk
-  // that can't be asked keeps its last answer: the next write will tell.
+  // Checks free space, and creates the ballast if it is missing and fits. Cheap. If the query
+  // fails, the last result is kept; the next write reveals any problem.
   void check();
-  // Deletes the ballast: true if that made room.
+  // Deletes the ballast. Returns true if that freed space.
   bool give_up();
   const DiskRoom& room() const { return room_; }
 

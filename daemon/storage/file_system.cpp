@@ -1,4 +1,4 @@
-// POSIX behind the seam; see the header.
+// The POSIX implementation of FileSystem.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/file_system.hpp"
 
@@ -23,7 +23,7 @@ tl::unexpected<Error> failure(const std::string& path, int reason) {
   return fail(kind, path + ": " + std::strerror(reason));
 }
 
-// Closes what it holds.
+// Closes the descriptor on destruction.
 class Descriptor {
  public:
   explicit Descriptor(int number) : number_(number) {}
@@ -133,7 +133,7 @@ class MachineFiles final : public FileSystem {
   Status allocate(const std::string& path, uint64_t bytes) override {
     const Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
     if (file.number() < 0) return failure(path, errno);
-    // Its result is the reason; errno is not set.
+    // posix_fallocate returns the error instead of setting errno.
     const int reason = ::posix_fallocate(file.number(), 0, static_cast<off_t>(bytes));
     if (reason != 0) return failure(path, reason);
     return {};

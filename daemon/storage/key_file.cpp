@@ -1,5 +1,5 @@
-// Two lines of text: `skep raft key 1 plain` or `... sealed`, and the keys in base 64, each as its
-// number (4 bytes) and 32 bytes; plain ones end with their CRC-32.
+// The file has two lines: `skep raft key 1 plain` or `... sealed`, then the keys in base64. Each
+// key is a 4-byte number and 32 bytes. Plaintext keys are followed by their CRC-32.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/key_file.hpp"
 
@@ -16,7 +16,7 @@ constexpr std::string_view kPlain = "skep raft key 1 plain\n";
 constexpr std::string_view kSealed = "skep raft key 1 sealed\n";
 constexpr std::string_view kUnlockPrefix = "SWMKEY-1-";
 constexpr size_t kKeyRecordBytes = 4 + Secret::kBytes;
-// Each rotation adds one until a snapshot has been taken; nobody rotates that often.
+// Each rotation adds a key until the next snapshot. This limit isn't reached in practice.
 constexpr size_t kKeysMax = 64;
 
 void put(uint32_t number, std::string* to) {
@@ -38,7 +38,7 @@ std::string base64(std::string_view bytes) {
   return text;
 }
 
-// Strict: what does not encode to the same text again is not base 64 to us.
+// Strict: rejects input that doesn't re-encode to the same text.
 Result<std::string> from_base64(std::string_view text) {
   std::string bytes(text.size() / 4 * 3 + 3, '\0');
   const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
@@ -102,7 +102,7 @@ Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped) {
 // --- the file ------------------------------------------------------------------------------
 
 Result<std::optional<KeyFile>> KeyFile::open(FileSystem& files, std::string path) {
-  // Left over from a crash in replace_file; it was never looked at.
+  // Left by a crash in replace_file, and never used.
   SKEP_TRY(files.remove(path + ".tmp"));
   const Result<std::unique_ptr<File>> file = files.open(path);
   if (!file && file.error().kind == ErrorKind::not_found) return std::optional<KeyFile>();
@@ -224,7 +224,7 @@ Status KeyFile::forget_before(uint32_t number) {
   return {};
 }
 
-// --- sealing -------------------------------------------------------------------------------
+// --- encryption ----------------------------------------------------------------------------
 
 Result<std::string> KeyFile::seal(std::string_view about, std::string_view plain) {
   SKEP_ASSERT(!locked(), "the keys are known");

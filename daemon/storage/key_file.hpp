@@ -1,12 +1,12 @@
-// The keys that a manager's log is sealed with, in one small file beside it.
+// The keys that encrypt a manager's log, stored in a small file next to it.
 //
-// There is one data key in use, with a number, and older ones for as long as anything on the disk
-// was sealed with them; each record begins with the number of its key. The file holds them plain
-// (then its mode 0600 is all that guards them), or sealed with an unlock key that is kept nowhere
-// on the machine: then a manager that starts is locked until somebody brings it.
+// Data keys are numbered, and each record starts with its key's number. One key is current; older
+// ones are kept while any data on disk uses them. The file holds the keys either in plaintext,
+// protected only by mode 0600, or encrypted with an unlock key that isn't stored on the machine. In
+// the latter case a manager starts locked until the unlock key is supplied.
 //
-// Turning the lock on, or changing the unlock key, does not by itself protect from who has seen the
-// data key before: change() takes a new one as well.
+// Enabling the lock or changing the unlock key doesn't protect against anyone who already has the
+// data key, so change() also generates a new data key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,8 @@
 
 namespace skep::storage {
 
-// What unlocks a manager; written `SWMKEY-1-` and 43 characters of base 64, as Docker does.
+// The key that unlocks a manager. As in Docker, its text form is `SWMKEY-1-` plus 43 base64
+// characters.
 struct UnlockKey {
   Secret secret;
   static Result<UnlockKey> random();
@@ -30,32 +31,32 @@ struct UnlockKey {
   bool operator==(const UnlockKey&) const = default;
 };
 
-// Anything else that is guarded by the same unlock key (a private key, say). The bytes differ each
-// time. unwrap: ErrorKind::denied if it is another key.
+// Encrypts other data, such as a private key, with the unlock key. The output differs each time.
+// unwrap returns ErrorKind::denied for the wrong key.
 Result<std::string> wrap(const UnlockKey& key, std::string_view plain);
 Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped);
 
-// One thread at a time. Every change is durable when it returns; when it fails, either state may
-// be on the disk and the object holds the old one.
+// One thread at a time. Every change is durable on return. After a failure the disk may hold either
+// state, and the object keeps the old one.
 class KeyFile {
  public:
   static constexpr size_t kOverhead = 4 + Seal::kOverhead;
 
-  // nullopt if there is none. `files` outlives it.
+  // Returns nullopt if the file doesn't exist. `files` must outlive the result.
   static Result<std::optional<KeyFile>> open(FileSystem& files, std::string path);
-  // A first key, plain. Requires: there is no file.
+  // Creates the file with an initial plaintext key. Requires: the file doesn't exist.
   static Result<KeyFile> create(FileSystem& files, std::string path);
 
-  // Nothing can be sealed or opened before unlock().
+  // If true, nothing can be encrypted or decrypted until unlock().
   bool locked() const { return !sealed_.empty(); }
-  // The key that is needed at the next start; nullopt: none is. Requires: not locked.
+  // The key that the next start requires, or nullopt. Requires: not locked.
   const std::optional<UnlockKey>& unlock_key() const { return unlock_key_; }
   // ErrorKind::conflict if it is not locked, denied if the key is wrong.
   Status unlock(const UnlockKey& key);
 
-  // The rest requires: not locked.
-  // Another unlock key (nullopt: the file will need none any more) and a new data key from here on,
-  // which is never on the disk under the old one; the old data keys stay until forget_before.
+  // The remaining methods require: not locked. change() sets a new unlock key (nullopt removes the
+  // lock) and switches to a new data key, which is never stored under the old unlock key. Old data
+  // keys are kept until forget_before.
   Status change(std::optional<UnlockKey> key);
   // Drops the keys with lower numbers. Does nothing if there are none.
   Status forget_before(uint32_t number);
@@ -64,7 +65,7 @@ class KeyFile {
 
   Result<std::string> seal(std::string_view about, std::string_view plain);
   Result<std::string> unseal(std::string_view about, std::string_view sealed);
-  // The number of the key that a sealed record needs; zero if it is cut short.
+  // The key number of an encrypted record, or zero if the record is truncated.
   static uint32_t number_of(std::string_view sealed);
 
  private:
@@ -84,7 +85,7 @@ class KeyFile {
   FileSystem* files_;
   std::string path_;
   Keys keys_;           // empty while locked
-  std::string sealed_;  // what unlock() opens; empty unless locked
+  std::string sealed_;  // input to unlock(); empty unless locked
   std::optional<UnlockKey> unlock_key_;
 };
 

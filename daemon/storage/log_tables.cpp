@@ -1,4 +1,4 @@
-// See the header. Format 1 had neither keys nor snapshot files; nobody has such a log any more.
+// Format 1 had neither keys nor snapshot files. No such logs exist any more.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/log_tables.hpp"
 
@@ -12,7 +12,7 @@ namespace skep::storage {
 namespace {
 
 constexpr uint64_t kFormat = 2;
-// One step of a compaction; each is a transaction, and someone may wait for its end.
+// Limits for one compaction step. Each step is a transaction that other work may have to wait for.
 constexpr uint64_t kSliceRows = 1000;
 constexpr uint64_t kSliceBytes = 4 << 20;
 
@@ -43,7 +43,7 @@ uint64_t checksum(std::span<const uint64_t> numbers, std::string_view bytes = {}
     for (unsigned i = 0; i < 8; ++i) raw[i] = static_cast<unsigned char>(number >> (8 * i));
     crc = crc32_z(crc, raw, sizeof raw);
   }
-  // zlib starts anew when it is given a null pointer, which is what an empty view may hold.
+  // zlib resets the CRC when given a null pointer, which an empty view may hold.
   if (bytes.empty()) return crc;
   return crc32_z(crc, reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size());
 }
@@ -85,7 +85,7 @@ Status make_or_check(Connection& connection) {
   SKEP_TRY_ASSIGN(const uint64_t tables,
                   single_number(connection, "SELECT count(*) FROM sqlite_schema"));
   if (tables != 0) {
-    // Format 1 did not say so.
+    // Format 1 didn't record its version.
     return fail(ErrorKind::unimplemented,
                 "the raft log is of format " + std::to_string(format == 0 ? 1 : format) +
                     "; this version of skep reads format " + std::to_string(kFormat) + " only");
@@ -115,7 +115,7 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
       {&tables.commit_, "COMMIT"},
       {&tables.rollback_, "ROLLBACK"},
       {&tables.put_hard_state_, "REPLACE INTO hard_state VALUES (1, ?, ?, ?, ?, ?)"},
-      // Not REPLACE: an entry that is there already was not truncated, which is a bug above.
+      // Not REPLACE: an existing entry means that the caller failed to truncate, which is a bug.
       {&tables.put_entry_, "INSERT INTO entries VALUES (?, ?, ?, ?)"},
       {&tables.cut_from_, "DELETE FROM entries WHERE idx >= ?"},
       {&tables.cut_through_, "DELETE FROM entries WHERE idx <= ?"},
@@ -249,7 +249,8 @@ Result<SnapshotFile> LogTables::snapshot() {
   if (all.number(7) != checksum(file, all.bytes(6))) {
     return corrupt("the snapshot row fails its checksum");
   }
-  // Of nobody until a joiner has the entry that made it a member, however much it applied by then.
+  // The configuration is empty until a joining node has the entry that added it, however many
+  // entries it has applied.
   SKEP_TRY_ASSIGN(file.at.configuration, raft::decode_first_configuration(all.bytes(6)));
   return file;
 }

@@ -1,9 +1,10 @@
-// The rows of a raft log in SQLite: `identity`, `hard_state` and `snapshot` of one row each, and
-// `entries` by index. Writes and reads them and finds what was changed behind our back; what a
-// transaction holds, and what the rows mean together, is the store's.
+// The raft log's SQLite tables: `identity`, `hard_state` and `snapshot` with one row each, and
+// `entries` keyed by index. This class reads and writes rows and detects external changes. The
+// store defines the transactions and the consistency between rows.
 //
-// A checksum covers the row's numbers too, so a row that was moved or renumbered is found. An
-// entry's bytes are sealed about its numbers, which is the same and more.
+// A checksum also covers the row's numeric fields, so a moved or renumbered row is detected. An
+// entry is encrypted with those fields as associated data, which gives at least the same
+// protection.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,12 +19,13 @@
 
 namespace skep::storage {
 
-// What is wrong with the log, as an error of the kind that nobody can mend by trying again.
+// Builds a non-retryable error that describes log corruption.
 tl::unexpected<Error> corrupt(const std::string& what);
 
 class LogTables {
  public:
-  // Makes the tables if the database is new. ErrorKind::unimplemented if it is of another format.
+  // Creates the tables if the database is new. ErrorKind::unimplemented if it has a different
+  // format.
   static Result<LogTables> open(const std::string& path, const std::string& vfs);
 
   Status begin() { return begin_.run(); }
@@ -31,7 +33,7 @@ class LogTables {
   Status rollback() { return rollback_.run(); }
   Connection& connection() { return connection_; }
 
-  // `key_check` is a sealed nothing: whether the key file belongs to this log.
+  // `key_check` is an encrypted empty record, used to verify that the key file belongs to this log.
   Status put_identity(const Identity& identity, std::string_view key_check);
   // Requires: there is an identity.
   Status put_generation(raft::Generation generation);
@@ -48,7 +50,7 @@ class LogTables {
   Result<std::pair<raft::HardState, raft::Index>> hard_state();
   Result<SnapshotFile> snapshot();
   Result<std::vector<raft::Entry>> entries(KeyFile& keys);
-  // How far a compaction that begins at `first` may go in one step: through the index returned.
+  // The last index that one compaction step starting at `first` may delete.
   Result<raft::Index> slice(raft::Index first, raft::Index through);
   // The number of the key that the first entry needs; nullopt if there are no entries.
   Result<std::optional<uint32_t>> oldest_key();

@@ -1,5 +1,5 @@
-// A file that has no name: room on the disk that is given back when the object goes, whatever
-// happens. For what is made whole before its first byte is sent.
+// An unnamed temporary file. Its space is always freed when the object is destroyed. Used for
+// output that must be complete before its first byte is sent.
 //
 // Blocking; one thread at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -20,9 +20,9 @@ class NamelessFile {
   NamelessFile& operator=(NamelessFile&&) = delete;
   ~NamelessFile();
 
-  // All of it or an error; exhausted when the disk is full.
+  // Writes all bytes or fails; exhausted if the disk is full.
   Status append(std::string_view bytes);
-  // Fewer than `most` bytes only at the end.
+  // Returns fewer than `most` bytes only at the end of the file.
   Result<std::string> read(uint64_t offset, size_t most) const;
   uint64_t size() const { return size_; }
 

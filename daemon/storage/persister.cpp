@@ -8,7 +8,7 @@
 namespace skep::storage {
 namespace {
 
-// One slice; true when all of it is in `to`.
+// Runs one slice. Returns true when `to` is complete.
 Result<bool> load_some(LogStore& store, Snapshot& to) {
   raft::ReadChunk read;
   read.at = to.at;
@@ -43,7 +43,7 @@ void Persister::post(Completion completion) {
 }
 
 void Persister::persist(raft::Persist batch, Done done) {
-  // std::function wants something it can copy.
+  // std::function requires copyable captures.
   auto shared = std::make_shared<const raft::Persist>(std::move(batch));
   add([this, shared, done = std::move(done)](LogStore& store) {
     post([done, status = store.persist(*shared)] { done(status); });
@@ -173,7 +173,7 @@ Result<bool> Persister::save_some(LogStore& store, Saving& saving) {
   return true;
 }
 
-// Its thread ends at its next piece.
+// The producer thread exits at its next piece.
 void Persister::end(Saving& saving) {
   {
     const std::lock_guard lock(mutex_);
@@ -267,7 +267,7 @@ void Persister::run() {
   }
 }
 
-// Others only add at the end, so the first one stays where it is without the lock.
+// Other threads only append, so the front element stays valid without the lock.
 void Persister::run_slice() {
   Long* first = nullptr;
   {
@@ -281,9 +281,9 @@ void Persister::run_slice() {
   long_.pop_front();
 }
 
-// After the completions are on their way: nobody waits for this but the next one.
+// Runs after the completions are posted, so it delays only the next job.
 void Persister::look_around() {
-  // A failure is kept by the store, and the next persist hears of it.
+  // The store latches a failure, and the next persist reports it.
   const Status tidied = store_->tidy();
   if (!tidied || !room_changed_) return;
   const DiskRoom room = store_->room();

@@ -1,14 +1,13 @@
-// The one thread that waits for the disk, so that the daemon's loop never does.
+// The thread that waits for the disk, so that the daemon's loop never does.
 //
-// What consensus waits for (persists, chunks) is done in the order it was asked for, one piece at a
-// time. Work that may be long (saving and loading a snapshot, compacting) goes beside it in slices,
-// one between two such pieces, so that a persist never waits for more than one slice. Each
-// completion is posted to the loop. After the first failed write of the log every later piece fails
-// with the same reason, without touching the disk (the store's latch).
+// Jobs that consensus waits for (persists, chunks) run one at a time, in submission order. Long
+// work (saving or loading a snapshot, compacting) is interleaved in slices, so a persist never
+// waits for more than one slice. Each completion is posted to the loop. After the first failed log
+// write, every later job fails with the same reason without touching the disk (the store's latch).
 //
-// The destructor finishes the persists and chunks that were asked for and gives the long work up,
-// then joins the thread; completions posted by then still run if the loop does, so what they
-// capture must outlive the loop's run.
+// The destructor finishes queued persists and chunks, abandons long work and joins the thread.
+// Completions already posted still run if the loop does, so their captures must stay valid while it
+// runs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,89 +29,89 @@ namespace skep::storage {
 
 class Persister {
  public:
-  // Runs on the loop: at the beginning, and when `read_only` comes or goes.
+  // Called on the loop at startup and whenever `read_only` is set or cleared.
   using RoomChanged = std::function<void(const DiskRoom&)>;
 
-  // Takes the store over; `loop` outlives the persister.
+  // Takes ownership of the store. `loop` must outlive the persister.
   Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store,
             RoomChanged room_changed = nullptr);
   ~Persister();
   Persister(const Persister&) = delete;
   Persister& operator=(const Persister&) = delete;
 
-  // Any thread; none of them blocks. `done` runs on the loop.
+  // These are non-blocking and callable from any thread. `done` runs on the loop.
   using Done = std::function<void(Status)>;
   void persist(raft::Persist batch, Done done);
 
-  // The answers are what consensus takes, also when the disk fails: then without bytes, or with
-  // nothing received. `why` is for the log.
+  // The results are always valid input for consensus. After a disk failure they report no bytes or
+  // nothing received. `why` is for logging.
   void read_chunk(raft::ReadChunk read, std::function<void(raft::ChunkRead, Status why)> done);
   void store_chunk(raft::StoreChunk chunk, std::function<void(raft::ChunkStored, Status why)> done);
 
-  // `write` gives the state to the sink in pieces of any size (which are copied; no second copy of
-  // the whole is made) and ends when the sink fails. It runs on a thread of its own, which waits
-  // when the disk is behind, so that serialising a big state holds up neither the loop nor a
-  // persist: what it captures must be immutable.
+  // `write` passes the state to the sink in pieces of any size, and stops if the sink fails. Pieces
+  // are copied, but the whole state is never duplicated. It runs on its own thread, which waits
+  // when the disk falls behind, so serialising a large state delays neither the loop nor a persist.
+  // Its captures must be immutable.
   using SnapshotSink = std::function<Status(std::string_view)>;
   using SnapshotWrite = std::function<Status(const SnapshotSink&)>;
   void save_snapshot(raft::SnapshotPointer at, SnapshotWrite write, Done done);
-  // The snapshot on the disk (Output::load_snapshot). ErrorKind::conflict if that is another one
-  // by now.
+  // Loads the snapshot from disk (Output::load_snapshot). ErrorKind::conflict if it has since been
+  // replaced.
   void load_snapshot(raft::SnapshotPointer at, std::function<void(Result<Snapshot>)> done);
   void compact(raft::Index through, Done done);
-  // See LogStore. Does nothing if that key is in force. True: something is still sealed with an
-  // older data key, until a snapshot and a cut come.
+  // See LogStore. Does nothing if the key is unchanged. The result is true if some data still uses
+  // an older data key, which lasts until the next snapshot and compaction.
   void set_unlock_key(std::optional<UnlockKey> key, std::function<void(Result<bool>)> done);
 
  private:
-  // Does a slice; true when there is no more to do and the completion was posted.
+  // Runs one slice. Returns true once the job is done and its completion is posted.
   using Step = std::function<bool(LogStore&)>;
   struct Long {
     Step step;
     std::function<void(Error)> give_up;
     std::function<bool()> ready;  // under mutex_: a slice can be done now; null: always
   };
-  // A snapshot that is being made: the hand-over from its thread to the storage thread.
+  // A snapshot in progress. Passes data from its producer thread to the storage thread.
   struct Saving {
     raft::SnapshotPointer at;
-    bool begun = false;              // the storage thread's
-    std::deque<std::string> pieces;  // under mutex_, as what follows
-    std::optional<Status> ended;     // what `write` said
+    bool begun = false;              // storage thread only
+    std::deque<std::string> pieces;  // this and below: under mutex_
+    std::optional<Status> ended;     // `write`'s result
     bool cancelled = false;
     std::condition_variable changed;
     std::thread thread;
   };
   static constexpr size_t kPiecesMax = 4;
-  // More than these means that someone does not wait for completions.
+  // Exceeding this means that a caller isn't waiting for completions.
   static constexpr size_t kJobsMax = 1024;
-  // How soon a disk that others fill up is noticed.
+  // How often to check whether other writers have filled the disk.
   static constexpr std::chrono::seconds kRoomPeriod{5};
 
   void add(Step job);
   void add_long(Long job);
   void produce(Saving& saving, const SnapshotWrite& write);
   Status hand_over(Saving& saving, std::string_view bytes);
-  // One slice; true when the snapshot stands.
+  // Runs one slice. Returns true when the snapshot is complete.
   Result<bool> save_some(LogStore& store, Saving& saving);
   void end(Saving& saving);
   template <class Completion>
   void post(Completion completion);
-  // Takes what is to be done next; false when there is nothing left and the end has come.
+  // Waits for the next job. Returns false when stopping and no work is left.
   bool wait(Step* urgent, bool* slice);
   void run();
   void run_slice();
   void look_around();
 
   boost::asio::io_context& loop_;
-  std::unique_ptr<LogStore> store_;  // the storage thread's alone
+  std::unique_ptr<LogStore> store_;  // storage thread only
   RoomChanged room_changed_;
-  std::optional<bool> read_only_;  // as last told; the storage thread's
+  std::optional<bool> read_only_;  // last reported; storage thread only
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Step> jobs_;  // under mutex_
-  std::deque<Long> long_;  // under mutex_; the first is at work, its functions the storage thread's
+  std::deque<Long> long_;  // under mutex_; the first is active and run by the storage thread
   bool stopping_ = false;  // under mutex_
-  std::thread thread_;     // last: starts when the rest stands
+  std::thread thread_;     // last, so it starts after the rest
 };
 
 }  // namespace skep::storage

@@ -1,4 +1,4 @@
-// OpenSSL's EVP for it; see the header.
+// Implemented with OpenSSL's EVP interface.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/seal.hpp"
 

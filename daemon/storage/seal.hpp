@@ -1,13 +1,13 @@
-// Bytes at rest, sealed: nobody reads them without the key, and nobody changes or swaps them
-// unnoticed.
+// Authenticated encryption for data at rest. Records can't be read without the key, or be modified
+// or swapped undetected.
 //
-// AES-256-GCM is safe only as long as no key meets a nonce twice. Random nonces run out after some
+// AES-256-GCM is safe only if no nonce is reused with a key. Random nonces are safe for about
 // 2^32 records, which a busy log reaches in two weeks, and a plain counter would have to survive
-// crashes. So each Seal object draws 16 random bytes, derives a key of its own from them with HKDF,
-// and counts from zero under that key; the 16 bytes and the count travel with each record:
-//   salt (16) | count (8) | sealed bytes | tag (16)
-// What the record is about (its kind, its index, its term) goes in as associated data and is not
-// stored: a record that is moved to another place does not open there.
+// crashes. So each Seal object derives its own key from a random 16-byte salt with HKDF, and
+// counts from zero under that key. Each record carries the salt and the count:
+//   salt (16) | count (8) | ciphertext | tag (16)
+// The record's context (kind, index, term) is associated data and is not stored, so a record
+// that is moved elsewhere fails to decrypt.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,7 +24,7 @@ struct evp_cipher_ctx_st;
 
 namespace skep::storage {
 
-// 32 bytes that are wiped when they go.
+// 32 bytes that are wiped on destruction.
 class Secret {
  public:
   static constexpr size_t kBytes = 32;
@@ -43,7 +43,7 @@ class Secret {
   std::array<char, kBytes> bytes_{};
 };
 
-// What a sealed record is about; see above. Kinds never change their letter.
+// The record kind in the associated data; see above. The letters must never change.
 enum class RecordKind : char {
   entry = 'e',     // index, term, kind
   chunk = 'c',     // file id, number, 1 for the last
@@ -61,7 +61,7 @@ class Seal {
   static Result<Seal> with(const Secret& key);
 
   Result<std::string> close(std::string_view about, std::string_view plain);
-  // ErrorKind::internal when the bytes, the key or what it is about are not what they were.
+  // ErrorKind::internal if the bytes, the key or the associated data don't match.
   Result<std::string> open(std::string_view about, std::string_view sealed);
 
  private:
@@ -77,7 +77,7 @@ class Seal {
   std::string salt_;
   uint64_t count_ = 0;
   Cipher closing_;
-  // Records lie in runs of one salt, so the last one's key mostly serves the next.
+  // Consecutive records usually share a salt, so the last derived key is cached.
   std::string opening_salt_;
   Cipher opening_;
 };

@@ -1,5 +1,5 @@
-// See the header. A state of no bytes still has one chunk, which is the last, unless it has no file
-// at all (the empty state that every log begins with).
+// An empty state still has one chunk, marked as last. The exception is a log's initial empty state,
+// which has no file.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/snapshot_files.hpp"
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kChunk = raft::kSnapshotChunkBytes;
 constexpr uint64_t kChunkOnDisk = kChunk + KeyFile::kOverhead;
-// Some ten milliseconds on a slow disk.
+// Takes tens of milliseconds on a slow disk.
 constexpr uint64_t kSyncEveryBytes = 4 << 20;
 
 std::string chunk_about(const SnapshotFile& file, uint64_t number, bool last) {
@@ -49,7 +49,7 @@ SnapshotWriter::SnapshotWriter(FileSystem& files, std::string folder, KeyFile& k
 SnapshotWriter::~SnapshotWriter() {
   if (!file_) return;
   file_.reset();
-  // What stays behind is swept at the next start.
+  // Leftovers are swept at the next start.
   const Status ignored = files_.remove(temporary(snapshot_path(folder_, made_)));
   static_cast<void>(ignored);
 }
@@ -57,7 +57,7 @@ SnapshotWriter::~SnapshotWriter() {
 Status SnapshotWriter::begin() {
   SKEP_TRY_ASSIGN(const Secret random, Secret::random());
   std::memcpy(&made_.id, random.bytes().data(), sizeof made_.id);
-  // SQLite's integers have a sign, and zero means none.
+  // SQLite integers are signed, and zero means no file.
   made_.id = (made_.id >> 1) | 1;
   made_.key = keys_.number();
   SKEP_TRY_ASSIGN(file_, files_.create(temporary(snapshot_path(folder_, made_))));
@@ -114,7 +114,7 @@ Result<SnapshotReader> SnapshotReader::open(FileSystem& files, const std::string
 
 Result<std::string> SnapshotReader::read(uint64_t offset) {
   if (!file_) return std::string();
-  // The end of a state that fills its last chunk is the end of that chunk.
+  // If the state exactly fills its last chunk, the end offset belongs to that chunk.
   const uint64_t last = made_.bytes == 0 ? 0 : (made_.bytes - 1) / kChunk;
   const uint64_t number = std::min(offset / kChunk, last);
   const uint64_t plain_size = number == last ? made_.bytes - last * kChunk : kChunk;

@@ -1,14 +1,14 @@
-// Snapshots on the disk: one file each, in sealed chunks of 256 KiB.
+// Snapshots on disk: one file each, in encrypted chunks of 256 KiB.
 //
-// The manifest of a snapshot is a row of the log's database: which file, how many bytes, up to
-// which entry. So log, hard state and snapshot change in one transaction, and a file that no row
-// names is nothing. A file gets its final name only when all of it is on the disk:
-//   write NAME.tmp, sync it, rename it, sync the folder; then the row; then the old file goes.
-// Each chunk is sealed about (file, number, is it the last), so a chunk that is missing, damaged,
-// from another file or in another place is found when it is read.
+// A snapshot's manifest (file, size, last entry) is a row in the log's database. So the log,
+// hard state and snapshot change in one transaction, and a file without a row is ignored. A file
+// gets its final name only once it is fully on disk:
+//   write NAME.tmp, sync it, rename it, sync the folder; write the row; delete the old file.
+// A chunk's associated data is (file, number, last flag), so a missing, corrupt, foreign or
+// reordered chunk is detected when it is read.
 //
-// A long file is synced every few MiB while it is written: one flush at its end would hold up the
-// log's flushes on the same disk for seconds.
+// A large file is synced every few MiB while it is written. A single flush at the end would stall
+// the log's flushes on the same disk for seconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +23,7 @@
 
 namespace skep::storage {
 
-// What the manifest row says.
+// The contents of the manifest row.
 struct SnapshotFile {
   raft::SnapshotPointer at;
   uint64_t id = 0;     // random, part of the file's name; zero: no file, the state is empty
@@ -31,7 +31,7 @@ struct SnapshotFile {
   uint32_t key = 0;    // the oldest key it needs
 };
 
-// A file in the making. Without finish() its temporary file goes with it.
+// Writes a snapshot file. The destructor removes the temporary file unless finish() was called.
 class SnapshotWriter {
  public:
   SnapshotWriter(FileSystem& files, std::string folder, KeyFile& keys,
@@ -41,9 +41,9 @@ class SnapshotWriter {
   SnapshotWriter& operator=(const SnapshotWriter&) = delete;
 
   Status begin();
-  // After an error there is nothing left to do but to drop the writer.
+  // After an error, the writer must be discarded.
   Status append(std::string_view bytes);
-  // Everything is durable under its final name. Nothing else may be called then.
+  // Makes the file durable under its final name. No other calls are allowed afterwards.
   Result<SnapshotFile> finish();
 
   const raft::SnapshotPointer& at() const { return made_.at; }
@@ -59,7 +59,7 @@ class SnapshotWriter {
   KeyFile& keys_;
   SnapshotFile made_;
   std::unique_ptr<File> file_;
-  std::string buffered_;  // at most one chunk: whether it is the last is not known yet
+  std::string buffered_;  // at most one chunk, held until we know if it is the last
   uint64_t chunks_ = 0;   // written
   uint64_t unsynced_ = 0;
 };
@@ -69,7 +69,7 @@ class SnapshotReader {
  public:
   static Result<SnapshotReader> open(FileSystem& files, const std::string& folder, KeyFile& keys,
                                      const SnapshotFile& file);
-  // From `offset` to the end of its chunk. Requires: offset <= bytes. Errors name the file.
+  // Reads from `offset` to the end of its chunk. Requires: offset <= bytes. Errors name the file.
   Result<std::string> read(uint64_t offset);
   const SnapshotFile& file() const { return made_; }
 

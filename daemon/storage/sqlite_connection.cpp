@@ -12,7 +12,7 @@ namespace {
 tl::unexpected<Error> failure(sqlite3* connection, int code) {
   const char* message = connection != nullptr ? sqlite3_errmsg(connection) : sqlite3_errstr(code);
   const int primary = code & 0xff;
-  // What may be better the next time is told from a file that no second look mends.
+  // Distinguish transient errors from permanent damage to the file.
   ErrorKind kind = ErrorKind::internal;
   if (primary == SQLITE_IOERR || primary == SQLITE_CANTOPEN) kind = ErrorKind::unavailable;
   if (primary == SQLITE_FULL) kind = ErrorKind::exhausted;
@@ -29,7 +29,7 @@ void Connection::Close::operator()(sqlite3* connection) const {
   sqlite3_close_v2(connection);
 }
 
-// Binding fails only for a wrong position or a value over SQLite's limit: both ours to avoid.
+// Binding fails only for a wrong position or a value over SQLite's limit. Either would be our bug.
 void Statement::bind(int position, uint64_t number) {
   const int code =
       sqlite3_bind_int64(statement_.get(), position, static_cast<sqlite3_int64>(number));
@@ -83,7 +83,7 @@ Result<Connection> Connection::open(const std::string& path, const std::string& 
   const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
   const int code = sqlite3_open_v2(path.c_str(), &raw, flags, vfs.empty() ? nullptr : vfs.c_str());
   Connection connection;
-  connection.connection_.reset(raw);  // SQLite gives one even when it fails
+  connection.connection_.reset(raw);  // SQLite returns one even on failure
   if (code != SQLITE_OK) return failure(raw, code);
   sqlite3_extended_result_codes(raw, 1);
   return connection;
@@ -115,7 +115,7 @@ Status Connection::take_over_checkpoints() {
     *static_cast<int*>(pages) = count;
     return SQLITE_OK;
   };
-  // The hook takes the place of the automatic checkpoint.
+  // The hook replaces the automatic checkpoint.
   sqlite3_wal_hook(connection_.get(), committed, log_pages_.get());
   int keep = 1;
   const int code = sqlite3_file_control(connection_.get(), "main", SQLITE_FCNTL_PERSIST_WAL, &keep);

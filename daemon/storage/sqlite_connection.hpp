@@ -1,5 +1,5 @@
-// SQLite with owners: a connection and prepared statements that close themselves, and errors as
-// values. Knows nothing of raft. One thread at a time.
+// RAII wrappers for SQLite connections and prepared statements, with errors as values. Independent
+// of raft. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,7 +15,7 @@ struct sqlite3_stmt;
 
 namespace skep::storage {
 
-// A prepared statement. Bound values are not copied: they live until the statement was run.
+// A prepared statement. Bound values are not copied and must stay valid until it has run.
 class Statement {
  public:
   Statement() = default;
@@ -24,15 +24,15 @@ class Statement {
   void bind(int position, uint64_t number);
   void bind(int position, std::string_view bytes);
 
-  // One row is ready (true) or there are no more (false). After an error or the last row the
-  // statement is ready to be bound anew.
+  // Returns true if a row is ready, false if there are no more. After an error or the last row, the
+  // statement can be bound again.
   Result<bool> next();
   // Runs a statement that yields no rows.
   Status run();
-  // Gives the remaining rows up.
+  // Discards the remaining rows.
   void reset();
 
-  // Of the present row; columns count from 0. A view lives until next() or reset().
+  // Columns of the current row, counted from 0. A view is valid until next() or reset().
   uint64_t number(int column) const;
   std::string_view bytes(int column) const;
 
@@ -46,21 +46,21 @@ class Statement {
 
 class Connection {
  public:
-  // Opens or makes the file. `vfs` is one that was registered with SQLite; empty: the machine's.
+  // Opens or creates the file. `vfs` names a registered SQLite VFS; empty means the default.
   static Result<Connection> open(const std::string& path, const std::string& vfs = {});
   // Runs one or more statements without results.
   Status execute(const char* sql);
   Result<Statement> prepare(std::string_view sql);
-  // SQLite ends one by itself when it can't write, and a ROLLBACK is then an error.
+  // SQLite ends a transaction automatically when it can't write, after which ROLLBACK is an error.
   bool in_transaction() const;
 
-  // From here on nothing is moved from the write-ahead log to the database but by checkpoint():
-  // SQLite's own automatic one swallows the errors of its writes and flushes. The log file stays
-  // when the connection closes, so that the next one need not let it grow anew.
+  // Disables SQLite's automatic checkpoints, which swallow write and flush errors; only
+  // checkpoint() runs one. The write-ahead log file is kept on close, so the next connection need
+  // not grow it again.
   Status take_over_checkpoints();
   // Pages in the write-ahead log after the last commit.
   int log_pages() const { return log_pages_ ? *log_pages_ : 0; }
-  // Moves all of them.
+  // Moves all of those pages into the database.
   Status checkpoint();
 
  private:

@@ -1,11 +1,12 @@
-// What the rows and files of a log mean together; see the header.
+// Keeps a log's rows and files consistent with each other.
 //
-// The order of things is what survives a crash between any two of them: a snapshot's file is whole
-// and durable before its row names it, the row is durable before the old file or the entries it
-// covers go. The latch is here and not in SQLite: SQLite forgets a failed flush and goes on.
+// Ordering provides crash safety. A snapshot file is complete and durable before its row refers to
+// it, and the row is durable before the old file or the covered entries are deleted. Failures are
+// latched here, because SQLite forgets a failed flush and continues.
 //
-// A full disk is the one failure that is tried again, once, when the ballast gave room: the write
-// was refused, nothing was flushed, and the transaction was rolled back. A flush is never repeated.
+// Only a full disk is retried, once, after deleting the ballast has freed space. That is safe
+// because the write was rejected, nothing was flushed and the transaction was rolled back. A flush
+// is never retried.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_log_store.hpp"
 
@@ -19,11 +20,11 @@ namespace {
 
 // 4 KiB each. Larger means fewer and longer stalls, and a longer recovery.
 constexpr int kCheckpointPages = 1000;
-// The write-ahead log is made this big, which is more than it mostly grows to: a flush of a file
-// that does not grow has only its data to write.
+// The write-ahead log is preallocated to this size, which it rarely exceeds. Flushing a file that
+// doesn't grow writes only its data.
 constexpr size_t kLogFileBytes = (kCheckpointPages + 24) * size_t{4096 + 24};
-// Snapshots that came in whole and wait for their installation. There may be a second one when
-// leaders change in that moment; more than that are leftovers.
+// Fully received snapshots awaiting installation. A leader change can produce a second one; any
+// more are leftovers.
 constexpr size_t kReceivedMax = 2;
 
 class SqliteLogStore final : public LogStore {
@@ -59,7 +60,7 @@ class SqliteLogStore final : public LogStore {
   template <class Write>
   Status attempt(Write write);
   Status latch(const Error& error);
-  // The same error, after having made room if that is what is missing.
+  // Frees space if the error is a full disk, and returns the same error.
   tl::unexpected<Error> short_of_room(const Error& error);
   template <class More>
   Status persist_with(const raft::Persist& batch, More more);
@@ -74,26 +75,26 @@ class SqliteLogStore final : public LogStore {
   Status ready() const;
   void lengthen_log_file();
   void forget_old_keys();
-  // From the write-ahead log into the database.
+  // Checkpoints the write-ahead log into the database.
   Status move_log();
 
   std::string path_;
   std::string folder_;
   std::string snapshots_;
   std::string vfs_;
-  std::unique_ptr<FileSystem> own_files_;  // null if it was handed in
+  std::unique_ptr<FileSystem> own_files_;  // null if injected
   FileSystem& files_;
   Ballast ballast_;
   std::optional<LogTables> tables_;
-  std::optional<KeyFile> keys_;             // none: there is no log
-  raft::Index first_;                       // of the entries; one above the last if there are none
-  raft::Index last_;                        // durable
-  SnapshotFile snapshot_;                   // what the row says
-  std::optional<SnapshotReader> reader_;    // of snapshot_
-  std::unique_ptr<SnapshotWriter> making_;  // here
+  std::optional<KeyFile> keys_;               // none: there is no log
+  raft::Index first_;                         // first entry; one above the last if there are none
+  raft::Index last_;                          // durable
+  SnapshotFile snapshot_;                     // the manifest row
+  std::optional<SnapshotReader> reader_;      // of snapshot_
+  std::unique_ptr<SnapshotWriter> making_;    // here
   std::unique_ptr<SnapshotWriter> incoming_;  // from a leader
   std::vector<SnapshotFile> received_;        // whole, not installed
-  bool old_keys_ = false;                     // perhaps there are some to be forgotten
+  bool old_keys_ = false;                     // some keys may be ready to drop
   std::optional<Error> broken_;
 };
 
@@ -108,28 +109,29 @@ SqliteLogStore::SqliteLogStore(std::string path, StoreOptions options, FileSyste
 
 Status SqliteLogStore::open() {
   ballast_.check();
-  // What a full disk leaves to a restart. It comes back once there is room.
+  // On a full disk, free the ballast for this restart. It is recreated once there is space.
   if (ballast_.room().read_only) ballast_.give_up();
   SKEP_TRY(files_.make_folder(snapshots_));
-  // Made by us so that the mode is right from the first byte on. A file whose name is not durable
-  // is a log that may be gone after a power cut.
+  // Create the file ourselves so that its mode is right from the start. Sync the folder, or a power
+  // loss could lose the whole log.
   SKEP_TRY(files_.touch(path_));
   SKEP_TRY(files_.sync_folder(folder_));
-  // The run before may have ended with a flush that failed.
+  // The previous run may have ended with a failed flush.
   SKEP_TRY(files_.forget_cached(path_));
   SKEP_TRY(files_.forget_cached(path_ + "-wal"));
   SKEP_TRY(check_write_ahead_log(files_, path_ + "-wal"));
   SKEP_TRY_ASSIGN(tables_, LogTables::open(path_, vfs_));
-  // Each run begins with an empty log, so that the next check knows its frames from older ones.
+  // Each run starts with an empty write-ahead log, so the next check can tell its frames from older
+  // ones.
   SKEP_TRY(move_log());
   lengthen_log_file();
   SKEP_TRY_ASSIGN(keys_, KeyFile::open(files_, folder_ + "/raft.key"));
   return {};
 }
 
-// With zeros, which SQLite and the check take for the end of the log. After SQLite opened it:
-// beside a new database it deletes what it finds, and once a log file of this size was never there.
-// That there is no room does not matter: SQLite lets the file grow as it needs.
+// Pads with zeros, which SQLite and our check treat as the end of the log. Must run after SQLite
+// has opened the file, because SQLite deletes any log it finds next to a new database; that once
+// undid the preallocation. Lack of space is harmless, since SQLite grows the file as needed.
 void SqliteLogStore::lengthen_log_file() {
   if (ballast_.room().read_only) return;
   const Result<std::unique_ptr<File>> file = files_.edit(path_ + "-wal");
@@ -149,7 +151,7 @@ Status SqliteLogStore::attempt(Write write) {
   if (done) done = write();
   if (done) done = tables_->commit();
   if (done) return {};
-  // Without a rollback nothing may be tried again, whatever the reason was.
+  // Never retry without a successful rollback, whatever the error was.
   if (tables_->connection().in_transaction() && !tables_->rollback()) {
     return fail(ErrorKind::internal, done.error().message + ", not rolled back");
   }
@@ -267,7 +269,7 @@ Status SqliteLogStore::write_install(const raft::SnapshotPointer& at) {
   return tables_->cut_all();
 }
 
-// The installed snapshot is durable: what it takes the place of goes.
+// Removes everything that the now durable snapshot replaces.
 void SqliteLogStore::take_in(SnapshotFile file) {
   reader_.reset();
   making_.reset();
@@ -281,7 +283,7 @@ void SqliteLogStore::take_in(SnapshotFile file) {
   old_keys_ = true;
 }
 
-// One that can't be removed is swept at the next start.
+// A file that can't be removed is swept at the next start.
 void SqliteLogStore::drop(const SnapshotFile& file) {
   if (file.id == 0) return;
   const Status ignored = files_.remove(snapshot_path(snapshots_, file));
@@ -372,7 +374,7 @@ const SnapshotFile* SqliteLogStore::received(const raft::SnapshotPointer& at) co
 
 Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& chunk) {
   SKEP_TRY(ready());
-  // The last chunk again: its answer was lost.
+  // The last chunk was resent because our response was lost.
   if (const SnapshotFile* whole = received(chunk.at)) {
     return raft::ChunkStored{chunk.at.index, whole->bytes, true};
   }
@@ -404,13 +406,13 @@ Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& ch
   }
   answer.received = incoming_->bytes();
   answer.complete = chunk.last;
-  // What was flushed in vain can't be trusted: it begins anew.
+  // Data from a failed flush can't be trusted, so the transfer restarts.
   if (!stored || chunk.last) incoming_.reset();
   if (!stored) return short_of_room(stored.error());
   return answer;
 }
 
-// --- keys and room -------------------------------------------------------------------------
+// --- keys and disk space -------------------------------------------------------------------
 
 Status SqliteLogStore::unlock(const UnlockKey& key) {
   if (!keys_) return fail(ErrorKind::conflict, "the swarm is not locked");
@@ -426,7 +428,7 @@ Status SqliteLogStore::set_unlock_key(const std::optional<UnlockKey>& key) {
   return {};
 }
 
-// Not being able to is harmless: they are tried again after the next cut.
+// A failure is harmless: this is retried after the next compaction.
 void SqliteLogStore::forget_old_keys() {
   if (!std::exchange(old_keys_, false)) return;
   uint32_t oldest = keys_->number();
@@ -434,7 +436,7 @@ void SqliteLogStore::forget_old_keys() {
   for (const SnapshotFile& file : received_) oldest = std::min(oldest, file.key);
   if (making_) oldest = std::min(oldest, making_->key());
   if (incoming_) oldest = std::min(oldest, incoming_->key());
-  // An entry is never sealed with an older key than the one before it.
+  // An entry never uses an older key than the previous entry.
   const Result<std::optional<uint32_t>> first = tables_->oldest_key();
   if (!first) return;
   if (*first) oldest = std::min(oldest, **first);
@@ -447,7 +449,7 @@ Status SqliteLogStore::move_log() {
   if (!moved && moved.error().kind == ErrorKind::exhausted && ballast_.give_up()) {
     moved = tables_->connection().checkpoint();
   }
-  // On a full disk the write-ahead log holds all there is, and grows; nothing is lost.
+  // On a full disk the data stays in the write-ahead log, which keeps growing. Nothing is lost.
   if (!moved && moved.error().kind != ErrorKind::exhausted) return latch(moved.error());
   return {};
 }
@@ -460,7 +462,7 @@ Status SqliteLogStore::tidy() {
   return {};
 }
 
-// --- reading it all ------------------------------------------------------------------------
+// --- loading -------------------------------------------------------------------------------
 
 Result<std::optional<Loaded>> SqliteLogStore::load() {
   if (broken_) return fail(*broken_);
@@ -512,8 +514,7 @@ Result<std::string> SqliteLogStore::read_state() {
   return state;
 }
 
-// Nothing that was ever made durable may be missing: to go on without it would be to take back what
-// others rely on.
+// No durable data may be missing. Continuing without it would retract what other members rely on.
 Status SqliteLogStore::check_ends(const Loaded& loaded, raft::Index durable) const {
   const raft::Index snapshot = loaded.snapshot.at.index;
   const raft::Index last = loaded.entries.empty() ? snapshot : loaded.entries.back().index;

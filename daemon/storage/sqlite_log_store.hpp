@@ -1,13 +1,12 @@
 // A LogStore in a folder: one SQLite database (WAL mode, synchronous=FULL, so a commit is one
 // flush), `snapshots/`, the key file `raft.key` and the ballast beside it.
 //
-// Entries and snapshots are sealed with the manager's data key (seal.hpp), which also finds every
-// bit that flipped; the few rows that are not secret carry a CRC-32 over their key and content:
-// SQLite finds torn pages of its write-ahead log, but not a bit that flipped in a page at rest. The
-// hard-state row names the highest durable entry, so that a log whose end has gone is told from one
-// that never was longer.
+// Entries and snapshots are encrypted with the manager's data key (seal.hpp), which also detects
+// bit flips. The few non-secret rows carry a CRC-32 over their key and content, because SQLite
+// detects torn pages in its write-ahead log but not bit flips in pages at rest. The hard-state row
+// records the highest durable entry, so a lost tail is detected.
 //
-// One process may have it open (an exclusive lock is held). All files have mode 0600: they hold the
+// An exclusive lock limits access to one process. All files have mode 0600, because they hold the
 // cluster's CA key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -21,15 +20,15 @@ namespace skep::storage {
 
 struct StoreOptions {
   RoomLimits room;
-  // For tests: a SQLite VFS by its registered name, and the rest of the disk (which outlives the
-  // store). Empty and null: the machine's.
+  // For tests: a registered SQLite VFS name, and a file system for the other files, which must
+  // outlive the store. Empty and null select the real ones.
   std::string vfs;
   FileSystem* files = nullptr;
 };
 
-// Opens or makes the database at `path`; its folder exists and is the log's alone as far as the
-// names raft.* and snapshots go. Errors: conflict (another process has it), unimplemented (of a
-// format that is not known here), internal (it is damaged), unavailable or exhausted (the disk).
+// Opens or creates the database at `path`. Its folder must exist, and the names raft.* and
+// snapshots in it are reserved for the log. Errors: conflict (open in another process),
+// unimplemented (unknown format), internal (corrupt), unavailable or exhausted (the disk).
 Result<std::unique_ptr<LogStore>> open_sqlite_log_store(const std::string& path,
                                                         StoreOptions options = {});
 

@@ -1,7 +1,7 @@
-// The format is SQLite's and documented to stay (sqlite.org/fileformat2.html, "The Write-Ahead
-// Log"): a header of 32 bytes, then frames of 24 bytes and a page. A frame holds the header's two
-// salts and a checksum that runs over all frames before it; the last frame of a transaction says
-// how many pages the database then has, the others say 0.
+// SQLite documents the format as stable (sqlite.org/fileformat2.html, "The Write-Ahead Log"): a
+// 32-byte header, then frames of 24 bytes plus a page. A frame holds the header's two salts and a
+// running checksum over all earlier frames. A transaction's last frame holds the database's new
+// page count, and other frames hold 0.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/wal_check.hpp"
 
@@ -57,7 +57,7 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
   if (!file && file.error().kind == ErrorKind::not_found) return {};
   if (!file) return fail(file.error());
   SKEP_TRY_ASSIGN(const std::string header, (*file)->read(0, kHeaderBytes));
-  // Made, and never written to.
+  // Created but never written.
   if (header.size() < kHeaderBytes || header == std::string(kHeaderBytes, '\0')) return {};
   const uint32_t magic = big_endian(header, 0);
   const uint32_t page_bytes = big_endian(header, 8);
@@ -65,8 +65,8 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
   checksum.add(std::string_view(header).substr(0, 24));
   if ((magic & ~1U) != kWalMagic || !checksum.is(header, 24)) return damaged(path, "the header");
 
-  uint64_t bad = 0;    // the first frame that is not what was written; they count from 1
-  bool ended = false;  // a transaction at or behind it has its end
+  uint64_t bad = 0;    // the first corrupt frame, counted from 1
+  bool ended = false;  // a commit was seen at or after it
   for (uint64_t number = 1;; ++number) {
     const uint64_t frame_bytes = kFrameHeaderBytes + page_bytes;
     SKEP_TRY_ASSIGN(const std::string frame,
@@ -80,7 +80,7 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
       if (of_this_run && checksum.is(all, 16)) continue;
       bad = number;
     }
-    // Whether the bad frame was an end itself can't be known when its own header is what was hit.
+    // If the bad frame's own header is corrupt, we can't tell whether it was a commit.
     if (ended && of_this_run) return damaged(path, "frame " + std::to_string(bad));
     if (of_this_run && big_endian(all, 4) != 0) ended = true;
   }

@@ -1,13 +1,13 @@
-// Looks for damage in a write-ahead log that SQLite would take for its end.
+// Detects corruption in a write-ahead log that SQLite would mistake for the end of the log.
 //
-// SQLite reads its log up to the first frame whose checksum fails and forgets the rest: right for a
-// transaction that was being written when the power went, wrong for a bit that flipped further up,
-// since everything after it was made durable and would be gone without a word. The difference shows
-// in what follows: a transaction is begun only when the one before it was flushed, so a bad frame
-// with a whole transaction's end and then more frames behind it is damage, not a torn tail.
+// SQLite reads its log up to the first frame with a bad checksum and discards the rest. That is
+// right for a transaction torn by a power loss. It is wrong for an earlier bit flip, because
+// durable data after it would be lost silently. The following frames distinguish the two cases. A
+// transaction starts only after the previous one is flushed, so a bad frame followed by a commit
+// and then more frames is corruption, not a torn tail.
 //
-// What can't be told apart is damage in the very last transaction of the log. A daemon that was
-// stopped in good order has none in the log, and so leaves nothing to that.
+// Corruption in the log's last transaction is indistinguishable from a torn tail. A clean shutdown
+// leaves no transactions in the log and so avoids that risk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,9 +17,9 @@
 
 namespace skep::storage {
 
-// ErrorKind::internal if the log (of the database it is beside) was damaged. Requires: nobody has
-// the database open, and every run began with all of the log in the database, so that frames with
-// the header's salt are of the last run.
+// Returns ErrorKind::internal if the write-ahead log is corrupt. Requires: the database isn't open,
+// and every run began with a full checkpoint, so frames with the header's salt belong to the last
+// run.
 Status check_write_ahead_log(FileSystem& files, const std::string& path);
 
 }  // namespace skep::storage

@@ -1,4 +1,4 @@
-# What passes between nodes: certificates, frames, calls. Asio and OpenSSL stay inside.
+# Communication between nodes: certificates, frames and calls. Asio and OpenSSL are internal to it.
 find_package(OpenSSL 3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 skep_proto_library(skep_rpc_proto PROTOS endpoints.proto frame.proto node_rpc.proto LINK skep_proto)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A colon can belong to an IPv6 address: only one colon, or one after a bracket, parts the port.
+// IPv6 addresses contain colons, so a colon separates the port only if it is the only one or
+// follows a bracket.
 #include "daemon/transport/address.hpp"
 
 #include <charconv>

@@ -1,7 +1,7 @@
-// "host:port" as people write it, with the cluster's port where none is given.
+// Parses "host:port", defaulting to the cluster's port.
 //
-// An IPv6 address with a port stands in brackets. Names are left as they are: resolving them is the
-// connection's business.
+// An IPv6 address with a port must be in brackets. Host names are left for the connection to
+// resolve.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

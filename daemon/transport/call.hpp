@@ -1,9 +1,9 @@
-// The words that servers of node calls share: who calls, and the shapes of a handler.
+// Types shared by node RPC servers: the caller's identity and the handler signatures.
 //
-// A handler is a coroutine on the loop. It is cancelled (terminal cancellation: what it awaits ends
-// with operation_aborted) when the caller cancels, when the connection ends, and for unary calls
-// when the deadline has passed; what it then returns goes nowhere. The payload is the serialised
-// request message of the method, the answer the serialised reply.
+// A handler is a coroutine on the loop. It is cancelled when the caller cancels, the connection
+// closes or a unary call's deadline passes. Cancellation is terminal: its awaits end with
+// operation_aborted and its result is discarded. The payload is the method's serialised request,
+// and the result is the serialised reply.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,29 +23,29 @@ namespace skep::transport {
 namespace asio = boost::asio;
 using identity::Method;
 
-// Where this room's sentences go; one line each, without a full stop.
+// Receives this module's log messages, one line each, without a full stop.
 using Log = std::function<void(std::string_view)>;
 
 struct Caller {
   std::optional<PeerIdentity> identity;       // verified; absent: no certificate was shown
   std::string remote_address;                 // without the port
-  std::optional<model::NodeId> forwarded_by;  // the manager that passed the call on
-  uint64_t request_id = 0;                    // equal when the caller repeats itself
+  std::optional<model::NodeId> forwarded_by;  // the manager that forwarded the call
+  uint64_t request_id = 0;                    // the same across retries
 };
 
-// Where a stream's handler puts its items.
+// Receives the items from a stream's handler.
 class ItemSink {
  public:
   virtual ~ItemSink() = default;
-  // Resolves when the item is queued; waits while the caller reads too slowly. An error means that
-  // the stream is over (or that the item is over the method's limit): return.
+  // Returns once the item is queued, waiting if the caller reads too slowly. An error means that
+  // the stream has ended or the item exceeds the method's limit; the handler should then return.
   virtual asio::awaitable<Status> send(std::string payload) = 0;
   virtual bool closed() const = 0;
 };
 
 using UnaryHandler = std::function<asio::awaitable<Result<std::string>>(Caller, std::string)>;
-// For what is done before the function returns, and is too small and too frequent for a coroutine
-// of its own. It may not destroy the server.
+// A synchronous handler, for calls too small and frequent to justify a coroutine. It must not
+// destroy the server.
 using PromptHandler = std::function<Result<std::string>(const Caller&, const std::string&)>;
 // The sink lives as long as the coroutine.
 using StreamHandler = std::function<asio::awaitable<Status>(Caller, std::string, ItemSink&)>;

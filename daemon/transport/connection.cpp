@@ -1,7 +1,7 @@
-// The two chains of operations, one reading and one writing, and how they end.
+// The read chain, the write chain, and their shutdown.
 //
-// OpenSSL allows one read and one write at a time on a stream, both on one thread; each chain keeps
-// that by starting its next operation only when the last has come back.
+// OpenSSL allows one read and one write at a time on a stream, both on one thread. Each chain
+// therefore starts an operation only after its previous one has completed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection.hpp"
 
@@ -102,8 +102,8 @@ void Connection::send(const rpc::Frame& frame) {
   schedule_write();
 }
 
-// What is sent in one turn of the loop goes out together: a record and a system call each would
-// cost more than the frames.
+// Frames sent in one loop iteration are written together. A TLS record and a system call for each
+// would cost more than the frames themselves.
 void Connection::schedule_write() {
   if (write_scheduled_ || !writing_.empty()) return;
   write_scheduled_ = true;
@@ -164,8 +164,8 @@ void Connection::wrote(const boost::system::error_code& code) {
     return;
   }
   if (code) {
-    // What the peer said before it went (an alert, a Goodbye) explains more than a broken pipe, so
-    // the reading side gets a moment to find it.
+    // The peer's last message (an alert, a Goodbye) is more informative than a broken pipe, so give
+    // the reader a moment to receive it.
     linger_.expires_after(kLinger);
     linger_.async_wait([self = shared_from_this(), code](const boost::system::error_code& late) {
       if (!late) self->close(tls_error(code));
@@ -188,7 +188,7 @@ void Connection::abort(const Error& reason) {
 
 void Connection::close_with_goodbye(const Error& reason) {
   if (closed()) return;
-  if (writing_.empty()) write();  // what was sent in this turn still goes first
+  if (writing_.empty()) write();  // flush this iteration's frames first
   queue_.clear();
   queued_bytes_ = writing_.size();
   saying_goodbye_ = true;
@@ -219,7 +219,7 @@ void Connection::end(const Error& reason) {
   drained_.cancel();
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
-  // Not here: this may run inside either of the two functions, and they own what holds us.
+  // Posted, because this may run inside either callback, and the callbacks keep our owner alive.
   asio::post(stream_->get_executor(),
              [self = shared_from_this(), listener] { listener->on_closed(*self->reason_); });
 }

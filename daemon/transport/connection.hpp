@@ -1,17 +1,18 @@
-// One TLS connection as both ends see it: frames in, frames out, and one reason why it ended.
+// A TLS connection, used by both client and server. It sends and receives frames and records why it
+// closed.
 //
-// Writes are queued and done one at a time; reads hand each frame to `on_frame`. The queue is
-// bounded: `send` beyond the bound closes the connection (a peer that doesn't read may not fill our
-// memory), `send_wait` waits for room instead. A write that makes no progress for kStall closes
-// too. `on_closed` is called once, later than the call that caused it, and nothing is delivered
-// after it. When this side found fault with what came in, it sends a Goodbye with the reason first.
+// Writes are queued and performed one at a time, and each received frame goes to `on_frame`. The
+// queue is bounded, so a peer that doesn't read can't fill our memory: at the limit `send` closes
+// the connection, while `send_wait` waits for space. A write that makes no progress for kStall also
+// closes it. `on_closed` is called once, asynchronously, and nothing is delivered after it. On
+// invalid input, a Goodbye with the reason is sent first.
 //
 // With `back_pressure`, no frame is read or delivered while output is queued, so a peer that
 // doesn't read its answers can't ask for more. Only one end may use it, or both could wait forever.
 //
-// Everything on the loop. Owned by shared_ptr; the pending operations hold it until it is closed,
-// so somebody must close it. The two functions, which usually hold the connection's owner, belong
-// to the pending read and not to the connection: no circle is left when the loop itself ends first.
+// Everything runs on the loop. Pending operations hold a shared_ptr to the connection, so it must
+// be closed explicitly. The two callbacks usually hold the connection's owner. They belong to the
+// pending read rather than the connection, so no reference cycle remains if the loop stops first.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,15 +48,15 @@ class Connection : public std::enable_shared_from_this<Connection> {
     bool back_pressure = false;
   };
 
-  // After a successful handshake.
+  // Requires a completed handshake.
   Connection(std::unique_ptr<TlsStream> stream, Limits limits);
 
   void start(OnFrame on_frame, OnClosed on_closed);
   void send(const rpc::Frame& frame);
   asio::awaitable<Status> send_wait(rpc::Frame frame);
-  // Ends it for a reason of this side's own. Calling it again does nothing.
+  // Closes the connection for a local reason. Idempotent.
   void close(const Error& reason);
-  // The same, and tells the peer why first.
+  // Like close(), but first sends the reason to the peer.
   void close_with_goodbye(const Error& reason);
   // Like close(), but also cuts short a Goodbye in progress: the socket is closed on return.
   void abort(const Error& reason);
@@ -86,13 +87,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::array<char, 32 * 1024> chunk_;
   std::deque<std::string> queue_;
   size_t queued_bytes_ = 0;
-  std::string writing_;  // empty: no write on its way
+  std::string writing_;  // empty: no write in flight
   uint64_t writes_ = 0;
   bool write_scheduled_ = false;
   asio::steady_timer stall_;
   asio::steady_timer drained_;  // wakes its waiters after each write, and on close
   asio::steady_timer linger_;
-  std::weak_ptr<Listener> listener_;  // alive until `on_closed` is on its way
+  std::weak_ptr<Listener> listener_;  // alive until `on_closed` is posted
   std::optional<Error> reason_;
   bool saying_goodbye_ = false;
 };

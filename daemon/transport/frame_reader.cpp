@@ -1,4 +1,4 @@
-// The four bytes, the limit, and protobuf's parser.
+// Reads the length prefix, checks the limit and parses the protobuf.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 
@@ -7,8 +7,8 @@
 namespace skep::transport {
 namespace {
 
-constexpr size_t kCompactBytes = 64 * 1024;  // below it moving the rest isn't worth it
-constexpr size_t kSentenceBytesMax = 4096;   // a peer's words end up in our log
+constexpr size_t kCompactBytes = 64 * 1024;  // compacting less isn't worth it
+constexpr size_t kSentenceBytesMax = 4096;   // a peer's text ends up in our log
 
 }  // namespace
 

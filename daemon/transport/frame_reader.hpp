@@ -1,9 +1,9 @@
-// Bytes to frames and back: the one place that looks at what a peer sent before anything else does.
+// Converts between bytes and frames. This is the first code to see a peer's input.
 //
-// Fed with pieces of any size, it yields whole frames. It never holds more than one frame of the
-// limit plus one piece: the length is judged as soon as its four bytes are there. After an error it
-// yields nothing more, for there is no way to find the next frame. No socket here: the fuzzer
-// drives it as the connection does.
+// It accepts input in pieces of any size and yields whole frames. The length is checked as soon as
+// its four bytes arrive, so it buffers at most one maximum-size frame plus one piece. After an
+// error it yields nothing more, since the next frame can't be located. It uses no socket, so the
+// fuzzer can drive it just as the connection does.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,20 +24,20 @@ constexpr bool version_accepted(uint32_t theirs) {
 }
 
 inline constexpr size_t kFrameLengthBytes = 4;
-// Room for the fields around the largest payload of any method.
+// Space for the envelope fields around the largest payload of any method.
 inline constexpr uint32_t kFrameEnvelopeBytes = 1024;
 inline constexpr uint32_t kFrameBytesMax = 4 * 1024 * 1024 + kFrameEnvelopeBytes;
-// What somebody without a certificate may send or be sent in one frame.
+// The frame size limit, in both directions, for a peer without a certificate.
 inline constexpr uint32_t kAnonymousFrameBytesMax = 64 * 1024 + kFrameEnvelopeBytes;
 
 class FrameReader {
  public:
-  // frame_bytes_max: the largest frame, without its length, that is accepted.
+  // frame_bytes_max is the largest accepted frame, excluding the length prefix.
   explicit FrameReader(uint32_t frame_bytes_max) : frame_bytes_max_(frame_bytes_max) {}
 
   void feed(std::string_view bytes) { buffer_.append(bytes); }
-  // The next whole frame, or nullopt when more bytes are needed. Errors: too_large for a frame over
-  // the limit, invalid for one that is no Frame or has no kind.
+  // The next whole frame, or nullopt if more bytes are needed. Errors: too_large for a frame over
+  // the limit; invalid if it is malformed or has no kind.
   Result<std::optional<rpc::Frame>> next();
   // True between the first byte of a frame and its last.
   bool in_frame() const { return buffer_.size() > consumed_; }
@@ -51,7 +51,7 @@ class FrameReader {
   std::optional<Error> broken_;
 };
 
-// The frame with its length in front.
+// Serialises the frame with its length prefix.
 std::string frame_bytes(const rpc::Frame& frame);
 
 void encode_failure(const Error& error, rpc::Failure* to);

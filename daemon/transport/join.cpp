@@ -1,4 +1,4 @@
-// The steps of joining, each a call; one deadline over all of them.
+// Each join step is one call, and all share one deadline.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/join.hpp"
 
@@ -20,7 +20,7 @@ using std::chrono::milliseconds;
 constexpr milliseconds kStepMax{5'000};  // so that a dead address leaves time for the next
 constexpr milliseconds kStatusPause{100};
 
-// What is left of the whole time, for one step.
+// The timeout for one step, limited by the remaining time.
 milliseconds step_time(Clock::time_point end) {
   const auto left = std::chrono::duration_cast<milliseconds>(end - Clock::now());
   return std::clamp(left, milliseconds(1), kStepMax);
@@ -36,7 +36,7 @@ Result<Reply> parse(const Result<std::string>& payload) {
   return reply;
 }
 
-// `final` errors are a manager's word; others let the next address be tried.
+// A `final` error is a manager's decision. After any other error, the next address is tried.
 struct Attempt {
   Result<NodeCredentials> outcome;
   bool final = false;
@@ -56,7 +56,8 @@ asio::awaitable<Result<std::string>> fetch_root(asio::any_io_executor loop, std:
   co_return reply->root_pem();
 }
 
-// Exactly one certificate: a second one behind the right one would be trusted as well.
+// Requires exactly one certificate, because an extra one after the correct root would also be
+// trusted.
 Status check_root(const std::string& root_pem, const identity::JoinToken& token) {
   SKEP_TRY(single_certificate(root_pem));
   SKEP_TRY_ASSIGN(const identity::Digest digest, certificate_digest(root_pem));
@@ -120,7 +121,7 @@ asio::awaitable<Attempt> attempt(asio::any_io_executor loop, std::string address
       co_await (*client)->call(Method::issue_certificate, payload, step_time(end));
   const Result<rpc::IssueCertificateReply> issued = parse<rpc::IssueCertificateReply>(answer);
   if (!issued) {
-    // Too many joiners, or a manager without a leader: another one may do better.
+    // After too many joins or without a leader, another manager may still succeed.
     result.final = issued.error().kind != ErrorKind::unavailable;
     result.outcome = fail(issued.error());
     co_return result;
@@ -145,7 +146,7 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   const Clock::time_point end = Clock::now() + order.deadline;
   asio::steady_timer pause(loop);
   std::optional<Error> last;
-  // A manager that has just started may need a moment: go round until the time is up.
+  // A manager that has just started may need a moment, so retry until the deadline.
   while (true) {
     for (const std::string& address : order.remote_addresses) {
       Attempt tried = co_await attempt(loop, address, order, token, end);

@@ -1,9 +1,9 @@
-// How a machine becomes a node: from a token and an address to credentials.
+// Joining a cluster: obtains node credentials from a token and an address.
 //
-// Fetch the root from a manager nobody has vouched for yet, compare its digest with the token's,
-// dial again with that root pinned, send the token and a signing request for a fresh key, and ask
-// until the certificate is there. The token's secret is never sent to a peer whose root doesn't
-// match. Also here: renewing a certificate, which is the last two steps of the same way.
+// The joining node fetches the root from a still untrusted manager and compares its digest with the
+// token's. It then redials with that root pinned, sends the token and a signing request for a new
+// key, and polls until the certificate is issued. The token's secret is never sent to a peer whose
+// root doesn't match. Certificate renewal, which repeats the last two steps, is also here.
 //
 // On the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -23,16 +23,17 @@ struct JoinOrder {
   std::vector<std::string> remote_addresses;  // host[:2377], tried in order
   std::string token;
   model::NodeAvailability availability = model::NodeAvailability::active;
-  std::chrono::milliseconds deadline{15'000};  // of everything
+  std::chrono::milliseconds deadline{15'000};  // overall
 };
 
 // Errors: invalid "invalid join token" (malformed, wrong or rotated), precondition "remote CA does
-// not match fingerprint ..." or "not a skep manager", unavailable naming the last address and why.
-// An address that can't be reached is passed over; an answer of a manager is final.
+// not match fingerprint ..." or "not a skep manager", unavailable with the last address and the
+// reason. Unreachable addresses are skipped, but a manager's response is final.
 asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
                                                             JoinOrder order);
 
-// A new key and certificate for the node whose connection `client` is. `client` must outlive it.
+// Obtains a new key and certificate for the node that `client` is authenticated as. `client` must
+// outlive the call.
 asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client,
                                                            std::chrono::milliseconds deadline);
 

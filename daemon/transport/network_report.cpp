@@ -1,4 +1,4 @@
-// A state that a newer node sends and this one doesn't know reads as "unchecked".
+// An unknown state from a newer node is decoded as "unchecked".
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/network_report.hpp"
 

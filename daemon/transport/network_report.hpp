@@ -1,4 +1,4 @@
-// A node's report for `skep net check` as a message, and back.
+// Encodes and decodes a node's report for `skep net check`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,8 +1,7 @@
 // OpenSSL 3 through its EVP interface: keys, requests, certificates.
 //
-// Every object is owned by a unique_ptr from the moment it exists. OpenSSL keeps its errors in a
-// queue of the thread; `openssl_error` empties it, so that an old failure is never told as a new
-// one.
+// Every object is owned by a unique_ptr from creation. OpenSSL keeps errors in a per-thread queue.
+// `openssl_error` drains it, so an old failure is never reported as a new one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki.hpp"
 
@@ -33,7 +32,7 @@ struct Freed {
 void free_bio(BIO* bio) {
   BIO_free_all(bio);
 }
-// The certificates on it belong to others.
+// The stack doesn't own its certificates.
 void free_stack(STACK_OF(X509) * stack) {
   sk_X509_free(stack);
 }
@@ -79,7 +78,7 @@ std::string text_of(BIO* bio) {
   return size > 0 ? std::string(data, static_cast<size_t>(size)) : std::string();
 }
 
-// Never asks a terminal for a pass phrase.
+// Never prompts for a passphrase.
 int no_passphrase(char*, int, int, void*) {
   return -1;
 }
@@ -101,7 +100,7 @@ Result<Owner> read_pem(std::string_view pem, std::string_view what) {
 Result<Certificate> read_certificate(std::string_view pem) {
   return read_pem<X509, PEM_read_bio_X509, Certificate>(pem, "certificate");
 }
-// All that the text holds; one at least.
+// Reads all certificates in the text. There must be at least one.
 Result<std::vector<Certificate>> read_certificates(std::string_view pem) {
   std::vector<Certificate> all;
   if (pem.size() > kPemBytesMax) return fail(ErrorKind::too_large, "certificates of over 256 KiB");
@@ -115,7 +114,7 @@ Result<std::vector<Certificate>> read_certificates(std::string_view pem) {
   if (all.size() > kCertificatesMax) {
     return fail(ErrorKind::too_large, "more than 8 certificates in one text");
   }
-  // The end of the text is "no start line"; everything else is a damaged certificate.
+  // "no start line" means the end of the text. Any other error is a corrupt certificate.
   const unsigned long code = ERR_peek_last_error();
   if (!all.empty() && ERR_GET_LIB(code) == ERR_LIB_PEM &&
       ERR_GET_REASON(code) == PEM_R_NO_START_LINE) {
@@ -231,7 +230,7 @@ std::string_view unit_of(model::NodeRole role) {
   return role == model::NodeRole::manager ? kManagerUnit : kWorkerUnit;
 }
 
-// A signer that took any key would sign weak ones, or ones that cost it minutes to verify.
+// Restricts the key type, so that we never sign a weak key or spend minutes verifying one.
 Status check_request(X509_REQ* request) {
   EVP_PKEY* key = X509_REQ_get0_pubkey(request);
   char group[64] = {};
@@ -278,7 +277,8 @@ Result<model::Issuer> issuer_of(X509* root) {
   return issuer;
 }
 
-// Who signed the first of `chain`, if a root vouches for it by way of the others.
+// Returns the issuer of the first certificate in `chain`, if it chains to a root through the
+// others.
 Result<model::Issuer> verify_chain(const std::vector<Certificate>& roots,
                                    const std::vector<Certificate>& chain) {
   std::unique_ptr<X509_STORE, Freed<X509_STORE_free>> store(X509_STORE_new());
@@ -308,10 +308,10 @@ Result<model::Issuer> verify_chain(const std::vector<Certificate>& roots,
   return issuer_of(sk_X509_value(verified, 1));
 }
 
-// The first certificate may be one that signs others, and those others in turn.
+// Checks that the certificate is a CA that allows intermediate CAs.
 Status check_signs_others(X509* root) {
-  // Names and key ids both are looked at when chains are built; without its own id a root can't be
-  // told from another of the same name.
+  // Chain building uses both names and key ids. Without a key id, a root is indistinguishable from
+  // another with the same name.
   if (X509_check_ca(root) != 1 || (X509_get_extension_flags(root) & EXFLAG_BCONS) == 0) {
     return fail(ErrorKind::invalid, "SigningCACert: the certificate is not one of an authority");
   }
@@ -445,8 +445,8 @@ Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view roo
   SKEP_TRY_ASSIGN(Certificate root, read_certificate(root_pem));
   SKEP_TRY_ASSIGN(const model::WallTime issuer_expiry, expiry_of(issuer.get()));
   SKEP_TRY_ASSIGN(const model::WallTime root_expiry, expiry_of(root.get()));
-  // The key id must be the root's own, whatever way it was made: it is what certificates that the
-  // root signs name their issuer by.
+  // Copy the root's key id, however it was computed, because certificates signed by the root use it
+  // to identify their issuer.
   const int place = X509_get_ext_by_NID(root.get(), NID_subject_key_identifier, -1);
   if (place < 0) return fail(ErrorKind::invalid, "the root has no subject key identifier");
   Certificate crossed(X509_new());

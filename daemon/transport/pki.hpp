@@ -1,16 +1,16 @@
-// The cluster's certificates: who a node is, proven.
+// The cluster's certificates, which prove each node's identity.
 //
 // One self-signed root per cluster (ECDSA P-256, 20 years) signs node certificates whose subject is
-// the identity: CN = node id, OU = role, O = cluster id. A node makes its key itself and sends only
-// a signing request; the signer takes nothing from that request but the public key, so a request
-// can't ask for an identity. Certificates are backdated by an hour for clocks that are behind.
+// the identity: CN = node id, OU = role, O = cluster id. A node generates its own key and sends
+// only a signing request. The signer uses only the request's public key, so a node can't choose its
+// identity. Certificates are backdated by an hour to allow for clock skew.
 //
-// While one root takes another's place (core/identity/rotation.hpp) a trust store holds both, and a
-// certificate's text is a chain: the node's own, then the new root's name and key as the old root
-// signed them, which is what a peer needs that knows the old root alone.
+// During a root rotation (core/identity/rotation.hpp), trust stores hold both roots and a
+// certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old
+// one. Peers that know only the old root need that chain.
 //
-// Texts are PEM. Time is handed in. OpenSSL stays in the .cpp. Functions block for a fraction of a
-// millisecond, touch no file and may be called from any thread.
+// All text is PEM, and the time is passed in. OpenSSL is confined to the .cpp. Functions block for
+// a fraction of a millisecond, touch no files and may be called from any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -43,7 +43,7 @@ struct KeyAndRequest {
   std::string csr_pem;
 };
 
-// What a verified certificate says of its holder.
+// The identity in a verified certificate.
 struct PeerIdentity {
   model::NodeId node;
   model::ClusterId cluster;
@@ -52,51 +52,50 @@ struct PeerIdentity {
   bool operator==(const PeerIdentity&) const = default;
 };
 
-// All a node needs to prove who it is and to know its cluster.
+// Everything a node needs to authenticate itself and its cluster.
 struct NodeCredentials {
   std::string root_pem;         // the roots it trusts: one, or two during a rotation
-  std::string certificate_pem;  // its own, and the chain behind it
+  std::string certificate_pem;  // its own, followed by the chain
   std::string key_pem;
-  // What certificate_pem says:
+  // Parsed from certificate_pem:
   PeerIdentity identity;
   identity::CertificateLife life;
   model::Issuer issuer;
-  uint64_t draw = 0;  // a number that is this certificate's own, evenly spread
+  uint64_t draw = 0;  // a uniformly distributed number from this certificate
 };
 
 struct CertificateOrder {
   model::NodeId node;
   model::ClusterId cluster;
   model::NodeRole role = model::NodeRole::worker;
-  model::Nanoseconds lifetime = kNodeCertificateLifetime;  // below an hour is an hour
+  model::Nanoseconds lifetime = kNodeCertificateLifetime;  // raised to at least 1 h
 };
 
 Result<KeyAndCertificate> make_root(model::WallTime now);
 Result<KeyAndRequest> make_request();
 
-// Errors (invalid): the request is not one, isn't signed by its own key, or its key isn't P-256.
+// Errors (invalid): the request is malformed, isn't signed by its own key, or its key isn't P-256.
 // The certificate never outlives the root.
 Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view csr_pem,
                                  const CertificateOrder& order, model::WallTime now);
 
-// Key, request and signature in one: a manager's own first certificate.
+// Generates a key and a request and signs it, for a manager's own first certificate.
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
                                          const CertificateOrder& order, model::WallTime now);
 
-// A root that an administrator brings. Errors (invalid) say what keeps it from being one: it signs
-// itself, holds for a year from `now` at least, may sign others that sign in turn, fits the key,
-// and that key is EC or RSA. The texts come back in one form, so that they can be compared.
+// Validates a root supplied by an administrator. It must be self-signed, be valid for at least a
+// year from `now`, allow intermediate CAs and match the key, which must be EC or RSA. Errors
+// (invalid) name the failed condition. Returns canonical PEM, so that results can be compared.
 Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,
                                            std::string_view key_pem, model::WallTime now);
 
-// The name and key of `root_pem` as a certificate signed by `by`: who trusts `by` accepts what
-// `root_pem` signs when it is shown this too. Lives no longer than either.
+// Signs the name and key of `root_pem` with `by`. Given the result, a peer that trusts `by` accepts
+// certificates signed by `root_pem`. It expires no later than either root.
 Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view root_pem,
                                model::WallTime now);
 
-// Checks that the key belongs to the certificate and that one of the roots in `root_pem` vouches
-// for it, if need be through the chain, and reads what it says. Time is not looked at: the
-// handshake does that.
+// Checks that the key matches the certificate and that the certificate chains to a root in
+// `root_pem`, then parses it. Validity periods are left to the handshake.
 Result<NodeCredentials> check_credentials(std::string root_pem, std::string certificate_pem,
                                           std::string key_pem);
 
@@ -104,13 +103,14 @@ Result<NodeCredentials> check_credentials(std::string root_pem, std::string cert
 Result<identity::Digest> certificate_digest(std::string_view certificate_pem);
 Result<PeerIdentity> identity_of(std::string_view certificate_pem);
 Result<PeerIdentity> identity_of(x509_st* certificate);  // borrowed
-// What certificates that `root_pem` signs say of their issuer.
+// The issuer of certificates signed by `root_pem`.
 Result<model::Issuer> issuer_info(std::string_view root_pem);
-// `pem` in its one form if it is exactly one certificate; invalid otherwise.
+// Returns `pem` in canonical form if it is exactly one certificate; invalid otherwise.
 Result<std::string> single_certificate(std::string_view pem);
 
-// Bytes of any kind in the armour of a PEM text, "-----BEGIN NAME-----" and so on; and all that a
-// text of nothing but these holds. Errors (invalid): there is none, or something else.
+// to_pem wraps arbitrary bytes in a PEM block ("-----BEGIN NAME-----"). from_pem returns the
+// contents of all such blocks in a text. Errors (invalid): the text has no such block, or contains
+// anything else.
 Result<std::string> to_pem(std::string_view name, std::string_view bytes);
 Result<std::vector<std::string>> from_pem(std::string_view name, std::string_view text);
 

@@ -1,4 +1,4 @@
-// Files by hand, through file descriptors: std::ofstream can neither sync nor set a mode at birth.
+// Uses raw file descriptors, because std::ofstream can neither sync nor set the mode at creation.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki_store.hpp"
 
@@ -22,7 +22,7 @@ constexpr size_t kFileBytesMax = 256 * 1024;
 constexpr std::string_view kSealedName = "SKEP SEALED PRIVATE KEY";
 constexpr std::string_view kCertificateBegin = "-----BEGIN CERTIFICATE-----";
 
-// Closes at the end of its scope.
+// Closes the descriptor on destruction.
 struct Descriptor {
   int fd = -1;
   explicit Descriptor(int opened) : fd(opened) {}
@@ -55,7 +55,7 @@ Status make_folder(const fs::path& folder) {
   return made && folder.has_parent_path() ? sync_folder(folder.parent_path()) : Status{};
 }
 
-// When it returns well the file is there after a crash too.
+// On success the file is durable.
 Status write_file(const fs::path& path, std::string_view text) {
   const fs::path beside = path.string() + ".new";
   if (::unlink(beside.c_str()) != 0 && errno != ENOENT)
@@ -98,13 +98,13 @@ Result<std::optional<std::string>> read_file(const fs::path& path) {
 // The two files. nullopt: the node has no credentials.
 struct Files {
   std::string root;
-  std::string key;  // what stands before the certificate
+  std::string key;  // the text before the certificate
   std::string certificate;
 };
 Result<std::optional<Files>> read_files(const fs::path& folder) {
   SKEP_TRY_ASSIGN(std::optional<std::string> root, read_file(folder / kRootFile));
   SKEP_TRY_ASSIGN(std::optional<std::string> node, read_file(folder / kNodeFile));
-  // The root alone is what a crash in the middle of the first save leaves: nothing yet.
+  // A crash during the first save can leave only the root. That counts as no credentials.
   if (!node) return std::optional<Files>();
   if (!root) return fail(ErrorKind::internal, (folder / kRootFile).string() + " is missing");
   const size_t split = node->find(kCertificateBegin);

@@ -1,18 +1,18 @@
 // A node's credentials on disk: the folder pki/ of its data directory.
 //
-//   root.crt   the roots it trusts: one, or two while the cluster changes its root
-//   node.pem   the node's private key, then its certificate and the chain behind it
+//   root.crt   the trusted roots: one, or two during a root rotation
+//   node.pem   the node's private key, then its certificate and chain
 //
-// A manager of a locked swarm has its key there sealed: with the swarm's unlock key, and while that
-// changes with the old one and the new one, so that whichever of them the raft log needs opens this
-// too. Sealing and opening is the caller's; here a sealed key is bytes in a PEM armour.
+// In a locked swarm, a manager's key is encrypted with the unlock key. During a key change it is
+// stored under both the old and the new one, so whichever opens the raft log also opens this file.
+// The caller does the encryption; here an encrypted key is just bytes in a PEM block.
 //
-// Key and certificate share a file because they change together: a crash between two renames could
-// otherwise leave a pair that doesn't fit. Roots and certificate may change together too; then the
-// old and the new roots are both there until the certificate is, so that at every moment what lies
-// on the disk is a certificate that a root beside it vouches for. The folder is 0700, the files
-// 0600; each is written beside its place, synced, renamed, and the folder synced. Blocking; call it
-// at start, join and renewal only.
+// The key and certificate share a file, because a crash between two renames could leave a
+// mismatched pair. When the roots and the certificate change together, both old and new roots are
+// kept until the new certificate is written, so the stored certificate always chains to a stored
+// root. The folder is 0700 and the files 0600. Each file is written under a temporary name, synced
+// and renamed, and then the folder is synced. Calls block; use them only at startup, join and
+// renewal.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,29 +26,29 @@
 
 namespace skep::transport {
 
-// What the disk tells of a node whose key is sealed. The certificate is not checked against the
-// roots before the key is there: check_credentials does both.
+// The stored credentials of a node whose key is encrypted. The certificate isn't verified against
+// the roots until the key is available; check_credentials checks both.
 struct SealedCredentials {
   std::string root_pem;
   std::string certificate_pem;
-  std::vector<std::string> sealed_keys;  // the same key, sealed in different ways; one at least
+  std::vector<std::string> sealed_keys;  // one or more encryptions of the same key
   PeerIdentity identity;
 };
 
-// Makes the folder if it isn't there. If there are `sealed_keys`, they are written and the plain
-// key is not. Errors (internal, exhausted) name the path and the reason.
+// Creates the folder if needed. If `sealed_keys` are given, they are written instead of the
+// plaintext key. Errors (internal, exhausted) name the path and the reason.
 Status save_credentials(const std::filesystem::path& folder, const NodeCredentials& credentials,
                         const std::vector<std::string>& sealed_keys = {});
 
-// nullopt: this node has none. Errors: unreadable, or not a key and certificate of that root;
-// precondition: the key is sealed.
+// Returns nullopt if the node has no credentials. Errors: unreadable, or the key, certificate and
+// root don't match; precondition if the key is encrypted.
 Result<std::optional<NodeCredentials>> load_credentials(const std::filesystem::path& folder);
 
-// nullopt: this node has none, or they are not sealed. Errors: unreadable.
+// Returns nullopt if the node has no credentials or they aren't encrypted. Errors: unreadable.
 Result<std::optional<SealedCredentials>> load_sealed_credentials(
     const std::filesystem::path& folder);
 
-// Forgets them (leaving a cluster). Not having any is no error.
+// Deletes the credentials when leaving a cluster. Succeeds if there are none.
 Status remove_credentials(const std::filesystem::path& folder);
 
 }  // namespace skep::transport

@@ -1,6 +1,6 @@
-// A bucket of permits that fills at a steady rate: how often something costly may be asked for.
+// A token bucket that limits the rate of expensive requests.
 //
-// Time is handed in. It starts full.
+// The caller passes in the time. The bucket starts full.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ class PermitBucket {
   using Duration = std::chrono::nanoseconds;
   explicit PermitBucket(Rate rate) : rate_(rate), permits_(rate.burst) {}
 
-  // False: too often.
+  // Returns false if the rate is exceeded.
   bool take(TimePoint now) { return reserve(now, 1, Duration(0)).has_value(); }
 
   // Takes `count` permits, borrowing from the future if needed, and gives the time to wait for them.

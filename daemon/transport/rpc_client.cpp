@@ -1,7 +1,7 @@
-// Dialling, and matching answers to the coroutines that wait for them.
+// Dials, and matches responses to the coroutines waiting for them.
 //
-// A waiting coroutine sleeps on its own timer: the answer, the deadline and the end of the
-// connection all wake it, and it then looks at what happened.
+// A waiting coroutine sleeps on its own timer. The response, the deadline or a closed connection
+// wakes it, and it then checks which occurred.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/rpc_client.hpp"
 
@@ -22,7 +22,7 @@ namespace {
 
 using asio::ip::tcp;
 
-// A dial on its way, so that the timer can end whichever step it is at.
+// A dial in progress, so that the timer can abort it at any step.
 struct Dial {
   Dial(const asio::any_io_executor& loop, asio::ssl::context& context)
       : resolver(loop), stream(std::make_unique<TlsStream>(loop, context)), timer(loop) {}
@@ -132,7 +132,7 @@ RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
       options_(std::move(options)),
       last_request_(std::random_device()()),
       gone_(loop_) {
-  last_request_ <<= 24;  // a start of its own for each connection, for the logs
+  last_request_ <<= 24;  // a distinct range per connection, for the logs
   gone_.expires_at(asio::steady_timer::time_point::max());  // `cancel` wakes the waiters
 }
 
@@ -186,7 +186,7 @@ asio::awaitable<Result<std::string>> RpcClient::State::ask(
   }
   send_request(stream, method, std::move(payload), deadline);
 
-  // What waits may be destroyed instead of resumed (a loop that is torn down).
+  // A waiter may be destroyed instead of resumed when the loop is torn down.
   struct Forget {
     std::shared_ptr<State> state;
     uint64_t stream;
@@ -226,7 +226,7 @@ void RpcClient::State::on_frame(const rpc::Frame& frame) {
   switch (frame.kind_case()) {
     case rpc::Frame::kResponse: {
       const rpc::Response& response = frame.response();
-      if (!pending) return;  // nobody waits any more
+      if (!pending) return;  // the waiter has left
       if (!version_accepted(response.protocol_version())) {
         settle(*pending,
                fail(ErrorKind::precondition, "the manager speaks protocol version " +
@@ -262,7 +262,7 @@ void RpcClient::State::on_frame(const rpc::Frame& frame) {
 void RpcClient::State::on_item(uint64_t stream, const std::shared_ptr<Pending>& pending,
                                const rpc::Item& item) {
   const identity::MethodInfo& about = identity::info(pending->method);
-  if (pending->outcome) return;  // over already; the cancel is on its way
+  if (pending->outcome) return;  // already done; a cancel is in flight
   if (!pending->on_item || item.payload().size() > about.response_max) {
     connection->close_with_goodbye(
         Error{ErrorKind::invalid, std::string(about.name) + ": an item that was not to be sent"});
@@ -340,7 +340,7 @@ RpcClient::~RpcClient() {
 
 asio::awaitable<Result<std::string>> RpcClient::call(Method method, std::string payload,
                                                      std::chrono::milliseconds deadline) {
-  const std::shared_ptr<State> state = state_;  // outlives `this`, which may go meanwhile
+  const std::shared_ptr<State> state = state_;  // `this` may be destroyed meanwhile
   co_return co_await state->ask(method, std::move(payload), nullptr, deadline);
 }
 

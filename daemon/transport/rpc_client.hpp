@@ -1,12 +1,12 @@
-// The dialling end: one connection to one manager, on which any number of calls and streams run.
+// The RPC client: one connection to one manager, carrying any number of calls and streams.
 //
-// The peer is trusted because the root that was pinned signed its certificate and that certificate
-// says "manager" of the expected cluster. Without a pinned root (a joiner's first step) nothing is
-// known of the peer, and no other call than GetRoot is made.
+// The peer is trusted if the pinned root signed its certificate and that certificate identifies a
+// "manager" of the expected cluster. Without a pinned root (the first step of a join) the peer is
+// unauthenticated, and only GetRoot may be called.
 //
-// The connection is never restored by itself: when it is lost every call fails with the reason, and
-// the owner dials again. Everything on the loop. Destroying the client closes the connection; calls
-// that still run then end with `cancelled`.
+// The client never reconnects. When the connection is lost, every call fails with the reason and
+// the owner must redial. Everything runs on the loop. Destroying the client closes the connection
+// and fails calls in flight with `cancelled`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,15 +24,15 @@ namespace skep::transport {
 
 struct ClientOptions {
   std::string root_pem;                              // empty: only GetRoot may be called
-  std::optional<NodeCredentials> credentials;        // absent: call as anyone
-  model::ClusterId cluster;                          // none: whatever cluster the root is of
-  std::chrono::milliseconds connect_timeout{5'000};  // all of name, TCP and TLS
+  std::optional<NodeCredentials> credentials;        // absent: anonymous
+  model::ClusterId cluster;                          // none: the root's cluster
+  std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
 };
 
 class RpcClient {
  public:
-  // Errors name the address: unavailable (unreachable, refused, no TLS there), precondition (not a
-  // manager of this cluster), invalid (no address).
+  // Errors name the address: unavailable (unreachable, refused, no TLS), precondition (not a
+  // manager of this cluster), invalid (malformed address).
   static asio::awaitable<Result<std::unique_ptr<RpcClient>>> connect(asio::any_io_executor loop,
                                                                      std::string address,
                                                                      ClientOptions options);
@@ -40,21 +40,21 @@ class RpcClient {
   RpcClient(const RpcClient&) = delete;
   RpcClient& operator=(const RpcClient&) = delete;
 
-  // The serialised reply. Errors: the server's own; deadline when the time is up, after which the
-  // outcome is unknown; unavailable with the reason when the connection was lost; unauthenticated
-  // when this node's certificate is refused.
+  // Returns the serialised reply. Errors: the server's own; deadline on timeout, in which case the
+  // outcome is unknown; unavailable with the reason if the connection was lost; unauthenticated if
+  // this node's certificate is rejected.
   asio::awaitable<Result<std::string>> call(Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Sends it and expects nothing: whether it arrived, and what was said to it, is not told. Nothing
-  // is sent once the connection has ended. Whoever tells more than the peer reads has it closed.
+  // Sends a one-way call; neither delivery nor the response is reported. Does nothing on a closed
+  // connection. Sending faster than the peer reads eventually closes the connection.
   void tell(Method method, std::string payload);
-  // Resolves when the stream has ended: well, with the server's error, or with the error that
-  // on_item returned (which ends the stream).
+  // Returns when the stream ends: with success, the server's error, or an error from on_item (which
+  // ends the stream).
   using OnItem = std::function<Status(std::string item)>;
   asio::awaitable<Status> open_stream(Method method, std::string payload, OnItem on_item);
 
   bool open() const;
-  // Resolves when the connection has ended, with the reason.
+  // Waits until the connection closes and returns the reason.
   asio::awaitable<Error> closed();
   void close(const std::string& why);
   // The manager's identity; nullopt without a pinned root.

@@ -1,7 +1,7 @@
-// Listening, handshakes, and the list of who is connected.
+// Listening, handshakes and the list of connected peers.
 //
-// The accept loop waits a moment after an error (no descriptors left, say) instead of spinning.
-// A handshake that takes too long loses its socket.
+// The accept loop pauses after an error, such as running out of descriptors, instead of spinning. A
+// handshake that takes too long is closed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/rpc_server.hpp"
 
@@ -78,7 +78,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<ServerRoom> room;
 
  private:
-  // The stream of a handshake on its way, so that its timer and stop() can end it.
+  // The stream of a handshake in progress, so that its timer or stop() can abort it.
   struct Handshake {
     explicit Handshake(const asio::any_io_executor& loop) : timer(loop) {}
     void abort() {
@@ -158,7 +158,7 @@ asio::awaitable<void> RpcServer::State::accept() {
 asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   boost::system::error_code code;
   const tcp::endpoint remote = socket.remote_endpoint(code);
-  if (code) co_return;  // gone before it was greeted
+  if (code) co_return;  // already disconnected
   Caller caller;
   caller.remote_address = remote.address().to_string();
   const std::string source = source_of(remote.address());

@@ -1,4 +1,4 @@
-// The managers' end of the port between nodes.
+// The managers' server for the node RPC.
 //
 // Accepts TLS connections, learns from the certificate who is there, and hands each request to the
 // handler of its method, after it has checked, in this order: protocol version, cluster, method,
@@ -8,7 +8,7 @@
 // Handshakes, anonymous connections (no certificate) and members' connections are limited
 // separately, so a flood of one kind doesn't use up the slots of another.
 //
-// Everything on the loop of the executor; no thread of its own.
+// Everything runs on the executor's loop; the server has no thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,8 @@ namespace skep::transport {
 
 struct ServerOptions {
   NodeCredentials credentials;
-  // True: this node was removed and its certificate is refused. Asked at each request.
+  // Returns true if the node was removed and its certificate must be rejected. Called for every
+  // request.
   std::function<bool(model::NodeId)> removed;
   Log log;
   // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
@@ -48,20 +49,21 @@ class RpcServer {
   RpcServer(const RpcServer&) = delete;
   RpcServer& operator=(const RpcServer&) = delete;
 
-  // Before `listen`; one handler per method, and a method is unary or a stream for good.
+  // Call before `listen`. Each method has one handler and is always either unary or a stream.
   void handle(Method method, UnaryHandler handler);
   void handle_promptly(Method method, PromptHandler handler);
   void handle_stream(Method method, StreamHandler handler);
 
-  // "0.0.0.0:2377"; port 0 takes a free one. Errors name the address and the reason.
+  // For example "0.0.0.0:2377"; port 0 picks a free port. Errors name the address and the reason.
   Status listen(const std::string& address);
   uint16_t port() const;  // Requires: listen() succeeded
 
-  // For connections from now on; those that stand keep what they proved.
+  // Applies to new connections. Existing ones stay authenticated.
   Status set_credentials(NodeCredentials credentials);
-  // Ends every connection of that node, telling it why (`unauthenticated`).
+  // Closes all of the node's connections and sends it the reason (`unauthenticated`).
   void disconnect(model::NodeId node, const std::string& why);
-  // Stops listening and ends all connections; their handlers are cancelled and end on the loop.
+  // Stops listening and closes all connections. Their handlers are cancelled and finish on the
+  // loop.
   void stop();
 
  private:

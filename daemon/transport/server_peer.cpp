@@ -1,7 +1,7 @@
-// From a request frame to a handler's coroutine and back.
+// Dispatches request frames to handler coroutines and sends their responses.
 //
-// Cancelling is posted, never done on the spot: a handler may be the one who causes it, and a
-// coroutine must not be resumed while it runs.
+// Cancellation is always posted, because the handler itself may trigger it and a running coroutine
+// must not be resumed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/server_peer.hpp"
 
@@ -43,7 +43,7 @@ struct ServerPeer::Call {
   asio::cancellation_signal signal;
   asio::steady_timer deadline;
   bool late = false;       // the deadline passed before the handler was done
-  bool abandoned = false;  // nobody waits for the answer
+  bool abandoned = false;  // the caller stopped waiting
   bool done = false;
 };
 
@@ -114,7 +114,7 @@ void ServerPeer::on_frame(const rpc::Frame& frame) {
       return;
     case rpc::Frame::kCancel: {
       const auto found = calls_.find(frame.stream());
-      if (found == calls_.end()) return;  // it ended while the word was on its way
+      if (found == calls_.end()) return;  // it finished before the cancel arrived
       found->second->abandoned = true;
       cancel(found->second);
       return;

@@ -1,7 +1,7 @@
-// One connection at the accepting end: its running calls, and the checks before each.
+// The server side of one connection: its running calls and the checks before each.
 //
-// Internal to the transport. A peer is kept alive by its connection and by its running calls, and
-// goes when the connection is closed and the last handler has returned.
+// Internal to the transport. A peer is kept alive by its connection and its running calls. It is
+// destroyed once the connection is closed and the last handler has returned.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace skep::transport {
 
-// What all peers of one server share.
+// State shared by all peers of one server.
 struct ServerRoom {
   explicit ServerRoom(ServerOptions given) : options(std::move(given)) {}
   ServerOptions options;
@@ -31,7 +31,8 @@ struct ServerRoom {
 
 class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
  public:
-  // At once on one connection. A manager forwards what all its own callers ask for on a single one.
+  // Concurrent calls per connection. Managers get more, because they forward all their callers'
+  // requests on one connection.
   static constexpr size_t kCallsMax = 256;
   static constexpr size_t kManagerCallsMax = 16'384;
   static constexpr size_t kAnonymousCallsMax = 64;

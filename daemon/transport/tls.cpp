@@ -1,4 +1,4 @@
-// Contexts, and the words for what goes wrong inside them.
+// TLS contexts and error messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tls.hpp"
 
@@ -30,7 +30,7 @@ Status harden(asio::ssl::context& context) {
   return {};
 }
 
-// Asio's context throws; here is the one place that catches it.
+// Asio's context throws. This is the only place that catches those exceptions.
 Result<TlsContext> make_context(asio::ssl::context::method method, const std::string& root_pem,
                                 const NodeCredentials* credentials) {
   try {

@@ -1,8 +1,9 @@
-// TLS as both ends use it: version 1.3 alone, the cluster's root as the only trust, no resumption.
+// TLS settings for client and server: version 1.3 only, trusting only the cluster's root, with no
+// resumption.
 //
-// A resumed session would skip the certificate, and with it the question whether the node was
-// removed meanwhile; so there are no tickets. Host names are not checked: a manager is known by
-// what its certificate says (role manager, of this cluster), not by where it is.
+// Session tickets are disabled, because a resumed session would skip the certificate and thus the
+// check for node removal. Host names are not verified: a manager is identified by the role and
+// cluster in its certificate, not by its address.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,19 +24,19 @@ using TlsStream = asio::ssl::stream<asio::ip::tcp::socket>;
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
 Result<TlsContext> server_context(const NodeCredentials& credentials);
-// An empty root trusts whoever answers: only for fetching the root that a token vouches for.
+// An empty root trusts any server. Use that only to fetch the root, which the token then verifies.
 Result<TlsContext> client_context(const std::string& root_pem, const NodeCredentials* credentials);
 
-// After a handshake: who the peer proved to be, or nullopt if it showed no certificate.
+// The peer's verified identity after a handshake, or nullopt if it presented no certificate.
 Result<std::optional<PeerIdentity>> peer_identity(TlsStream& stream);
 
-// A vanished host is noticed by the kernel: unacknowledged bytes or keepalives for ten seconds.
+// Makes the kernel detect a dead host after ten seconds of unacknowledged data or keepalives.
 Status watch_for_loss(asio::ip::tcp::socket& socket);
 
-// What a failed handshake or read says for a person. `unauthenticated` when the peer refused our
+// A readable error for a failed handshake or read. `unauthenticated` if the peer rejected our
 // certificate.
 Error tls_error(const boost::system::error_code& code);
-// The same for a handshake, which knows what was wrong with the peer's certificate.
+// The same for a handshake, with details of any problem in the peer's certificate.
 Error handshake_error(TlsStream& stream, const boost::system::error_code& code);
 
 }  // namespace skep::transport

@@ -16,7 +16,7 @@ void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_address(node.address.bits);
 }
 
-// Each add_entry gives the bytes it added.
+// Each add_entry returns the number of bytes it added.
 size_t add_entry(const endpoints::NodeEntry& node, rpc::TopicPage& page) {
   rpc::NodeEntry* out = page.add_nodes();
   write_node(node, out);

@@ -1,6 +1,6 @@
-// Changes of the feed of endpoints as pages of bytes, and back.
+// Encodes endpoint feed changes as pages of bytes, and decodes them.
 //
-// A page says nothing about its receiver, so the manager encodes a change once for all nodes.
+// Pages don't depend on the receiver, so the manager encodes a change once for all nodes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,10 +13,10 @@
 
 namespace skep::transport {
 
-// A page is closed once it holds this much; one entry may come on top.
+// A page is closed at this size, which it may exceed by one entry.
 inline constexpr size_t kTopicPageBytes = 256 << 10;
 
-// At least one serialised rpc::TopicPage. A difference applies to the generation before.
+// Returns at least one serialised rpc::TopicPage. A delta applies to the previous generation.
 std::vector<std::string> encode_pages(const endpoints::Change& change, uint64_t generation);
 
 struct TopicPage {

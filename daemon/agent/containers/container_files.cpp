@@ -1,4 +1,4 @@
-// Plain text, written with one write each.
+// The files are plain text, each written in a single write.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_files.hpp"
 
@@ -63,7 +63,7 @@ void put_list(std::string* out, std::string_view keyword, const std::vector<std:
 
 std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostname,
                        std::string_view address, std::string_view gateway) {
-  constexpr std::string_view kGateway = "host-gateway ";  // Docker's word for the node's address
+  constexpr std::string_view kGateway = "host-gateway ";  // Docker's name for the node's address
   std::string text =
       "127.0.0.1\tlocalhost\n"
       "::1\tlocalhost ip6-localhost ip6-loopback\n"

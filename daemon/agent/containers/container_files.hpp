@@ -1,9 +1,9 @@
 // The three files that every container gets from its node: /etc/hosts, /etc/hostname and
 // /etc/resolv.conf, kept in DATA_DIR/containers/ID and bind-mounted.
 //
-// They must exist before the container is made; the address in `hosts` is known only after the
-// network joined, so that file is written a second time, in place (a rename would leave the old one
-// mounted). Nothing is flushed to disk: a crash loses nothing that isn't written anew.
+// They must exist before the container is created. The address in `hosts` is known only after
+// joining the network, so that file is then rewritten in place (a rename would leave the old file
+// mounted). Nothing is flushed to disk, because anything lost in a crash is written again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,19 +16,20 @@
 
 namespace skep::agent {
 
-// Text of /etc/hosts. `address` empty: not known yet. Pure.
+// Contents of /etc/hosts. `address` is empty if not yet known. Pure.
 std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostname,
                        std::string_view address, std::string_view gateway);
 
-// Text of /etc/resolv.conf: the spec's, else `node_text` (the node's own) without the name servers
-// that only the node itself can reach (127.0.0.0/8 and ::1). Pure.
+// Contents of /etc/resolv.conf: the spec's settings, or else `node_text` (the node's file) without
+// the name servers that only the node can reach (127.0.0.0/8 and ::1). Pure.
 std::string resolv_text(const model::ContainerSpec& spec, std::string_view node_text);
 
 // The same for a task on an overlay: `text` with the node's resolver as its only name server, and
 // with ndots:0 unless the spec sets ndots, so that a service's name is tried first. Pure.
 std::string with_own_resolver(const model::ContainerSpec& spec, std::string_view text);
 
-// The node's resolv.conf; the one behind a local stub resolver when that is all the first names.
+// The node's resolv.conf. If it lists only a local stub resolver, returns the stub's upstream
+// resolv.conf instead.
 std::string node_resolv_text();
 
 struct ContainerFiles {
@@ -41,10 +42,10 @@ struct ContainerFiles {
 // Errors: internal, with path and reason.
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname);
-// Once the container has an address.
+// Call once the container has an address.
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,
                      std::string_view hostname, std::string_view address, std::string_view gateway);
-// Removes a folder with all that is in it; being gone already is success.
+// Removes a folder recursively. Succeeds if it doesn't exist.
 Status remove_folder(const std::string& folder);
 
 }  // namespace skep::agent

@@ -1,4 +1,4 @@
-// Field by field.
+// Field-by-field conversions.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_request.hpp"
 
@@ -54,7 +54,7 @@ void put_limits(const model::TaskSpec& spec, drivers::ContainerRequest* request)
   request->pids = spec.limits->pids;
 }
 
-// By its name in any case, the last one of several, as Docker reads it.
+// As in Docker, the name is case-insensitive and the last duplicate wins.
 std::string text_member(const nlohmann::json& object, const char* name) {
   std::string text;
   for (const auto& item : object.items()) {

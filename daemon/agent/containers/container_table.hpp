@@ -27,19 +27,20 @@ class ContainerTable {
   ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events);
 
   std::vector<std::shared_ptr<const Container>> list() const;  // by name
-  // By full id, then name, then unique id prefix. Errors: not_found "No such container: X";
-  // invalid for a prefix of several.
+  // Looks up by full id, then name, then unique id prefix. Errors: not_found "No such container:
+  // X"; invalid for an ambiguous prefix.
   Result<std::shared_ptr<const Container>> find(std::string_view reference) const;
-  std::shared_ptr<const Container> get(const std::string& id) const;  // null: none
+  std::shared_ptr<const Container> get(const std::string& id) const;  // or null
 
   void put(Container container);
-  // Nothing happens when there is no such row.
+  // Does nothing if the row doesn't exist.
   void change(const std::string& id, const std::function<void(Container&)>& edit);
   void erase(const std::string& id);
-  // Returns after the next change or the erasure of this row; at once when there is none.
+  // Waits until this row is changed or erased. Returns immediately if it doesn't exist.
   boost::asio::awaitable<void> changed(std::string id);
 
-  // News of a container, with its name, image and labels; `more` is added to the attributes.
+  // Publishes an event with the container's name, image and labels. `more` is added to the
+  // attributes.
   void publish(const Container& container, std::string action, model::Labels more);
 
  private:

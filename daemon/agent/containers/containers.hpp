@@ -1,10 +1,11 @@
 // The containers of this node, as the Engine API needs them.
 //
-// Lists and lookups answer from a table in memory that follows the runtime's events, so `docker ps`
-// never waits for a driver. Actions go to the runtime driver. All on the daemon's loop.
+// Lists and lookups are served from an in-memory table that tracks the runtime's events, so `docker
+// ps` never waits for a driver. Actions go to the runtime driver. Everything runs on the daemon's
+// loop.
 //
-// Errors: an unknown container is not_found "No such container: X"; a state that forbids the action
-// is conflict; a runtime that is away is unavailable and names it.
+// Errors: not_found "No such container: X" for an unknown container; conflict if its state forbids
+// the action; unavailable, naming the runtime, if the runtime is down.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,11 +37,11 @@ struct ContainerNetwork {
   std::string mac;
 };
 
-// What a container has mounted.
+// One of a container's mounts.
 struct ContainerMount {
   model::MountType type = model::MountType::bind;
   std::string name;    // of a volume
-  std::string source;  // path on the node; empty: memory, or not known
+  std::string source;  // node path; empty if in memory or unknown
   std::string target;
   std::string driver;  // of a volume
   bool read_only = false;
@@ -54,7 +55,7 @@ struct Container {
   model::Labels labels;  // user's and com.docker.swarm.*
   model::ContainerSpec spec;
   std::optional<model::Resources> limits;
-  std::vector<std::string> argv;  // what really runs
+  std::vector<std::string> argv;  // actual command
   std::vector<std::string> env;
   std::string working_dir;
   std::string user;
@@ -67,7 +68,7 @@ struct Container {
   model::WallTime created_at;
   model::WallTime started_at;
   model::WallTime finished_at;
-  std::string log_path;  // the JSON lines file now written
+  std::string log_path;  // the current JSON lines file
   std::vector<ContainerNetwork> networks;
   std::vector<ContainerMount> mounts;
 };
@@ -75,8 +76,8 @@ struct Container {
 struct LogLine {
   model::WallTime time;
   bool is_stderr = false;
-  std::string text;  // with its newline, unless the container left none
-  // False: more of the line before it on the same stream, which was too long to come at once.
+  std::string text;  // includes the newline, if one was written
+  // False if this continues the stream's previous line, which was too long to deliver whole.
   bool begins = true;
 };
 
@@ -113,8 +114,8 @@ struct ExecState {
   int64_t pid = 0;
 };
 
-// The byte streams of one running exec. Owned by whoever started it; destroying it detaches: the
-// process goes on, its output is discarded.
+// The byte streams of a running exec, owned by the caller that started it. Destroying the object
+// detaches: the process keeps running and its output is discarded.
 class ExecStreams {
  public:
   virtual ~ExecStreams() = default;
@@ -122,14 +123,14 @@ class ExecStreams {
     bool is_stderr = false;
     std::string bytes;
   };
-  // The next output, in order per stream; nullopt when the process has ended and everything was
-  // read.
+  // The next output, in order per stream. Returns nullopt once the process has exited and all
+  // output has been read.
   virtual asio::awaitable<std::optional<Chunk>> read() = 0;
   virtual asio::awaitable<Status> write(std::string bytes) = 0;  // standard input
   virtual asio::awaitable<void> close_input() = 0;
 };
 
-// not_running: at once when it does not run now, also when it never did.
+// not_running is met immediately if the container isn't running, even if it never ran.
 enum class WaitCondition : uint8_t { not_running, next_exit, removed };
 
 class Containers {
@@ -140,28 +141,28 @@ class Containers {
   // By full id, then name, then unique id prefix.
   virtual Result<std::shared_ptr<const Container>> find(std::string_view reference) const = 0;
 
-  // Absent grace: the spec's, else 10 s. False when it was not running to begin with.
+  // `grace` defaults to the spec's, or else 10 s. Returns false if the container wasn't running.
   virtual asio::awaitable<Result<bool>> stop(std::string id, std::string signal,
                                              std::optional<model::Nanoseconds> grace) = 0;
   virtual asio::awaitable<Status> kill(std::string id, std::string signal) = 0;
   virtual asio::awaitable<Status> remove(std::string id, bool force) = 0;
-  // The exit code.
+  // Returns the exit code.
   virtual asio::awaitable<Result<int64_t>> wait(std::string id, WaitCondition condition) = 0;
 
-  // Calls sink for each line; false from it ends the read. Returns at the end of the log, or, when
-  // following, when the container has ended and everything was read.
+  // Calls `sink` for each line until it returns false. Returns at the end of the log or, when
+  // following, once the container has exited and everything has been read.
   virtual asio::awaitable<Status> logs(
       std::string id, LogQuery query,
       std::function<asio::awaitable<bool>(const LogLine&)> sink) = 0;
 
   virtual Result<std::string> exec_create(ExecConfig config) = 0;  // exec id, 64 hex
   virtual Result<ExecState> exec_inspect(std::string_view exec_id) const = 0;
-  // Errors: invalid when the command can't start; its exit code is 126 or 127 then.
+  // Errors: invalid if the command can't start. Its exit code is then 126 or 127.
   virtual asio::awaitable<Result<std::unique_ptr<ExecStreams>>> exec_start(std::string exec_id) = 0;
   virtual asio::awaitable<Status> exec_resize(std::string exec_id, uint16_t rows,
                                               uint16_t columns) = 0;
 
-  // What the runtime says of itself: "" when it is well.
+  // The problem that the runtime reports, or "" if it is healthy.
   virtual std::string runtime_problem() const = 0;
   virtual std::string runtime_version() const = 0;  // "containerd 1.6.20"
 };

@@ -1,4 +1,4 @@
-// FIFOs and readiness.
+// FIFO setup and readiness-based reads.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/exec_streams.hpp"
 
@@ -61,8 +61,8 @@ Result<std::unique_ptr<FifoExecStreams>> FifoExecStreams::make(
   if (error) return fail(ErrorKind::internal, "can't make " + folder + ": " + error.message());
   const ExecConfig& config = progress->state.config;
   const bool wants_in = config.attach_stdin;
-  // A terminal has one stream, which must lead somewhere; otherwise what isn't attached is not even
-  // made.
+  // A terminal has a single stream, which always needs a FIFO. Otherwise only attached streams get
+  // one.
   const bool wants_out = config.attach_stdout || config.tty;
   const bool wants_err = config.attach_stderr && !config.tty;
   std::unique_ptr<FifoExecStreams> streams(new FifoExecStreams(
@@ -80,7 +80,7 @@ FifoExecStreams::~FifoExecStreams() {
         DetachedStreams{std::move(out_), std::move(err_), input_open, folder_}));
     return;
   }
-  // A folder that can't be removed is removed at the next start of the agent.
+  // If removal fails, the next agent start removes the folder.
   static_cast<void>(remove_folder(folder_).has_value());
 }
 
@@ -111,7 +111,7 @@ namespace {
 asio::awaitable<void> discard(asio::posix::stream_descriptor& stream) {
   std::array<char, kChunk> bytes;
   while (stream.is_open()) {
-    // Before each read, so that a process that never stops talking leaves the loop to others.
+    // Wait before each read, so that a process with endless output can't starve the loop.
     co_await stream.async_wait(asio::posix::stream_descriptor::wait_read,
                                asio::as_tuple(asio::use_awaitable));
     const ssize_t count = ::read(stream.native_handle(), bytes.data(), bytes.size());
@@ -130,8 +130,8 @@ namespace {
 
 void reopen_fifo(const std::string& path, asio::posix::stream_descriptor* stream) {
   const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-  if (fd < 0) return;  // was not asked for
-  // One whose writer went before we came never becomes readable: only a read shows its end.
+  if (fd < 0) return;  // not requested
+  // A FIFO whose writer closed before we opened it never becomes readable. Only a read detects EOF.
   std::array<char, kChunk> bytes;
   if (::read(fd, bytes.data(), bytes.size()) == 0) {
     close(fd);
@@ -188,7 +188,7 @@ asio::awaitable<void> FifoExecStreams::close_input() {
   boost::system::error_code ignored;
   in_.close(ignored);
   const std::string container = progress_->state.config.container_id;
-  // The process may have ended meanwhile: then there is no input to close.
+  // The process may already have exited, leaving no input to close.
   const Status closed = co_await runtime_.exec_close_stdin(container, exec_id_);
   static_cast<void>(closed.has_value());
 }

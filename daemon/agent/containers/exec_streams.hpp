@@ -1,9 +1,9 @@
 // The byte streams of an exec, as FIFOs in RUN_DIR/exec/ID that the runtime's shim opens.
 //
-// Our ends of stdout and stderr are opened for reading, without blocking, before the process is
-// started; a read before the other side has opened its end would look like the end of the stream,
-// therefore reading begins after the start. stdin is opened for both directions, which never
-// blocks; its end is told to the runtime separately, because our own read end keeps the FIFO alive.
+// Our ends of stdout and stderr are opened for non-blocking reads before the process starts.
+// Reading begins only after the start, because a read before the other side has opened its end
+// would look like EOF. stdin is opened read-write, which never blocks. Its EOF is signaled to the
+// runtime separately, because our own read end keeps the FIFO alive.
 //
 // read() waits for readiness and then reads without blocking: racing two real reads could lose the
 // bytes of the one that is cancelled.
@@ -27,15 +27,15 @@
 
 namespace skep::agent {
 
-// What is shared with whoever waits for the process: it may end before or after its streams.
+// State shared with the process's waiter. The process may exit before or after its streams close.
 struct ExecProgress {
   explicit ExecProgress(boost::asio::any_io_executor loop) : changed(loop) {}
   ExecState state;
-  bool waiting = false;  // the runtime was asked how it ends
+  bool waiting = false;  // awaiting the runtime's exit code
   async::Signal changed;
 };
 
-// The ends of a running process's streams that nobody reads any more.
+// The streams of a running process that no longer has a reader.
 struct DetachedStreams {
   asio::posix::stream_descriptor out;
   asio::posix::stream_descriptor err;
@@ -43,11 +43,12 @@ struct DetachedStreams {
   std::string folder;       // of the FIFOs
 };
 
-// Reads both to their end, drops what it reads, and then removes the folder. Until then the folder
-// stays: an agent that is started anew finds by it whom to read from.
+// Drains both streams and then removes the folder. The folder stays until then, so that a restarted
+// agent can find the streams it has to drain.
 asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains);
 
-// The ends of what an earlier life of the agent left in `folder`; a closed one has no writer.
+// Reopens the streams that a previous agent run left in `folder`. A stream with no writer is left
+// closed.
 std::shared_ptr<DetachedStreams> reopen_output(const boost::asio::any_io_executor& loop,
                                                std::string folder);
 
@@ -55,17 +56,18 @@ class FifoExecStreams final : public ExecStreams {
  public:
   using OnDetach = std::function<void(std::shared_ptr<DetachedStreams>)>;
 
-  // Makes the FIFOs the config asks for and opens our ends. Errors: internal, with the reason.
+  // Creates the FIFOs that the config requests and opens our ends. Errors: internal, with the
+  // reason.
   static Result<std::unique_ptr<FifoExecStreams>> make(boost::asio::any_io_executor loop,
                                                        drivers::RuntimeDriver& runtime,
                                                        std::string folder, std::string exec_id,
                                                        std::shared_ptr<ExecProgress> progress);
   ~FifoExecStreams() override;
 
-  // Fills the FIFOs' paths in.
+  // Fills in the FIFO paths.
   void describe(drivers::ExecRequest* request) const;
 
-  // From now on a process reads and writes the FIFOs. Called by the destructor, at most once.
+  // Call once a process is using the FIFOs. The destructor invokes the callback, at most once.
   void set_on_detach(OnDetach on_detach) { on_detach_ = std::move(on_detach); }
 
   asio::awaitable<std::optional<Chunk>> read() override;
@@ -77,7 +79,7 @@ class FifoExecStreams final : public ExecStreams {
 
   FifoExecStreams(boost::asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
                   std::string folder, std::string exec_id, std::shared_ptr<ExecProgress> progress);
-  // What is there now; closes the stream at its end.
+  // Reads the available bytes. Closes the stream at EOF.
   std::optional<Chunk> read_now(Stream& stream, bool is_stderr);
 
   drivers::RuntimeDriver& runtime_;

@@ -1,4 +1,4 @@
-// Files by inode, chunks, and one inotify watch on the folder.
+// Tracks files by inode, reads in chunks, and keeps one inotify watch on the folder.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_reader.hpp"
 
@@ -37,8 +37,8 @@ using namespace asio::experimental::awaitable_operators;
 namespace {
 
 constexpr size_t kLogChunk = size_t{64} << 10;
-constexpr size_t kRecordMax = size_t{1} << 20;  // a longer one is damage and is skipped
-constexpr size_t kLineMax = size_t{1} << 20;    // a longer line is given out in pieces
+constexpr size_t kRecordMax = size_t{1} << 20;  // longer ones are skipped as corrupt
+constexpr size_t kLineMax = size_t{1} << 20;    // longer lines are split into pieces
 constexpr size_t kStreams = 2;
 constexpr int kOpenTries = 10;
 constexpr std::chrono::milliseconds kWriterBehindMax{1000};
@@ -102,7 +102,7 @@ std::vector<LogFile> list_files(const std::string& folder) {
   return files;
 }
 
-// The same, and not half before and half after a rotation.
+// Like list_files(), but the listing never straddles a rotation.
 std::vector<LogFile> log_files(const std::string& folder) {
   const std::string newest = folder + "/json.log";
   while (true) {
@@ -112,21 +112,20 @@ std::vector<LogFile> log_files(const std::string& folder) {
   }
 }
 
-// Also when that can't be told, because the file is another user's or its file system has no
-// leases.
+// Also true if we can't tell, because another user owns the file or its file system has no leases.
 bool may_have_writer(int fd) {
   if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) return true;
   fcntl(fd, F_SETLEASE, F_UNLCK);
   return false;
 }
 
-// One object of the file.
+// One JSON object from the file.
 struct Record {
   LogLine piece;
-  bool partial = false;  // the line goes on in the stream's next record
+  bool partial = false;  // continued in the stream's next record
 };
 
-// Nothing for what is no such object.
+// Returns nullopt for a malformed record.
 std::optional<Record> parse_record(std::string_view text) {
   const nlohmann::json object = nlohmann::json::parse(text, nullptr, false);
   if (!object.is_object()) return std::nullopt;
@@ -145,7 +144,7 @@ std::optional<Record> parse_record(std::string_view text) {
   return record;
 }
 
-// Makes lines of their pieces.
+// Joins pieces into lines.
 class Joiner {
  public:
   void add(Record record, std::deque<LogLine>* lines) {
@@ -161,7 +160,7 @@ class Joiner {
     if (record.partial) begun = std::move(rest);
   }
   bool has_begun() const { return begun_[0] || begun_[1]; }
-  // The log has ended: gives out what was begun.
+  // Flushes partial lines at the end of the log.
   void end(std::deque<LogLine>* lines) {
     for (std::optional<LogLine>& begun : begun_) {
       if (begun && !begun->text.empty()) lines->push_back(std::move(*begun));
@@ -178,7 +177,7 @@ class Reader {
  public:
   explicit Reader(std::string folder) : folder_(std::move(folder)) {}
 
-  // Opens the file after the present one (or the oldest). False when there is none.
+  // Opens the file after the current one (or the oldest). Returns false if there is none.
   bool open_next() {
     for (int tries = 0; tries < kOpenTries; ++tries) {
       const std::vector<LogFile> next = next_files();
@@ -190,7 +189,7 @@ class Reader {
 
   bool has_next() const { return !next_files().empty(); }
 
-  // Bytes that have been read so far, and those that are there to be read.
+  // Bytes read so far, and bytes left to read.
   uint64_t bytes_read() const { return bytes_read_; }
   uint64_t bytes_ahead() const {
     struct stat about {};
@@ -201,20 +200,20 @@ class Reader {
     return bytes;
   }
 
-  // Opens the file `back` places before the newest; the oldest when there are not so many.
+  // Opens the file `back` positions before the newest, or the oldest if there are fewer files.
   bool open_back(size_t back) {
     const std::vector<LogFile> files = log_files(folder_);
     if (files.empty()) return false;
     return open(files[back + 1 >= files.size() ? 0 : files.size() - 1 - back]);
   }
 
-  // A place to come back to, also when the file is rotated away meanwhile.
+  // A saved position. It stays valid even if the file is rotated away.
   struct Place {
     std::shared_ptr<const Descriptor> file;
     ino_t inode = 0;
     off_t offset = 0;
   };
-  // Where the next line begins; nothing while a line is begun.
+  // The start of the next line, or nullopt in the middle of a line.
   std::optional<Place> place() const {
     if (!file_ || joiner_.has_begun()) return std::nullopt;
     return Place{file_, inode_,
@@ -228,7 +227,7 @@ class Reader {
     joiner_ = {};
   }
 
-  // Appends what the file has to `lines`; false at its present end.
+  // Appends the next chunk's lines to `lines`. Returns false at the current end of the file.
   Result<bool> read_chunk(std::deque<LogLine>* lines) {
     char bytes[kLogChunk];
     ssize_t count = 0;
@@ -252,7 +251,7 @@ class Reader {
     return true;
   }
 
-  // What there is of lines without an end.
+  // Returns any unterminated lines.
   std::deque<LogLine> unfinished() {
     std::deque<LogLine> lines;
     joiner_.end(&lines);
@@ -296,7 +295,7 @@ bool matches(const LogLine& line, const LogQuery& query) {
   return !query.until || line.time <= query.until;
 }
 
-// Chooses whole lines: all that match, but for the first `passed_over`.
+// Selects whole lines: all that match, except the first `passed_over`.
 class Choice {
  public:
   explicit Choice(const LogQuery& query, uint64_t passed_over = 0)
@@ -313,7 +312,7 @@ class Choice {
     if (taken) ++count_;
     return taken;
   }
-  uint64_t count() const { return count_; }  // of the lines taken
+  uint64_t count() const { return count_; }  // lines selected
 
  private:
   const LogQuery& query_;
@@ -328,15 +327,15 @@ asio::awaitable<void> yield_to_loop() {
 
 constexpr auto nothing = [] {};
 
-// Reads from the reader's place to what is the end of the log now: a container may write faster than
-// the lines are taken. Passes lines to `take`, which returns false to end, and calls `between` after
-// each chunk.
+// Reads only up to the current end of the log, since a container may write faster than lines are
+// consumed. Passes lines to `take`, which returns false to stop, and calls `between` after each
+// chunk.
 template <class Take, class Between = decltype(nothing)>
 asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = nothing) {
   std::deque<LogLine> lines;
   if (!reader.is_open() && !reader.open_next()) co_return true;
   const uint64_t end = reader.bytes_read() + reader.bytes_ahead();
-  bool rotated = false;  // nothing is added to this file any more
+  bool rotated = false;  // this file no longer grows
   while (true) {
     Result<bool> more = reader.read_chunk(&lines);
     if (!more) co_return fail(std::move(more).error());
@@ -350,7 +349,7 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
       if (reader.bytes_read() >= end) co_return true;
       co_await yield_to_loop();
     } else if (!rotated) {
-      // What was written between the end just seen and the rotation is read by one more round.
+      // One more pass reads anything written between this EOF and the rotation.
       rotated = reader.has_next();
       if (!rotated) co_return true;
     } else {
@@ -360,8 +359,8 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
   }
 }
 
-// Puts the reader at a place from which on there are the last `count` lines, and tells how many
-// lines before them are to be passed over.
+// Positions the reader at or before the last `count` lines. Returns how many lines to skip to reach
+// them.
 asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& folder,
                                             const LogQuery& query, uint64_t count) {
   struct Mark {
@@ -375,7 +374,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     const auto mark = [&] {
       const std::optional<Reader::Place> place = reader.place();
       if (place) marks.push_back({*place, choice.count()});
-      // The first one is of no use when the second has enough lines behind it.
+      // Drop the first mark once enough lines follow the second.
       while (marks.size() > 1 && choice.count() - marks[1].lines_before >= count) marks.pop_front();
     };
     const auto look = [&](const LogLine& line) -> asio::awaitable<bool> {
@@ -387,7 +386,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     Result<bool> read = co_await drain(reader, look, mark);
     if (!read) co_return fail(std::move(read).error());
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
-    // The file may begin in the middle of a line of each stream: those are not whole.
+    // The file may start with one partial line per stream. Those don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
     if (!enough && back + 1 < files) continue;
     reader.go_to(marks.front().place);
@@ -395,7 +394,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
   }
 }
 
-// The folder's news. A folder that can't be watched (gone) leaves the waits to their limits.
+// Watches the folder for changes. If it can't be watched (it was removed), waits run until their
+// timeouts.
 class FolderWatch {
  public:
   FolderWatch(asio::any_io_executor loop, const std::string& folder) : loop_(loop), stream_(loop) {
@@ -426,22 +426,22 @@ class FolderWatch {
   asio::posix::stream_descriptor stream_;
 };
 
-// As drain(), until the container has ended.
+// Like drain(), but continues until the container has exited.
 template <class Take>
 asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
                                      const LogSource& source, Take take) {
   FolderWatch watch(loop, source.folder);
   std::optional<std::chrono::steady_clock::time_point> ended_at;
-  if (!reader.is_open()) reader.open_next();  // or nothing would be known of its writer
+  if (!reader.is_open()) reader.open_next();  // needed to check for a writer
   while (true) {
     const bool ended = source.ended();
     const bool written = reader.written_to();
-    // Asked before the read, so that what was written before the end is read.
+    // Checked before the read, so that everything written before the exit is read.
     Result<bool> read = co_await drain(reader, take);
     if (!read) co_return fail(std::move(read).error());
     if (!*read) co_return false;
     if (!ended) {
-      // If it ended while the lines were given out, nobody would tell it again.
+      // If the container exited while we delivered lines, no further notification will come.
       if (!source.ended()) co_await (watch.changed() || source.change());
       continue;
     }
@@ -466,7 +466,7 @@ asio::awaitable<Status> read_log(asio::any_io_executor loop, LogSource source, L
   const auto give = [&](const LogLine& line) -> asio::awaitable<bool> {
     if (query.until && line.time > query.until) co_return false;
     if (!choice.takes(line)) co_return true;
-    // What was written since the lines were counted is a follower's alone.
+    // Only a follower gets lines written after the count.
     if (query.tail && !query.follow && choice.count() > *query.tail) co_return false;
     const bool go_on = co_await sink(line);
     co_return go_on;

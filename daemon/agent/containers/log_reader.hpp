@@ -1,23 +1,23 @@
 // Reads a container's log back: DATA_DIR/logs/CONTAINER/json.log and its rotated predecessors
 // json.log.1 (newer) .. json.log.N (older), one JSON object per line with time, stream and log.
 //
-// Lines come oldest first. A file is known by its inode, because rotation renames it under the
-// reader: the one after the file just read is the one with the next lower number than that inode
-// has now, and when the inode is gone the oldest there is. A last line without its end is not given
-// out before it is whole. Following waits for inotify, never polls.
+// Lines are returned oldest first. Files are tracked by inode, because rotation renames them during
+// a read. The next file is the one numbered just below the current inode's present number, or the
+// oldest file if that inode is gone. An unterminated last line is held back until it is complete.
+// Following uses inotify and never polls.
 //
-// A line that was too long for one object stands there in pieces, all but the last with
-// "partial": true. Here it is one again, with the time of its beginning, and counts as one. What is
-// held for it is at most a mebibyte for each stream: a longer line (a gigabyte, say) is given out
-// in pieces of that size, of which only the first `begins`. So a line comes when it is whole or
-// that long, or when the log ends.
+// A line too long for one object is stored in pieces, all but the last marked "partial": true. The
+// reader joins them into a single line with the first piece's timestamp. It buffers at most 1 MiB
+// per stream. A longer line (a gigabyte, say) is delivered in pieces of that size, and only the
+// first has `begins` set. So a line is delivered when it is complete, when it reaches that size, or
+// when the log ends.
 //
-// The last lines are counted first and then read again, so that nobody has to hold them. Who doesn't
-// follow gets what was there when it was asked for, and at most a chunk more.
+// For a tail, lines are counted first and then read again, to avoid buffering them. Without follow,
+// the caller gets the log as of the request, plus at most one chunk.
 //
-// The surprise: a container's end isn't the end of its log; the process that writes it is a little
-// behind. So a follower goes on until the file has no writer any more (a read lease tells), but not
-// for long. Reading is cut into chunks with a turn of the loop after each.
+// Note that the log can grow after the container exits, because the writer process lags slightly. A
+// follower therefore continues, for a limited time, until the file has no writer (detected with a
+// read lease). The reader yields to the loop after each chunk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,14 +33,14 @@ namespace skep::agent {
 
 struct LogSource {
   std::string folder;
-  std::function<bool()> ended;  // asked on the loop: will nothing more be written?
-  // Returns after the next change of what `ended` looks at.
+  std::function<bool()> ended;  // called on the loop: has writing finished?
+  // Waits for the next change to the state that `ended` checks.
   std::function<boost::asio::awaitable<void>()> change;
 };
 
 using LogSink = std::function<boost::asio::awaitable<bool>(const LogLine&)>;
 
-// Errors: internal when a file that is there can't be read. No file at all is an empty log.
+// Errors: internal if an existing file can't be read. No files means an empty log.
 boost::asio::awaitable<Status> read_log(boost::asio::any_io_executor loop, LogSource source,
                                         LogQuery query, LogSink sink);
 

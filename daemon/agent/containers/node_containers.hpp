@@ -17,9 +17,9 @@
 
 namespace skep::agent {
 
-// What the runtime last said of itself.
+// The runtime's last reported status.
 struct RuntimeStatus {
-  std::string trouble;  // "runtime containerd is not reachable: ..."; empty: it is well
+  std::string trouble;  // "runtime containerd is not reachable: ..."; empty if healthy
   std::string version;  // "containerd 1.6.20"
 };
 
@@ -29,8 +29,8 @@ class NodeContainers final : public Containers {
                  const AgentOptions& options, const RuntimeStatus& runtime_status,
                  async::CoroutineGroup& background);
 
-  // Processes that were started with exec outlive the agent, and would stand still once nobody
-  // reads what they say: from now on it is read, and dropped. Once, at the start.
+  // Starts draining the output of old exec processes, which outlive the agent and would block
+  // without a reader. Call once, at startup.
   void release_old_execs();
 
   std::vector<std::shared_ptr<const Container>> list() const override;
@@ -55,7 +55,7 @@ class NodeContainers final : public Containers {
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_created_exec(
       std::string exec_id, std::shared_ptr<ExecProgress> exec,
       std::unique_ptr<FifoExecStreams> streams);
-  Status forget_old_execs();  // exhausted: all that are remembered still run
+  Status forget_old_execs();  // exhausted: all tracked execs are running
   FifoExecStreams::OnDetach detach_handler(std::string exec_id, std::shared_ptr<ExecProgress> exec);
   asio::awaitable<void> end_input(std::string exec_id, std::string container);
 
@@ -66,7 +66,7 @@ class NodeContainers final : public Containers {
   const RuntimeStatus& runtime_status_;
   async::CoroutineGroup& background_;
   std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
-  std::deque<std::string> exec_order_;  // oldest first, to forget the oldest
+  std::deque<std::string> exec_order_;  // oldest first, for eviction
   const std::shared_ptr<const bool> alive_ = std::make_shared<const bool>(true);
 };
 

@@ -1,7 +1,8 @@
-// Further processes in a running container: FIFOs first, then the process, then its end.
+// Runs additional processes in a container: creates the FIFOs, starts the process and waits for it
+// to exit.
 //
-// A command that can't be started has an exit code all the same, as a shell would have it: 127 when
-// it isn't there, 126 when it can't be executed.
+// A command that can't be started still gets an exit code, as in a shell: 127 if it isn't found,
+// 126 if it can't be executed.
 // SPDX-License-Identifier: Apache-2.0
 
 #include <algorithm>
@@ -17,10 +18,10 @@
 namespace skep::agent {
 namespace {
 
-constexpr size_t kExecsMax = 1024;  // remembered for inspection; the oldest ended one goes first
+constexpr size_t kExecsMax = 1024;  // kept for inspection; the oldest finished one is evicted
 constexpr int64_t kExitMissing = 127;
 constexpr int64_t kExitNotExecutable = 126;
-constexpr int64_t kExitUnknown = 137;  // the container or the runtime went away under the process
+constexpr int64_t kExitUnknown = 137;  // the container or runtime was lost while the process ran
 
 std::string words(const std::vector<std::string>& argv) {
   std::string text;
@@ -131,8 +132,8 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_crea
   streams->set_on_detach(detach_handler(exec_id, exec));
   const ExecConfig& config = exec->state.config;
   if (config.rows != request.rows || config.columns != request.columns) {
-    // The terminal's size was told while the process was being started. A size that can't be set
-    // any more costs the layout, not the command.
+    // The terminal was resized while the process was starting. A failed resize affects only the
+    // layout, so the command continues.
     const Status told =
         co_await runtime_.exec_resize(container, exec_id, config.rows, config.columns);
     if (!told) base::log_debug("agent", "exec " + exec_id + ": " + told.error().message);
@@ -145,7 +146,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_crea
   co_return std::unique_ptr<ExecStreams>(std::move(streams));
 }
 
-// The streams may be destroyed later than all of us, when the daemon ends: hence the weak pointer.
+// The pointer is weak because the streams may outlive this object during daemon shutdown.
 FifoExecStreams::OnDetach NodeContainers::detach_handler(std::string exec_id,
                                                          std::shared_ptr<ExecProgress> exec) {
   return [this, alive = std::weak_ptr<const bool>(alive_), exec_id = std::move(exec_id),
@@ -180,7 +181,7 @@ asio::awaitable<void> NodeContainers::follow_exec(std::string exec_id,
                                                   std::shared_ptr<ExecProgress> exec) {
   const std::string container = exec->state.config.container_id;
   Result<int64_t> end = co_await runtime_.exec_wait(container, exec_id);
-  // A driver that was lost is asked again; what it doesn't know any more it says is not found.
+  // Retry if the driver was lost. It returns not_found for an exec it no longer knows.
   while (!end && (end.error().kind == ErrorKind::plugin_lost ||
                   end.error().kind == ErrorKind::unavailable)) {
     async::Signal never(loop_);
@@ -206,7 +207,7 @@ asio::awaitable<Status> NodeContainers::exec_resize(std::string exec_id, uint16_
     co_return fail(ErrorKind::not_found, "No such exec instance: " + exec_id);
   }
   const std::shared_ptr<ExecProgress> exec = at->second;
-  // Before the process runs the size is kept, and given with its start.
+  // If the process isn't running yet, the size is saved and applied when it starts.
   exec->state.config.rows = rows;
   exec->state.config.columns = columns;
   if (!exec->state.running) co_return Status();

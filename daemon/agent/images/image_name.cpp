@@ -1,4 +1,4 @@
-// The grammar of image references, read by hand from left to right.
+// A hand-written, left-to-right parser for image references.
 //
 // reference = [domain "/"] path [":" tag] ["@" algorithm ":" hex]. Path components are lower-case
 // letters and digits, separated by one "." or "_", two "__" or any number of "-".
@@ -11,7 +11,7 @@
 namespace skep::agent {
 namespace {
 
-constexpr size_t kNameMax = 255;  // domain and path together, as registries have it
+constexpr size_t kNameMax = 255;  // the registries' limit on domain plus path
 constexpr size_t kTagMax = 128;
 constexpr size_t kIdDigits = 64;
 constexpr size_t kIdPrefixMin = 4;

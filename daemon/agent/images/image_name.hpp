@@ -1,11 +1,11 @@
-// The two spellings of an image: "httpd", as people write it, and
+// The two forms of an image name: "httpd", as people write it, and
 // "docker.io/library/httpd:latest", as a runtime stores it.
 //
-// normalize() goes from any accepted spelling to the full one, familiar() back to the shortest that
-// normalizes to the same. What can't be a reference is refused with Docker's words, because clients
-// show them. A reference of 64 hex digits is refused as a name (it could only be an image id). The
-// surprise: the first part is a registry only when it has a dot or a colon, or is "localhost"; so
-// "team/web" is docker.io/team/web. Pure.
+// normalize_image_name() converts any accepted form to the full one, and familiar_image_name()
+// returns the shortest equivalent. Invalid references are rejected with Docker's error messages,
+// because clients display them. 64 hex digits are rejected as a name (they could only be an image
+// id). The first component is a registry only if it contains a dot or a colon, or is "localhost",
+// so "team/web" is docker.io/team/web. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,13 +16,13 @@
 
 namespace skep::agent {
 
-// "httpd" -> "docker.io/library/httpd:latest"; "r:5000/a@sha256:..." stays. A name with tag and
-// digest keeps both. Errors: invalid "invalid reference format" (with a reason where Docker has
-// one).
+// "httpd" -> "docker.io/library/httpd:latest"; "r:5000/a@sha256:..." is unchanged. A name with both
+// tag and digest keeps both. Errors: invalid "invalid reference format" (with a reason where Docker
+// has one).
 Result<std::string> normalize_image_name(std::string_view reference);
 
-// "docker.io/library/httpd:2.4" -> "httpd:2.4". Tags are kept, also "latest". A text that is no
-// reference comes back as it is.
+// "docker.io/library/httpd:2.4" -> "httpd:2.4". Tags are kept, including "latest". An invalid
+// reference is returned unchanged.
 std::string familiar_image_name(std::string_view reference);
 
 // Whether the text is an image id: "sha256:" and 64 hex digits, or 4 to 64 hex digits.

@@ -56,8 +56,8 @@ class Images {
   virtual ~Images() = default;
 
   virtual asio::awaitable<Result<std::vector<Image>>> list() = 0;
-  // How many there were when they were last counted: at the start, after every change made through
-  // this node, and now and then. From memory.
+  // The cached image count. Refreshed at startup, after every change made through this node, and
+  // periodically.
   virtual size_t count() const = 0;
   // By short or full reference, id or unique id prefix.
   virtual asio::awaitable<Result<Image>> find(std::string reference) = 0;

@@ -1,4 +1,5 @@
-// Images of the node: names in both spellings, everything else is the runtime's.
+// The node's images. This file converts between the two name forms and leaves the rest to the
+// runtime.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/node_images.hpp"
 
@@ -66,7 +67,7 @@ asio::awaitable<Result<std::vector<Image>>> NodeImages::list() {
 
 asio::awaitable<void> NodeImages::recount() {
   count_again_ = true;
-  if (counting_) co_return;  // whoever counts will do it once more
+  if (counting_) co_return;  // the count in progress will repeat
   counting_ = true;
   while (std::exchange(count_again_, false)) {
     const Result<std::vector<Image>> all = co_await list();
@@ -137,7 +138,7 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
 
 asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, bool force) {
   SKEP_CO_TRY_ASSIGN(const Image target, co_await find(reference));
-  // By name only that name goes; by id the whole image.
+  // Removing by name removes only that name. Removing by id removes the whole image.
   const Result<std::string> full = normalize_image_name(reference);
   bool by_name = false;
   if (full) {

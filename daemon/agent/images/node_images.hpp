@@ -26,7 +26,7 @@ class NodeImages final : public Images {
 
   asio::awaitable<Result<std::vector<Image>>> list() override;
   size_t count() const override { return count_; }
-  // Counts the images anew; a runtime that is away leaves the last count.
+  // Recounts the images. Keeps the last count if the runtime is unavailable.
   asio::awaitable<void> recount();
   asio::awaitable<Result<Image>> find(std::string reference) override;
   asio::awaitable<Result<Image>> pull(std::string reference, std::optional<RegistryAuth> auth,

@@ -1,7 +1,7 @@
 // The order of a swap: the new balancer gets every network, then every task, and only then is the
 // previous one released. So each new connection finds at least one complete balancer.
 //
-// Every step may be repeated. A swap that fails or is interrupted is simply begun again.
+// Every step is idempotent. A failed or interrupted swap is simply restarted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/task_networks.hpp"
 

@@ -83,7 +83,7 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
   if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
   member.driver->forget_source();
   member.in_force = false;
-  std::error_code ignored;  // a file that stays causes a needless release
+  std::error_code ignored;  // a leftover file causes a needless release
   std::filesystem::remove(directory_ / member.name, ignored);
   base::log_info("agent", "balancer " + member.name + " is released");
   co_return Status();
@@ -111,7 +111,8 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
   return call_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
 }
 
-// A round that began before the swap must not bring the new balancer services before their fabric.
+// A round that began before the swap must not send services to the new balancer before their
+// fabric.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {

@@ -19,8 +19,8 @@ namespace skep::agent {
 
 class Balancers final : public drivers::BalancerDriver {
  public:
-  // The `loaded` drivers must outlive this object. `plan` names the scopes that a driver is to
-  // restore, at its first use and whenever it was restarted.
+  // The `loaded` drivers must outlive this object. `plan` lists the scopes that a driver must
+  // restore on first use and after each restart.
   Balancers(boost::asio::any_io_executor loop, const std::map<std::string, BalancerDriver*>& loaded,
             std::filesystem::path directory, drivers::RestoreSource plan);
   ~Balancers() override;
@@ -29,10 +29,10 @@ class Balancers final : public drivers::BalancerDriver {
   boost::asio::awaitable<void> choose(BalancerDriver* driver);
   // Null before the first choose().
   BalancerDriver* chosen() const { return chosen_ ? chosen_->driver : nullptr; }
-  // Whether another one may still have state in the kernel.
+  // Whether another balancer may still have state in the kernel.
   bool has_previous() const;
-  // Takes the others out of the kernel, if `complete` is still the chosen one. Errors: the
-  // driver's; it then goes on getting the changes.
+  // Removes the other balancers from the kernel, if `complete` is still the chosen one. Errors: the
+  // driver's; that driver then keeps receiving changes.
   Reply<void> release_previous(const BalancerDriver* complete);
 
   // All of these require chosen().

@@ -176,7 +176,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   virtual_ips_.mark_all();
   services_.mark_all();
   present_ = true;
-  // A network that is stored already writes nothing, so it goes on when the disk is full.
+  // An already stored network needs no write, so it keeps working when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
                      co_await context_.plane.overlay().create(network_request(*entry_, local)));
@@ -186,7 +186,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   SKEP_CO_TRY_ASSIGN(std::string fabric, co_await context_.plane.overlay().fabric(stored_.id));
   SKEP_CO_TRY(co_await context_.plane.balancer()->fabric_set(scope(), std::move(fabric)));
   if (!is_ingress()) co_return Status();
-  // Published ports lead through the bridge to this node's tasks.
+  // Published ports reach this node's tasks through the bridge.
   SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());
   drivers::BalancerEndpoint node{
       .scope = scope(), .endpoint = "node", .interface = bridge.name, .address = bridge.address};
@@ -195,14 +195,14 @@ asio::awaitable<Status> ClusterNetwork::create() {
 
 asio::awaitable<Status> ClusterNetwork::send() {
   const uint64_t wakes = wakes_;
-  // Tasks that go while we send are still backends afterwards: the next round cuts them.
+  // Tasks removed during the send remain backends. The next round cuts them.
   const std::set<model::TaskId> gone = gone_;
   if (!is_ingress()) {
     SKEP_CO_TRY(co_await peers_.send());
     SKEP_CO_TRY(co_await virtual_ips_.send());
   }
   const Status balanced = co_await services_.send();
-  // Internal: the balancer refused some services, and the others are in force.
+  // An internal error means the balancer rejected some services and applied the rest.
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;

@@ -4,8 +4,8 @@
 // round creates what is missing and sends what has changed, peers before backends. A round that
 // fails is repeated with a growing delay.
 //
-// After a restart of skepd the topic is unknown until the managers answer. Until then nothing is
-// sent, so the kernel and the resolver go on with what they have. All on the loop.
+// After skepd restarts, the topic is unknown until the managers respond. Nothing is sent until
+// then, so the kernel and the resolver keep their current state. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,14 +34,15 @@ class ClusterNetwork {
   ClusterNetwork(const ClusterNetwork&) = delete;
   ClusterNetwork& operator=(const ClusterNetwork&) = delete;
 
-  // Ends when the topic is closed, no task holds the network, and nothing of it is left here.
+  // Returns once the topic is closed, no task holds the network, and its local state is removed.
   boost::asio::awaitable<void> run();
 
-  // An earlier skepd left this row.
+  // Adopts a row left by a previous skepd.
   void adopt(StoredNetwork stored);
-  // A change of its topic. The directory must be up to date.
+  // Applies a change to the network's topic. The directory must be up to date.
   void take(const endpoints::Change& change);
-  // The managers send no more of it. Tasks that still hold it keep the last state.
+  // Called when the managers stop sending the topic. Tasks that still hold the network keep its
+  // last state.
   void close();
   void hold(model::TaskId task);
   void release(model::TaskId task);
@@ -50,11 +51,11 @@ class ClusterNetwork {
   // The next round assumes nothing about the drivers.
   void resend();
 
-  // Returns when the drivers have all that was taken so far. Requires: the caller's task holds the
+  // Waits until all changes so far have reached the drivers. Requires: the caller's task holds the
   // network. Errors: unavailable, with the reason.
   boost::asio::awaitable<Status> ready();
 
-  // Whether the managers have described it since the start.
+  // Whether the managers have described the network since startup.
   bool described() const { return entry_.has_value(); }
   // Whether changes are on their way to the drivers.
   bool busy() const { return wakes_served_ < wakes_; }
@@ -62,13 +63,13 @@ class ClusterNetwork {
   boost::asio::awaitable<void> round_ended_within(std::chrono::nanoseconds limit) {
     return served_.changed_within(limit);
   }
-  // Of the last round.
+  // The result of the last round.
   const Status& outcome() const { return outcome_; }
 
   bool is_ingress() const;
-  // Whether it is to exist on this node.
+  // Whether the network should exist on this node.
   bool wanted() const;
-  // Whether the drivers may have something of it.
+  // Whether the drivers may have state for the network.
   bool present() const { return present_; }
   // The balancer's name for it.
   std::string scope() const;
@@ -95,9 +96,9 @@ class ClusterNetwork {
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   bool present_ = false;
-  bool created_ = false;  // by this skepd, in the drivers as they run now
+  bool created_ = false;  // by this skepd, in the running drivers
   uint64_t wakes_ = 0;
-  uint64_t wakes_served_ = 0;  // those that came before the last finished round began
+  uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round
   async::Signal woken_;
   async::Signal served_;

@@ -1,4 +1,4 @@
-// A driver asks for its restore plan whenever it was started: that is how its restart is noticed.
+// A driver requests its restore plan on every start, which is how we detect a restart.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster_networks.hpp"
 
@@ -77,7 +77,7 @@ asio::awaitable<void> ClusterNetworks::end_restore() {
     warn_of_restore(co_await balancer->restore_done(balancer_plan().ids.value()));
   }
   warn_of_restore(co_await plane_.overlay().restore_done(overlay_plan().ids.value()));
-  resend();  // what was created meanwhile wasn't named
+  resend();  // objects created since weren't listed
 }
 
 void ClusterNetworks::resend() {
@@ -118,7 +118,7 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   const bool was_ingress = networks_.at(id).is_ingress();
   networks_.erase(id);
   if (ingress_ == id) ingress_ = {};
-  // That of an earlier cluster had the same scope in the balancer as the present one.
+  // A previous cluster's ingress network used the same balancer scope as the current one.
   if (was_ingress && ingress_) networks_.at(ingress_).resend();
   removed_.notify();
 }

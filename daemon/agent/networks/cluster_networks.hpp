@@ -1,7 +1,8 @@
 // The cluster's networks on this node: hands each its part of the feed, and restores their drivers.
 //
-// A network has an object here while the managers send its topic, a task holds it, or something of
-// it is left in a driver. A node without an overlay driver keeps the directory only. On the loop.
+// A network has an object here while the managers send its topic, a task holds it, or a driver
+// still has state for it. A node without an overlay driver keeps only the directory. Runs on the
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,18 +31,18 @@ class ClusterNetworks {
                   NetworkDrivers drivers, LocalNetwork& bridge, async::CoroutineGroup& background,
                   Callbacks callbacks);
 
-  // Hands the drivers what agent.db remembers, and starts reconciling. Once, after the stored
-  // tasks have taken hold of their networks. Errors: the database's.
+  // Restores the drivers from agent.db and starts reconciling. Call once, after the stored tasks
+  // hold their networks. Errors: the database's.
   boost::asio::awaitable<Status> start();
-  // Lets the drivers remove what isn't known, if the endpoints weren't all known at start().
+  // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
   boost::asio::awaitable<void> end_restore();
 
-  // Hands the drivers every network in full, and waits for that. One call at a time. Errors:
-  // unavailable, with the reason.
+  // Resends every network to the drivers in full and waits for completion. One call at a time.
+  // Errors: unavailable, with the reason.
   boost::asio::awaitable<Status> send_all_again();
 
   void take(const NetworkNews& news);
-  // Whether take() was called since the start.
+  // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 
   // Creates the object if need be. Valid while a task holds it. Requires: plane().configured().
@@ -50,12 +51,12 @@ class ClusterNetworks {
   DataPlane& plane() { return plane_; }
   const DataPlane& plane() const { return plane_; }
 
-  // All networks of the cluster, as last heard.
+  // The last known list of the cluster's networks.
   std::vector<model::Network> list() const;
   // A network's name, or its id while that isn't known.
   std::string name_of(model::NetworkId id) const;
   std::vector<model::PortConfig> ports_of(model::ServiceId service) const;
-  // Ports were published before this start, and the managers haven't said yet which.
+  // True if ports were published before this start and the managers haven't sent them yet.
   bool awaits_ports() const;
   const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }
   // Waits until no network is left here. Errors: unavailable after `limit`.
@@ -74,7 +75,7 @@ class ClusterNetworks {
   DataPlane plane_;
   NetworkContext context_;
   std::map<model::NetworkId, ClusterNetwork> networks_;
-  model::NetworkId ingress_;  // of the present cluster; none before its topic has come
+  model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
   bool started_ = false;
   bool informed_ = false;
   async::Signal removed_;

@@ -1,4 +1,4 @@
-// Networks reconcile side by side, so prepare() takes a lock.
+// Networks reconcile concurrently, so prepare() takes a lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/data_plane.hpp"
 

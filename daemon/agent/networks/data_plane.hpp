@@ -1,7 +1,8 @@
-// What all cluster networks of this node share: the drivers, and the directory of networks and nodes.
+// State shared by this node's cluster networks: the drivers, and the directory of networks and
+// nodes.
 //
-// prepare() comes before every use of a driver. It takes up the balancer that is chosen now, and
-// opens the tunnels to the cluster's nodes. All on the loop.
+// Call prepare() before every use of a driver. It picks up the currently chosen balancer and opens
+// the tunnels to the cluster's nodes. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,14 +18,14 @@ namespace skep::agent {
 
 class DataPlane {
  public:
-  // `scopes` names the balancer's objects, at its first use and whenever it was restarted.
+  // `scopes` lists the balancer's objects, on first use and after each restart.
   DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
             const std::string& run_dir, drivers::RestoreSource scopes);
   ~DataPlane();
 
   // Whether an overlay driver is configured. Without one the node has no cluster networks.
   bool configured() const { return drivers_.overlay != nullptr; }
-  // Whether both drivers are there. Errors: unavailable, saying which one is missing.
+  // Checks that both drivers are present. Errors: unavailable, naming the missing one.
   Status usable() const;
   // Errors: those of usable(), and the overlay driver's.
   boost::asio::awaitable<Status> prepare();
@@ -35,13 +36,13 @@ class DataPlane {
   // Null until prepare() has found one.
   Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
-  // Takes a change of the directory; `self` is this node.
+  // Applies a directory change. `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
   // The overlay driver may have forgotten the nodes.
   void resend_nodes() { nodes_.mark_all(); }
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
-  // Where this node's tunnels end; none if the directory doesn't say.
+  // This node's tunnel address. Unset if the directory has none.
   model::Ipv4 own_address() const;
 
  private:

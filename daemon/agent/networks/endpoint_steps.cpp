@@ -1,4 +1,4 @@
-// What is gone already counts as removed.
+// Removing something that no longer exists succeeds.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/endpoint_steps.hpp"
 

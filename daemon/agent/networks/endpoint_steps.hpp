@@ -1,6 +1,6 @@
-// The steps of an endpoint's life that are the same on the bridge and on an overlay.
+// Endpoint lifecycle steps shared by the bridge and the overlays.
 //
-// Both may be repeated, and give the driver's errors. On the loop.
+// Both are idempotent, return the driver's errors and run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,7 +11,8 @@
 
 namespace skep::agent {
 
-// Asks for the endpoint's address and MAC, if it has them. Gives it with the driver's answer.
+// Requests the endpoint's address and MAC, if set. Returns the endpoint with the driver's response
+// filled in.
 boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
                                                                StoredEndpoint endpoint);
 

@@ -33,7 +33,7 @@ void add_listeners(std::istream& table, model::PortProtocol protocol,
     uint16_t port = 0;
     unsigned state = 0;
     if (std::sscanf(line.c_str(), "%*u: %32[0-9A-F]:%hx %*s %x", address, &port, &state) != 3) {
-      continue;  // the heading
+      continue;  // header line
     }
     // TCP's listeners come first, before any number of connections. UDP's are "closed".
     if (tcp && state != TCP_LISTEN) return;

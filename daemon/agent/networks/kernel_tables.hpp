@@ -12,8 +12,8 @@
 
 namespace skep::agent {
 
-// Those of `ports` on which a socket takes clients from other machines; a socket on a loopback
-// address doesn't count. Blocks for milliseconds. Errors: internal when /proc can't be read.
+// The subset of `ports` on which a socket accepts remote clients; loopback sockets don't count.
+// Blocks for milliseconds. Errors: internal if /proc can't be read.
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
 
 // The first 256 IPv4 routes of the main table, sorted, without the default route. None when /proc

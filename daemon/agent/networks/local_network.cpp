@@ -1,4 +1,4 @@
-// The order is always network, endpoint, interface; and back.
+// Setup order is always network, endpoint, interface. Teardown is the reverse.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/local_network.hpp"
 
@@ -53,7 +53,7 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoi
   const StoredEndpoint any_address{endpoint.network, endpoint.endpoint};
   Result<StoredEndpoint> made = co_await create_endpoint(driver_, any_address);
   if (!made && made.error().kind == ErrorKind::not_found) {
-    // The network went away behind our back (a driver that was replaced): make it anew, once.
+    // The network disappeared (the driver was replaced). Recreate it, once.
     network_.reset();
     SKEP_CO_TRY(co_await ensure());
     made = co_await create_endpoint(driver_, any_address);
@@ -83,7 +83,7 @@ boost::asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint,
   co_return Status();
 }
 
-// Ours is named whether it is there or not: it is made anew right after.
+// Our network is listed even if it doesn't exist, because it is recreated right afterwards.
 drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   restored_ = !known.endpoints.empty();
   drivers::RestorePlan plan;
@@ -93,7 +93,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
     for (StoredNetwork& network : *networks) {
-      if (network.name != kName) continue;  // of the cluster
+      if (network.name != kName) continue;  // cluster-wide
       if (network.id != id_) ids.push_back(network.id);
       plan.objects.push_back({network.id, network.handle});
       if (network.id == id_) own = std::move(network);
@@ -116,7 +116,8 @@ boost::asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints(
   drivers::RestoreSource source = [this, known = std::move(known)] { return plan(known()); };
   const Status back = co_await driver_.restore_from(std::move(source));
   if (!back) base::log_warning("agent", "networks are not restored yet: " + back.error().message);
-  // A user expects to see it before the first task; and the first task need not wait for it.
+  // Create it now: users expect to see it before the first task, and that task need not wait for
+  // it.
   const Status made = co_await ensure();
   if (!made)
     base::log_warning("agent", "network " + std::string(kName) + ": " + made.error().message);
@@ -127,7 +128,7 @@ boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> 
   if (const Result<std::vector<StoredNetwork>> networks = db_.networks()) {
     for (const StoredNetwork& network : *networks) ids.push_back(network.id);
   }
-  ids.push_back(id_);  // made anew by now, if it wasn't restored
+  ids.push_back(id_);  // recreated by now, if it wasn't restored
   const Status done = co_await driver_.restore_done(std::move(ids));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
     base::log_warning("agent",

@@ -1,10 +1,10 @@
-// This node's own network, "bridge", and the places of tasks in it.
+// The node-local network, "bridge", and its task endpoints.
 //
-// The network is made at the first start (if the driver can't, by the first task) and kept over
-// restarts; its id follows from the node's name, so nothing is remembered before it is made.
-// Endpoint ids follow from the task. An attached container has an address, a route out, and is
-// listed by endpoints(). All operations are idempotent and may be repeated after a crash. On the
-// loop.
+// The network is created at first startup (or by the first task, if that fails) and survives
+// restarts. Its id is derived from the node's name, so nothing is persisted before creation.
+// Endpoint ids are derived from the task. An attached container has an address and an outbound
+// route, and is listed by endpoints(). All operations are idempotent and may be repeated after a
+// crash. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,40 +34,42 @@ class LocalNetwork {
                const AgentOptions& options);
   ~LocalNetwork() { driver_.forget_source(); }
 
-  // The endpoint a task is to have, before the driver was asked.
+  // A task's planned endpoint, before any driver call.
   StoredEndpoint planned(model::TaskId task) const;
-  // Makes network and endpoint if need be, and puts the interface in as `join` says. The result
-  // has the driver's handle and addresses.
+  // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
+  // result has the driver's handle and addresses.
   boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                         drivers::JoinRequest join);
   boost::asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
-  // One sentence for each difference in the kernel, the endpoints included.
+  // One message for each discrepancy in the kernel, including endpoints.
   boost::asio::awaitable<Result<std::vector<std::string>>> check() const {
     return driver_.check(id_, "");
   }
-  // Repeat the calls that made the network and an attached endpoint. Addresses stay as they are.
+  // These repeat the calls that created the network and an attached endpoint. Addresses don't
+  // change.
   boost::asio::awaitable<Status> repair();
   boost::asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinRequest join);
-  // True once after the driver has taken endpoints over. It can't check them before a rejoin().
+  // Returns true once after the driver has restored endpoints. It can't check them before a
+  // rejoin().
   bool take_restored() { return std::exchange(restored_, false); }
 
   struct KnownEndpoints {
     std::vector<StoredEndpoint> endpoints;
-    bool all = false;  // there are no others: the driver may clear those away
+    bool all = false;  // complete list: the driver may remove any others
   };
-  // After a start: hands the driver what it had, now and whenever it was started anew, and makes
-  // the network if it isn't there; a failure of that is logged, and attach() tries again. `known`
-  // is asked until the driver's source is forgotten.
+  // Restores the driver's state at startup and after each driver restart, and creates the network
+  // if it is missing. A failure to create it is logged, and attach() retries. `known` may be called
+  // until the driver's restore source is cleared.
   boost::asio::awaitable<void> restore(std::function<KnownEndpoints()> known);
-  // Tells the driver that these endpoints were all: it may clear away every other.
+  // Tells the driver that this list of endpoints is complete, so it may remove any others.
   boost::asio::awaitable<void> end_restore(std::vector<std::string> endpoints);
-  // Books an endpoint whose interface is there already with this address, of which the driver knows
-  // nothing any more. The interface itself is not touched.
+  // Registers an endpoint that the driver has forgotten but whose interface still exists with this
+  // address. The interface is not modified.
   boost::asio::awaitable<Result<StoredEndpoint>> adopt(StoredEndpoint endpoint, std::string address,
                                                        std::string mac);
-  // Removes endpoints of our network that are not in what `wanted` says once they are listed (a
-  // task that begins meanwhile must be in it).
+  // Removes this network's endpoints that `wanted` doesn't return. `wanted` is called after the
+  // listing and must include tasks started meanwhile.
   boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
 
   std::optional<Networks::Local> description() const;
@@ -87,7 +89,7 @@ class LocalNetwork {
   AgentDb& db_;
   const AgentOptions& options_;
   std::string id_;
-  std::optional<StoredNetwork> network_;  // known to be there
+  std::optional<StoredNetwork> network_;  // known to exist
   bool restored_ = false;
   bool making_ = false;
   async::Signal made_;

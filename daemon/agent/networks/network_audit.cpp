@@ -1,4 +1,5 @@
-// Networks and the balancer may go during any wait, so they are looked up again after each.
+// Networks and the balancer may be removed during any wait, so they are looked up again after each
+// one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_audit.hpp"
 
@@ -16,15 +17,15 @@ namespace {
 
 using netcheck::Finding;
 
-// Between the two checks that must agree; attaching a task takes less.
+// Pause between the two checks that must agree. Longer than attaching a task takes.
 constexpr std::chrono::milliseconds kConfirmPause{100};
-// For a network to hand its pending changes to the drivers.
+// Time allowed for a network to send its pending changes to the drivers.
 constexpr std::chrono::seconds kSettleLimit{2};
 constexpr std::chrono::seconds kReportLimit{10};
-// Log lines of one audit.
+// Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;
 
-// A driver that has lost the network, or fails on what it finds, is helped by a repair too.
+// A repair also helps a driver that has lost the network or whose check fails.
 void add_drift(const std::string& network, const Result<std::vector<std::string>>& drift,
                std::set<Finding>& found) {
   if (drift) {

@@ -1,8 +1,8 @@
-// Finds and repairs what was changed in this node's networks behind the agent's back.
+// Detects and repairs external changes to this node's networks.
 //
-// Every few seconds the drivers and the resolver compare the kernel with what they were told. The
-// audit doesn't interpret their sentences. It repairs a network by repeating all the idempotent
-// calls that built it, and then checks again.
+// Every few seconds the drivers and the resolver compare the kernel's state with the state they
+// were given. The audit doesn't interpret their messages. It repairs a network by repeating all the
+// idempotent calls that built it, and then checks again.
 //
 // A check takes no lock, so it may see a task half attached. Therefore a difference counts only
 // when two checks in a row find it. A node without tasks and published ports calls no driver
@@ -24,8 +24,8 @@ class NetworkAudit {
   // Audits until it is cancelled. Requires: `networks` has started.
   boost::asio::awaitable<void> run();
 
-  // Has the node audited now, and gives the result without waiting for the repair. Returns within
-  // ten seconds; callers at the same time share one audit.
+  // Audits the node now and returns the result without waiting for the repair. Returns within ten
+  // seconds. Concurrent callers share one audit.
   boost::asio::awaitable<netcheck::NodeReport> report();
 
  private:
@@ -35,7 +35,7 @@ class NetworkAudit {
   boost::asio::awaitable<Findings> check_all();
   boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
   boost::asio::awaitable<void> repair(std::set<std::string> names);
-  // Null unless the network is to exist here. Valid until the next suspension.
+  // Null unless the network should exist here. Valid until the next suspension.
   ClusterNetwork* wanted(model::NetworkId id);
   bool idle();
 
@@ -45,7 +45,7 @@ class NetworkAudit {
   netcheck::DriftLog log_;
   uint64_t requests_ = 0;
   uint64_t requests_served_ = 0;
-  std::vector<netcheck::Finding> answer_;  // to those, from before the repair
+  std::vector<netcheck::Finding> answer_;  // their result, before the repair
   async::Signal requested_;
   async::Signal served_;
 };

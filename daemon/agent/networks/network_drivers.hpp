@@ -1,4 +1,4 @@
-// What the agent uses to connect its tasks. Each part must outlive the agent.
+// The drivers that the agent uses to connect its tasks. Each must outlive the agent.
 //
 // A node runs tasks with `local` alone. Overlay networks and published ports need all the rest.
 // SPDX-License-Identifier: Apache-2.0

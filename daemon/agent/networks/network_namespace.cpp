@@ -1,4 +1,5 @@
-// unshare + bind mount of /proc/thread-self/ns/net, as `ip netns add` does it, without the process.
+// Uses unshare and a bind mount of /proc/thread-self/ns/net, like `ip netns add` but without a
+// subprocess.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_namespace.hpp"
 
@@ -32,8 +33,8 @@ namespace skep::agent {
 namespace {
 
 constexpr long kNamespaceFsMagic = 0x6e736673;  // NSFS_MAGIC of linux/magic.h
-constexpr size_t kThreads = 2;                  // as many as starts are worth overlapping
-constexpr int kStackedMountsMax = 8;            // more than one only if somebody mounted over it
+constexpr size_t kThreads = 2;                  // starts worth running concurrently
+constexpr int kStackedMountsMax = 8;            // above one only if it was mounted over
 
 Error system_error(std::string_view what, const std::string& path) {
   const int code = errno;
@@ -59,7 +60,7 @@ Status raise_loopback() {
   return result;
 }
 
-// On the thread that ends right after this.
+// Runs on a thread that exits right afterwards.
 Status create_on_this_thread(const std::string& path) {
   if (unshare(CLONE_NEWNET) != 0) {
     return fail(system_error("can't make a network namespace for", path));
@@ -112,7 +113,7 @@ std::string cidr_text(const sockaddr_in& address, const sockaddr_in& mask) {
   return std::string(text.data()) + "/" + std::to_string(std::popcount(mask.sin_addr.s_addr));
 }
 
-// On the thread that ends right after this.
+// Runs on a thread that exits right afterwards.
 Status enter(const std::string& path) {
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0 && errno == ENOENT) return fail(ErrorKind::not_found, "there is no " + path);

@@ -1,9 +1,10 @@
-// A task's network namespace: made by the agent before the container, kept by a bind mount.
+// A task's network namespace. The agent creates it before the container and pins it with a bind
+// mount.
 //
-// The file RUN_DIR/netns/TASK is the namespace; it lives as long as that mount, whatever processes
-// come and go, so that a container can end and its interface be taken out in good order. A thread
-// that has entered a new namespace must not do anything else afterwards, therefore each one is made
-// by a thread that ends at once. What is made here has `lo` up and nothing else in it.
+// The namespace is mounted at RUN_DIR/netns/TASK and lives as long as that mount, independent of
+// any process. This lets a container's interface be removed cleanly after it exits. A thread that
+// has entered a new namespace must not be reused, so each namespace is created on a throwaway
+// thread. A new namespace contains only `lo`, which is up.
 //
 // All operations run off the loop (an unmount waits for the kernel) and resume on it. Idempotent.
 // SPDX-License-Identifier: Apache-2.0
@@ -21,7 +22,7 @@
 
 namespace skep::agent {
 
-// What an interface inside a namespace has.
+// The addresses of an interface inside a namespace.
 struct InterfaceAddress {
   std::string cidr;  // "172.30.0.5/16"
   std::string mac;   // lower case
@@ -29,20 +30,20 @@ struct InterfaceAddress {
 
 class NetworkNamespaces {
  public:
-  // `folder` is made on demand.
+  // `folder` is created on demand.
   explicit NetworkNamespaces(std::string folder);
 
   std::string path(std::string_view name) const;
   // Errors: denied without CAP_SYS_ADMIN, internal with the system's reason.
   boost::asio::awaitable<Status> create(std::string name);
   boost::asio::awaitable<Status> remove(std::string name);
-  // The IPv4 address of an interface in there. Errors: not_found when there is no such namespace or
-  // interface, or it has no address; denied, internal as above.
+  // The IPv4 address of an interface in the namespace. Errors: not_found if the namespace, the
+  // interface or the address is missing; denied and internal as above.
   boost::asio::awaitable<Result<InterfaceAddress>> address(std::string name, std::string interface);
-  // Those of `ports` on which something listens in there. Errors: as above.
+  // The subset of `ports` that have a listener in the namespace. Errors: as above.
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
                                                                   std::set<model::Port> ports);
-  // Names of all that are there, also files whose mount is gone (after a reboot).
+  // The names of all namespaces, including files that are no longer mounted (after a reboot).
   std::vector<std::string> list() const;
 
  private:

@@ -16,7 +16,7 @@ class Networks {
  public:
   virtual ~Networks() = default;
 
-  // The node-local networks ("bridge") with who is on them.
+  // The node-local networks ("bridge") and their members.
   struct Local {
     std::string id;  // 64 hex
     std::string name;
@@ -26,7 +26,7 @@ class Networks {
     model::WallTime created_at;
   };
   virtual std::vector<Local> local_networks() const = 0;
-  // The cluster's networks, as this node last heard of them; none outside of a cluster.
+  // The cluster's networks as last known to this node. Empty outside a cluster.
   virtual std::vector<model::Network> cluster_networks() const = 0;
   // Whether this node has the drivers that overlay networks need.
   virtual bool supports_overlays() const = 0;

@@ -1,9 +1,9 @@
 // Keeps one numbered set of a driver (peers, virtual IPs, services, nodes) up to date.
 //
-// The owner marks the keys that changed; send() looks their entries up and hands the driver one
-// difference, however many changes came meanwhile. After any failure nothing is assumed about the
-// driver, and the next send() is the full set. Numbers come from agent.db, never from a manager:
-// a driver ignores a number that isn't higher than its own. On the loop; one send() at a time.
+// The owner marks the keys that changed. send() looks up their entries and sends the driver a
+// single delta for all accumulated changes. After any failure the driver's state is unknown, and
+// the next send() carries the full set. Numbers come from agent.db, never from a manager, because a
+// driver ignores a number that isn't higher than its own. Runs on the loop; one send() at a time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,12 +19,12 @@
 
 namespace skep::agent {
 
-// `Source` is a kind of entry of the feed, `Entry` what the driver is given for it.
+// `Source` is a feed entry type. `Entry` is the corresponding driver type.
 template <class Source, class Entry>
 class NumberedSet {
  public:
   using Change = drivers::NumberedChange<Entry>;
-  // nullopt: the driver is not to have an entry for this source.
+  // nullopt: the driver should have no entry for this source.
   using Translate = std::function<std::optional<Entry>(const Source&)>;
   using Apply = std::function<boost::asio::awaitable<Result<int64_t>>(Change)>;
 

@@ -1,4 +1,4 @@
-// The kernel's table is read on a thread of its own, and only while a port is published.
+// The kernel's table is read on a dedicated thread, and only while a port is published.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/ports_in_use.hpp"
 

@@ -1,8 +1,8 @@
-// The published ports that processes of this machine keep for themselves.
+// Tracks the published ports that processes on this machine are already using.
 //
-// A balancer sees packets before local sockets do, so `--publish 22:80` would take SSH away. Such a
-// port is left out on this node. It stays out for a while after its listener has gone, because a
-// server that restarts doesn't listen for a moment. On the loop.
+// A balancer sees packets before local sockets do, so `--publish 22:80` would cut off SSH. Such a
+// port is excluded on this node. It stays excluded for a while after its listener closes, because
+// the server may just be restarting. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

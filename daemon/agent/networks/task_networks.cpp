@@ -1,4 +1,4 @@
-// The order is network, endpoint, interface, balancer, names; and back.
+// Setup order is network, endpoint, interface, balancer, names. Teardown is the reverse.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/task_networks.hpp"
 
@@ -47,7 +47,7 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
   co_return Status();
 }
 
-// Before any task begins: a new one must not be given an address that is in use.
+// Runs before any task starts, so that a new task can't get an address that is in use.
 asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tasks) {
   std::vector<std::string> kept;
   for (const AssignedTask& task : tasks) {
@@ -111,7 +111,7 @@ asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
   co_return co_await namespaces_.create(task.str());
 }
 
-// Tasks of different overlays must not meet on the bridge instead.
+// Tasks on different overlays must not reach each other through the bridge.
 drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
   return {.netns = task.client.netns, .isolated = task.endpoints.size() > 1};
 }
@@ -220,8 +220,8 @@ asio::awaitable<Status> TaskNetworks::rejoin(std::set<std::string> overlays) {
   });
 }
 
-// Holds each task's lock, so a task that is being released isn't brought back. Goes on after a
-// failure, and gives the last one.
+// Holds each task's lock, so a task that is being released isn't reattached. Continues after a
+// failure and returns the last error.
 asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   std::vector<model::TaskId> ids;
   for (const auto& [id, task] : tasks_) ids.push_back(id);
@@ -269,7 +269,7 @@ asio::awaitable<Result<bool>> TaskNetworks::listens(model::TaskId task, model::S
   for (const model::PortConfig& port : cluster_.ports_of(service)) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
-  // After a restart the ports aren't known at first, and no manager would hear the answer anyway.
+  // Right after a restart the ports are unknown, and no manager would receive the result anyway.
   if (targets.empty()) co_return !cluster_.awaits_ports();
   SKEP_CO_TRY_ASSIGN(const auto open, co_await namespaces_.listening(task.str(), targets));
   co_return open == targets;

@@ -1,12 +1,11 @@
 // The network side of this node's tasks: a namespace each, a list of endpoints in it, and names.
 //
-// The first endpoint of a task is on the node's bridge (eth0, with the default route); one follows
-// for each overlay (eth1, ...). Their ids follow from the task, so the list can be stored before
-// anything exists, and release() works after a crash at any step. Every step may be repeated.
+// A task's first endpoint is on the node's bridge (eth0, with the default route), followed by one
+// per overlay (eth1, ...). Their ids are derived from the task, so the list can be stored before
+// anything exists, and release() works after a crash at any step. Every step is idempotent.
 //
-// Tasks that are attached already are attached again after a restart of skepd or of a driver. That
-// changes nothing in a kernel that is right, and tells the drivers and the resolver of them.
-// All on the loop.
+// Attached tasks are reattached after skepd or a driver restarts. This leaves correct kernel state
+// unchanged, and registers the tasks with the drivers and the resolver. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,7 +31,8 @@ class TaskNetworks final : public Networks {
   // Restores the drivers with the tasks of agent.db. Without any, the database may have been lost,
   // and nothing is removed before adopt_existing(). Errors: the database's.
   boost::asio::awaitable<Status> start(const std::vector<StoredTask>& tasks);
-  // After a start without tasks: takes over what exists of these, and has all else removed.
+  // After starting with no stored tasks, adopts these tasks' existing resources and has all others
+  // removed.
   boost::asio::awaitable<void> adopt_existing(std::vector<AssignedTask> tasks);
   void take(const NetworkNews& news);
   // Removes the namespaces and bridge endpoints that belong to no task.
@@ -40,29 +40,29 @@ class TaskNetworks final : public Networks {
   // See Agent::swap_balancer().
   boost::asio::awaitable<Status> swap_balancer();
 
-  // Books the endpoints that a task is to have, unless it has some, and gives them. The caller
-  // stores them before open(), and must call release() in the end.
+  // Reserves the task's endpoints, unless it already has some, and returns them. The caller stores
+  // them before open() and must eventually call release().
   Endpoints reserve(const AssignedTask& task);
-  // Whether the task has a booking.
+  // Whether the task has a reservation.
   bool knows(model::TaskId task) const { return tasks_.contains(task); }
   // Creates the task's namespace, at namespace_path().
   boost::asio::awaitable<Status> open(model::TaskId task);
   std::string namespace_path(model::TaskId task) const { return namespaces_.path(task.str()); }
-  // Puts all interfaces in. Gives the endpoints with addresses and handles. Requires: reserve() and
+  // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
   // open(). Errors: the drivers'; unavailable while a network isn't ready.
   boost::asio::awaitable<Result<Endpoints>> attach(model::TaskId task);
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
   bool empty() const { return tasks_.empty(); }
-  // After drift: creates the bridge again and joins all tasks to it. Errors: the driver's last.
+  // Repairs drift by recreating the bridge and rejoining all tasks. Errors: the last driver error.
   boost::asio::awaitable<Status> repair_bridge();
-  // After drift: attaches the tasks of these overlays (ids) again. Errors: the drivers' last.
+  // Repairs drift by reattaching the tasks of these overlays (ids). Errors: the last driver error.
   boost::asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
   // Whether the task listens on the targets of all TCP ports that its service publishes.
   boost::asio::awaitable<Result<bool>> listens(model::TaskId task, model::ServiceId service);
-  // Whether balancers or names lead to this task.
+  // Whether balancers or DNS names point to this task.
   bool is_backend(const model::Task& task) const;
   // For TaskStatus::local_address.
   static model::Ipv4 local_address(const Endpoints& endpoints);
@@ -80,7 +80,7 @@ class TaskNetworks final : public Networks {
   struct Reservation {
     Endpoints endpoints;
     dns::Client client;
-    bool attached = false;  // all interfaces were put in, by this skepd or an earlier one
+    bool attached = false;  // all interfaces were added, by this skepd or an earlier one
   };
 
   Reservation& add_reservation(const AssignedTask& task, Endpoints endpoints);
@@ -102,7 +102,7 @@ class TaskNetworks final : public Networks {
   ClusterNetworks cluster_;
   std::map<model::TaskId, Reservation> tasks_;
   async::NameLocks locks_;  // by task: one change at a time
-  bool all_known_ = false;  // tasks_ has every task that has something here
+  bool all_known_ = false;  // tasks_ has every task with local resources
   bool attach_again_ = true;
   async::Signal changed_;
 };

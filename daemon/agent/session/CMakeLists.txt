@@ -1,4 +1,4 @@
-# The node's session with the managers; a target of its own so that it is tested without drivers.
+# The node's session with the managers. A separate target, so that it can be tested without drivers.
 skep_library(skep_session
   SOURCES session.cpp
           assignment_state.cpp

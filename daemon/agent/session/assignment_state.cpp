@@ -1,5 +1,5 @@
-// Tasks are changed in a copy that is swapped in at the end: a node has tens of them. Endpoints are
-// many more, and pass through as differences.
+// Tasks are updated in a copy that is swapped in at the end, since a node has only tens of them.
+// Endpoints are far more numerous and pass through as deltas.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/assignment_state.hpp"
 

@@ -1,9 +1,9 @@
-// The receiving end of assignments: items of the stream in, tasks and news of networks out.
+// The receiving end of the assignment stream. Turns stream items into tasks and network changes.
 //
-// Holds the last full state. A full item replaces it; a difference applies only to the generation
-// it names, and any other is a gap. An item that can't be read leaves the tasks as they were.
-// A state that comes in several items is `complete` when
-// the last of them is there; until then it is not to be acted on. No I/O.
+// Holds the last full state. A full item replaces it. A delta applies only to the generation it
+// names; a mismatch is a gap. A malformed item leaves the tasks unchanged. A state that spans
+// several items is `complete` once the last one arrives, and must not be acted on before that. No
+// I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,14 +22,14 @@ namespace skep::agent {
 
 class AssignmentState {
  public:
-  // Errors: conflict for a gap, invalid for an item that can't be read. After either the stream is
-  // to be opened anew, which begins with the full state.
+  // Errors: conflict for a gap, invalid for a malformed item. In both cases the caller must reopen
+  // the stream, which then starts with the full state.
   Status apply(const rpc::AssignmentsItem& item);
   bool complete() const { return has_full_ && !more_; }
   AssignmentSet set() const;
-  // Whether set() may have changed since this was last asked.
+  // Whether set() may have changed since the last call.
   bool take_tasks_changed() { return std::exchange(tasks_changed_, false); }
-  // What came since the last call; nullopt if nothing did. Requires: complete().
+  // The changes since the last call, or nullopt if none. Requires: complete().
   std::optional<NetworkNews> take_network_news(model::NodeId self);
 
  private:
@@ -45,14 +45,14 @@ class AssignmentState {
 
   uint64_t generation_ = 0;
   bool has_full_ = false;
-  bool more_ = false;  // the last item was not the end of a state
+  bool more_ = false;  // more items of this state will follow
   Tasks tasks_;
   Specs specs_;
   bool tasks_changed_ = false;
   bool topics_changed_ = false;
   std::map<endpoints::Topic, uint64_t> topics_;  // each with its generation
   std::vector<endpoints::Change> changes_;
-  bool more_pages_ = false;  // the last of changes_ isn't whole yet
+  bool more_pages_ = false;  // the last of changes_ is incomplete
 };
 
 }  // namespace skep::agent

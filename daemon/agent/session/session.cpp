@@ -1,8 +1,8 @@
-// The loop that dials, and the four coroutines that share one connection.
+// The dial loop, and the four coroutines that share a connection.
 //
-// `run` lives as long as the session; a Link lives as long as one connection. The coroutines of a
-// link know only their link: whichever finds that something is wrong closes it with the reason,
-// the others then fail too and end, and `run` goes on to the next manager.
+// `run` lives as long as the session, and a Link as long as one connection. A link's coroutines
+// know only that link. The first to hit an error closes it with the reason, the others then fail
+// and exit, and `run` moves on to the next manager.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
@@ -34,26 +34,26 @@ using Clock = std::chrono::steady_clock;
 
 constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted the session
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
-constexpr milliseconds kAwayDeadline{2'000};  // without a majority it is never written
+constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
 constexpr milliseconds kReopenPause{100};      // before asking for the full state again
-constexpr milliseconds kStableSession{2'000};  // a session this long was a good one
-// A manager that has not answered a beat by the time of the next but one is given up. It may be
-// dead and another one lead by now, which grants one lease: what is left of it must do for finding
-// that one.
+constexpr milliseconds kStableSession{2'000};  // a session this long was healthy
+// Give up on a manager that hasn't answered a heartbeat within two intervals. It may be dead, and a
+// new leader grants only one lease. We must find that leader in the time that remains.
 constexpr milliseconds kBeatDeadlineMin{1'000};
 constexpr uint32_t kBeatMinMs = 50;
 constexpr uint32_t kBeatMaxMs = 60'000;
-constexpr std::chrono::seconds kClockCheckPeriod{30};  // a wall clock may be set meanwhile
-// After a renewal that did not bring what was wanted: the managers' rows may be on their way.
+constexpr std::chrono::seconds kClockCheckPeriod{30};  // the wall clock may be adjusted
+// Retry delay after a renewal that didn't return the wanted certificate. The managers' rows may
+// still be propagating.
 constexpr std::chrono::seconds kRenewalRetryDelay{10};
-constexpr size_t kBatchMax = 2'000;  // reports; some hundred bytes each, well under 4 MiB
+constexpr size_t kBatchMax = 2'000;  // reports; a few hundred bytes each, far below 4 MiB
 
 std::string hours_text(model::Nanoseconds time) {
   return std::to_string(std::chrono::duration_cast<std::chrono::hours>(time).count()) + " hours";
 }
 
-// What is wrong with a certificate's time by this machine's clock; nullopt: nothing.
+// Why the certificate is outside its validity period by the local clock, or nullopt if it isn't.
 std::optional<std::string> out_of_time(const identity::CertificateLife& life, model::WallTime now) {
   if (now > life.not_after) {
     return "this node's certificate ran out " + hours_text(now - life.not_after) +
@@ -70,7 +70,7 @@ std::optional<std::string> out_of_time(const identity::CertificateLife& life, mo
 
 class AgentSession::State : public std::enable_shared_from_this<State> {
  public:
-  // One connection and what belongs to it.
+  // One connection and its state.
   struct Link {
     Link(const asio::any_io_executor& loop, std::unique_ptr<RpcClient> dialled, std::string to)
         : client(std::move(dialled)),
@@ -90,9 +90,9 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     async::Signal status_wake;
     async::Signal reopen;
     async::Signal renewal_wake;
-    model::NodeTrust told;        // what this manager knows of the node's trust
+    model::NodeTrust told;        // the trust last reported to this manager
     std::optional<Error> reason;  // why this side closed it
-    uint64_t network_check = 0;   // the last one that was asked for
+    uint64_t network_check = 0;   // the last one requested
 
     bool open() const { return client->open(); }
     void close(const Error& why) {
@@ -164,9 +164,9 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   size_t next_manager = 0;
   bool started = false;
   bool stopped = false;
-  bool hurry = false;       // the next dial is not to wait
-  bool redirected = false;  // by the last manager, to the one that is dialled next
-  bool refused = false;     // on_refused was called and no session has stood since
+  bool hurry = false;       // dial next without a delay
+  bool redirected = false;  // the last manager redirected us to the next one
+  bool refused = false;     // on_refused was called; no session since then
 };
 
 asio::awaitable<void> AgentSession::State::run() {
@@ -309,7 +309,7 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
     const Status taken = fresh ? adopt(std::move(*fresh)) : fail(fresh.error());
     if (!taken) {
       warn("can't take up the roots that the cluster trusts now: " + taken.error().message);
-      renewal.want("the cluster trusts other roots", options.clock());  // which brings them too
+      renewal.want("the cluster trusts other roots", options.clock());  // renewal fetches them
     }
   }
   std::uniform_int_distribution<uint32_t> draw(0, item.renew_within_ms());
@@ -317,7 +317,7 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
   link->renewal_wake.notify();
 }
 
-// An issuer has time, as all nodes hear of it at once; a role is waited for.
+// An issuer change can wait, since it reaches all nodes at once. A role change is urgent.
 void AgentSession::State::compare_with_wanted(milliseconds delay) {
   const transport::NodeCredentials& mine = options.credentials;
   if (wanted_role && *wanted_role != mine.identity.role) {
@@ -369,7 +369,7 @@ asio::awaitable<Status> AgentSession::State::renew(LinkPtr link) {
 }
 
 Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
-  // The callback may end this session: what it needs it holds.
+  // The callback may end this session, so it holds on to everything it needs.
   if (events.certificate_changed) SKEP_TRY(events.certificate_changed(fresh));
   const transport::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
   if (stopped) return {};
@@ -381,7 +381,7 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
   if (mine.identity.role != before.identity.role) {
     reconnect("this node's role has changed");
   } else if (current) {
-    current->beat_wake.notify();  // it tells the manager
+    current->beat_wake.notify();  // notifies the manager
   }
   return {};
 }
@@ -393,14 +393,14 @@ Error AgentSession::State::explain(Error reason) const {
   return reason;
 }
 
-// The first of the managers is the one to go to, and at once; with none named there is no leader
-// yet, and the pause is what is needed.
+// Redirects to the first listed manager immediately. If none is listed there is no leader yet, so
+// the usual backoff applies.
 Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::SessionItem& item) {
   SKEP_TRY(take_managers(item));
   const Error why{ErrorKind::unavailable, "the manager at " + link->address + " does not lead"};
   if (!item.managers().empty()) {
     next_manager = 0;
-    // Two managers that each take the other for the leader must not be asked without a pause.
+    // Back off if two managers keep redirecting to each other.
     hurry = !redirected;
     redirected = true;
   }
@@ -518,7 +518,7 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     }
     const ErrorKind kind = answer.error().kind;
     if (kind == ErrorKind::invalid || kind == ErrorKind::too_large) {
-      // Repeating it could not help, and would keep every later report from being sent.
+      // Retrying wouldn't help and would block all later reports.
       log("a manager refused " + std::to_string(request.updates_size()) +
           " status reports: " + answer.error().message);
       queue.committed();

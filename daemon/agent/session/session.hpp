@@ -1,26 +1,25 @@
-// This node's session with the managers, kept up for as long as the node is in the cluster.
+// This node's session with the managers, maintained for as long as the node is in the cluster.
 //
-// One connection to one manager carries a Session stream (the node's own row, where the managers
-// are, how often to beat), an Assignments stream, the beats, and status reports. When it is lost,
-// for whatever reason, the session dials the next manager after a pause that doubles from 100 ms to
-// 4 s and is drawn at random below that, so that ten thousand nodes don't come back at once.
+// A single connection to one manager carries a Session stream (the node's row, manager addresses,
+// heartbeat interval), an Assignments stream, heartbeats and status reports. If it is lost for any
+// reason, the session dials the next manager after a random delay, so that ten thousand nodes don't
+// reconnect at once. The delay's upper bound doubles from 100 ms to 1 s.
 //
-// What it promises: `on_assignments` gets full states only, differences are applied here, and a gap
-// makes it ask again. A report is sent until a manager has committed it or a newer one of the same
-// task replaced it, across lost connections. While nothing is in flight a report leaves at once;
-// what gathers meanwhile goes in the next batch.
+// Guarantees: `on_assignments` receives only full states. Deltas are applied here, and a gap
+// triggers a new request. A report is resent, across reconnects, until a manager commits it or a
+// newer report for the same task replaces it. A report is sent immediately if nothing is in flight;
+// otherwise it joins the next batch.
 //
-// It also keeps the node's certificate fit: renews it in good time, and at once when the managers
-// want another role or another root of it (core/identity/renewal.hpp says when), and takes up the
-// roots that they say are to be trusted. Connections that stand go on; the next ones use what is
-// new. Only another role makes it dial again, as a manager knows a connection's role from its
-// handshake.
+// The session also maintains the node's certificate. It renews it well before expiry, or
+// immediately when the managers want a different role or root (see core/identity/renewal.hpp), and
+// adopts the trusted roots they announce. Existing connections stay open, and new ones use the new
+// credentials. Only a role change forces a reconnect, because a manager learns a connection's role
+// from the handshake.
 //
-// What it does not: it neither stores anything nor decides what an assignment means. Losing the
-// session changes nothing for the tasks.
+// It doesn't store anything or interpret assignments. Losing the session doesn't affect the tasks.
 //
-// Everything on the loop; callbacks come there too, never from inside a call of this class, and may
-// call it.
+// Everything runs on the loop, including callbacks. They are never invoked from within a call to
+// this class, and they may call it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -54,13 +53,13 @@ struct ManagerAddress {
 struct SessionOptions {
   transport::NodeCredentials credentials;
   std::vector<ManagerAddress> managers;  // at least one
-  // Of the group of managers, as this node last knew it. One that was given up since is not served:
-  // its managers may be back, and don't know.
+  // The last known generation of the manager group. The node rejects an abandoned generation, whose
+  // managers may have returned unaware that they were replaced.
   raft::Generation generation;
   model::NodeDescription description;
-  uint64_t seed = 0;  // of the pauses' randomness
-  // Together well below a lease of 3 s: a manager that was away grants one when it is back, and a
-  // node that finds it only after that would be taken for dead.
+  uint64_t seed = 0;  // for the backoff jitter
+  // These add up to well below the 3 s lease. A returning manager grants one lease, and a node that
+  // reconnects after it expires is considered dead.
   std::chrono::milliseconds pause_min{100};
   std::chrono::milliseconds pause_max{1'000};
   std::chrono::milliseconds connect_timeout{1'500};
@@ -70,23 +69,24 @@ struct SessionOptions {
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkNews&)> on_networks;
-  // The leader asks for `skep net check`. Empty: the managers are told that the node can't answer.
+  // Called when the leader requests `skep net check`. If empty, the node reports that it can't
+  // answer.
   std::function<asio::awaitable<netcheck::NodeReport>()> check_networks;
-  // The node's own row, at the start of each session and when its role or availability changed.
+  // Receives the node's row at the start of each session and when its role or availability changes.
   std::function<void(const model::Node&)> on_node;
-  // All managers, to be kept across restarts. Only when the list has changed.
+  // Receives the list of managers when it changes. The callback should persist it.
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
-  // The managers are of a later generation than was known; to be kept across restarts, by now.
+  // Called when the managers have a newer generation. Must persist it before returning.
   std::function<Status(raft::Generation)> on_generation;
-  // A manager doesn't take this node for one of the cluster's: it was removed, or its certificate
-  // isn't accepted. Once until a session stands again; the session goes on trying.
+  // Called when a manager rejects this node because it was removed or its certificate isn't
+  // accepted. Not called again until a session has been established. The session keeps retrying.
   std::function<void(const Error&)> on_refused;
-  // The node has a new certificate, or trusts other roots. Is to store that and to let whoever
-  // listens with it take it up. An error leaves the old one in use; it is tried again later.
+  // Called when the certificate or the trusted roots change. Must persist them and pass them to the
+  // node's listeners. On error the old credentials stay in use and the change is retried later.
   std::function<Status(const transport::NodeCredentials&)> certificate_changed;
-  // What somebody should know of, though the session goes on; one sentence.
+  // Receives one-sentence warnings about problems that don't end the session.
   transport::Log warn;
-  // The session stands (true), or was lost and why.
+  // Called when the session is established (true) or lost (with the reason).
   std::function<void(bool connected, const std::string& why)> on_connected;
   transport::Log log;
 };
@@ -99,24 +99,26 @@ class AgentSession {
   AgentSession& operator=(const AgentSession&) = delete;
 
   void start();
-  // Closes the connection and ends. Reports that were not committed are lost with the object.
+  // Closes the connection and stops. Uncommitted reports are lost when the object is destroyed.
   void stop();
 
-  // Queues; never waits. Of several reports of a task the last counts.
+  // Queues the reports without waiting. The latest report for a task wins.
   void report(std::vector<TaskReport> reports);
   // How many tasks have reports that no manager has committed yet.
   size_t unsent_reports() const;
-  // A changed description is told by a new session on a new connection.
+  // A changed description is sent by opening a new session on a new connection.
   void describe(model::NodeDescription description);
 
   bool connected() const;
 
-  // Any unary call on the session's connection. Errors: unavailable when there is none.
+  // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // This agent stops for up to keep_ms; its tasks don't. Followed by `stop`.
+  // Announces that the agent will be down for up to keep_ms while its tasks keep running. Call
+  // `stop` afterwards.
   asio::awaitable<Status> away(uint32_t keep_ms);
-  // The node leaves the cluster: it is marked down at once. Followed by `stop`.
+  // Announces that the node is leaving the cluster, which marks it down immediately. Call `stop`
+  // afterwards.
   asio::awaitable<Status> leave();
 
  private:

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Two maps by task: what waits, and what is out; a task can be in both.
+// Two maps keyed by task: waiting and in flight. A task can be in both.
 #include "daemon/agent/session/status_queue.hpp"
 
 namespace skep::agent {

@@ -1,8 +1,8 @@
-// Reports on their way to the managers: the newest of each task, none lost, none sent twice at
-// once.
+// Queues status reports for the managers. It keeps the newest per task, loses none, and never has
+// one in flight twice.
 //
-// A batch that was taken stays here until it is known to be committed; if it isn't, it goes back,
-// except where a newer report has come meanwhile. Bounded by the number of tasks the node has had.
+// A batch stays here until it is known to be committed. On failure its reports are requeued, unless
+// newer ones have replaced them. The size is bounded by the number of tasks the node has had.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,9 +17,9 @@ namespace skep::agent {
 class StatusQueue {
  public:
   void add(std::vector<TaskReport> reports);
-  // Something waits and no batch is out.
+  // Whether reports are waiting and no batch is in flight.
   bool ready() const { return !waiting_.empty() && out_.empty(); }
-  // Up to count_max of the waiting ones. Requires: ready().
+  // Takes up to count_max waiting reports. Requires: ready().
   std::vector<TaskReport> take(size_t count_max);
   void committed() { out_.clear(); }
   void failed();

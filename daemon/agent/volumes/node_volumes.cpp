@@ -1,5 +1,4 @@
-// Making, removing, publishing: one volume at a time, under its lock. Restoring is in a file of its
-// own.
+// Creates, removes and publishes volumes, each under its own lock. Restoring is in a separate file.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/node_volumes.hpp"
 
@@ -17,7 +16,7 @@ namespace asio = boost::asio;
 
 namespace {
 
-// How long somebody waits for a driver that takes its volumes back after a start.
+// How long a caller waits for a driver that is restoring its volumes after startup.
 constexpr std::chrono::seconds kReadyWait{10};
 
 std::string of_driver(const NamedVolumeDriver& driver) {
@@ -82,7 +81,7 @@ Status NodeVolumes::load() {
   return {};
 }
 
-// --- looks
+// --- lookups
 
 std::vector<Volume> NodeVolumes::list() const {
   std::vector<Volume> all;
@@ -160,13 +159,13 @@ asio::awaitable<Status> NodeVolumes::await_inventories() {
   co_return Status();
 }
 
-// --- making and removing
+// --- creating and removing
 
 asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
   if (wish.name.empty()) {
     SKEP_CO_TRY_ASSIGN(wish.name, random_hex_id());
     wish.labels[kAnonymousVolumeLabel] = "";
-    wish.driver = model::volume_driver_name(wish.driver);  // it can't be anybody's yet
+    wish.driver = model::volume_driver_name(wish.driver);  // no driver can have it yet
   }
   const std::string name = wish.name;
   const async::NameLocks::Held lock = co_await locks_.hold(name);
@@ -186,7 +185,7 @@ asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string na
     SKEP_CO_TRY_ASSIGN(Driver * chosen, driver(use_stored_driver ? at->second.driver : wanted));
     SKEP_CO_TRY(co_await ready(*chosen, name));
     at = rows_.find(name);
-    // Another driver may have told meanwhile that the volume is its.
+    // Another driver may have claimed the volume meanwhile.
     const bool settled =
         !wanted.empty() || at == rows_.end() || at->second.driver == chosen->named.name;
     if (settled) co_return chosen;
@@ -212,7 +211,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
     const Status made = co_await make(name, *chosen, Attempt::repeated);
     if (made) co_return rows_.at(name);
     if (rows_.contains(name)) co_return fail(made.error());
-    // What was wished for before can't be made; this wish is another.
+    // The earlier request can't be fulfilled. Treat this one as new.
   }
   StoredVolume row;
   row.name = name;
@@ -233,7 +232,7 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
   const Result<std::string> handle = co_await driver.named.driver->create(std::move(request));
   if (!handle) {
     const ErrorKind kind = handle.error().kind;
-    // Of an earlier attempt nobody knows what it left, unless this one is refused for good.
+    // An earlier attempt may have left something behind, unless this one fails permanently.
     const bool nothing_left =
         attempt == Attempt::first ? !outcome_unknown(kind) : !is_temporary(kind);
     if (nothing_left) SKEP_CO_TRY(forget(name));
@@ -279,7 +278,7 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
 }
 
 asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, bool force) {
-  if (!rows_.contains(name)) co_return Status();  // its making failed while it was restored
+  if (!rows_.contains(name)) co_return Status();  // creation failed during the restore
   StoredVolume row = rows_.at(name);
   const VolumeStage before = row.stage;
   row.stage = VolumeStage::leaving;
@@ -295,7 +294,8 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
     co_return Status();
   }
   const Error error = gone.error().within(of_driver(driver.named));
-  // Half of its data may be gone already, so nobody gets it any more: settle() finishes this.
+  // Some data may already be deleted, so the volume can't be used again. settle() finishes the
+  // removal.
   const bool begun = outcome_unknown(error.kind) ||
                      (before == VolumeStage::leaving && error.kind == ErrorKind::unavailable);
   if (begun) {
@@ -353,7 +353,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
   const std::string where = "volume " + name + ": " + of_driver(owner->named);
   if (!path && path.error().kind == ErrorKind::not_found) {
-    // Unless it could not be handed back to a driver that was started anew meanwhile.
+    // First rule out that the driver restarted meanwhile and couldn't restore the volume.
     SKEP_CO_TRY(co_await ready(*owner, name));
     co_return fail(ErrorKind::not_found, where +
                                              " has lost its data; remove the volume to begin "
@@ -383,7 +383,7 @@ asio::awaitable<Status> NodeVolumes::release(std::string container) {
   for (const auto& [name, row] : rows_) {
     if (row.holders.contains(container) || row.owner == container) names.push_back(name);
   }
-  // Each is tried: a driver that is away keeps its own volumes, and no other's.
+  // Try every volume, so that an unavailable driver blocks only its own.
   Status released;
   for (const std::string& name : names) {
     const async::NameLocks::Held lock = co_await locks_.hold(name);
@@ -397,7 +397,7 @@ asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string 
   if (!rows_.contains(name)) co_return Status();
   const Result<Driver*> owner = driver(rows_.at(name).driver);
   if (!owner) {
-    // Its driver was taken out of the configuration; nobody is left to be told.
+    // The driver was removed from the configuration, so there is nothing to notify.
     base::log_warning("agent",
                       "volume " + name + " of " + container + ": " + owner.error().message);
     StoredVolume row = rows_.at(name);
@@ -423,7 +423,7 @@ asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string 
     if (!never_came) publish_event(row, "unmount", std::move(more));
   }
   if (row.owner != container || !row.holders.empty()) co_return Status();
-  SKEP_CO_TRY(co_await ready(**owner, name));  // its process may have been started anew meanwhile
+  SKEP_CO_TRY(co_await ready(**owner, name));  // the driver may have restarted meanwhile
   co_return co_await destroy(name, **owner, /*force=*/false);
 }
 
@@ -482,7 +482,7 @@ void NodeVolumes::correct(StoredVolume row) {
 
 Status NodeVolumes::forget(const std::string& name) {
   SKEP_TRY(db_.remove_volume(name));
-  const std::string gone = name;  // it may be the row's own
+  const std::string gone = name;  // may alias the row
   unwritten_.erase(gone);
   rows_.erase(gone);
   return {};

@@ -1,22 +1,22 @@
-// This node's volumes: who has which, and what each driver was asked for.
+// Tracks this node's volumes, their holders, and the requests made to each driver.
 //
-// The agent owns this state, not the drivers. Invariants: a row is written before a driver is asked
-// to make or remove anything, and again with what it answered, so a crash in between leaves a row
-// that tells what to finish; a volume's holders are the containers that have it or are about to,
-// and every call of a driver carries all of them; a driver is used only after its volumes were
-// handed back to it (restore, restore_done), and a volume that it could not take back yet is not
-// used before it could. What could not be written is not true in memory either: an intention that
-// the user was told has failed must not be carried out later.
+// The agent owns this state, not the drivers. It keeps these invariants. A row is written before a
+// driver creates or removes anything, and again with the response, so after a crash the row shows
+// what to finish. A volume's holders are the containers that use it or are about to, and every
+// driver call lists all of them. A driver is used only after its volumes have been restored
+// (restore, restore_done), and a volume whose restore is still pending is not used. A change that
+// can't be persisted isn't applied in memory either, because an operation reported as failed must
+// not take effect later.
 //
-// A driver may have volumes that no row names: the database was lost, or another node made them.
-// They are taken up as they are. Data is never removed because the agent forgot about it. Nor is it
-// hidden: until each driver has told once what it has, no volume is made of which nobody says whose
-// it is, and until the containers that exist are known, none is restored without them.
+// A driver may have volumes with no row, because the database was lost or another node created
+// them. They are adopted as they are. Data is never removed or hidden because the agent forgot
+// about it. Until every driver has listed its volumes once, no volume is created without an
+// explicit driver. No volume is restored until the existing containers are known.
 //
-// The surprise: when it is not known whether a create came through, the row stays, and the create
-// is repeated later. Taking it back instead could remove data that was there before.
+// Note that if the outcome of a create is unknown, the row is kept and the create is retried later.
+// Rolling it back could remove pre-existing data.
 //
-// A driver that is slow or away holds up its own volumes and nothing else. On the loop.
+// A slow or unavailable driver delays only its own volumes. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,11 +45,11 @@ namespace skep::agent {
 // A volume driver of this node. It outlives the agent.
 struct NamedVolumeDriver {
   std::string name;        // "local", or the plugin's id
-  std::string other_name;  // by which the operator configured it
+  std::string other_name;  // its name in the configuration
   drivers::VolumeDriver* driver = nullptr;
 };
 
-// Which containers have which volumes: from a volume's name to their ids.
+// Maps a volume's name to the ids of the containers that hold it.
 using VolumeHolders = std::map<std::string, std::set<std::string>>;
 
 // A volume of a task, ready to be bound into its container.
@@ -68,18 +68,18 @@ class NodeVolumes final : public Volumes {
   NodeVolumes(const NodeVolumes&) = delete;
   NodeVolumes& operator=(const NodeVolumes&) = delete;
 
-  // Reads what is stored. Once, before anything else.
+  // Loads the stored rows. Call once, before anything else.
   Status load();
-  // Hands every driver its volumes back, in the background, until each has taken them; and again
-  // whenever one was started anew. `found` are the holders that are known to exist, beside those
-  // that are stored. Once, after load().
+  // Restores every driver's volumes in the background, retrying until that succeeds, and again
+  // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
+  // Call once, after load().
   void begin_restore(VolumeHolders found);
-  // Takes one more driver, and restores it like the others. After load().
+  // Adds a driver and restores it like the others. Call after load().
   void add_driver(NamedVolumeDriver driver);
-  // Whether a driver has not told yet, since agent.db began, what it has: then nobody knows who
-  // holds that, except the containers themselves.
+  // Whether some driver hasn't listed its volumes since agent.db was created. If so, their holders
+  // can only be learned from the containers.
   bool inventory_incomplete() const;
-  // begin_restore() has to wait; those who want a volume are told why.
+  // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);
 
   std::vector<Volume> list() const override;
@@ -89,32 +89,30 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override;
 
-  // Makes the volume of a task's mount if it isn't there, and publishes it to `container`, which
-  // holds it from now on. May be repeated. Requires: a mount of type volume. Errors name volume and
-  // driver.
+  // Creates the mount's volume if it is missing and publishes it to `container`, which becomes a
+  // holder. Idempotent. Requires: a mount of type volume. Errors name the volume and the driver.
   boost::asio::awaitable<Result<PublishedVolume>> publish(std::string container,
                                                           model::Mount mount);
-  // The container is gone: takes its volumes back, and removes those that were its own. May be
-  // repeated.
+  // Releases a removed container's volumes and removes those it owned. Idempotent.
   boost::asio::awaitable<Status> release(std::string container);
 
-  // Finishes what was begun and could not be finished.
+  // Completes unfinished operations.
   boost::asio::awaitable<void> settle();
-  // Releases what is held by containers that are not in what `existing` says.
+  // Releases volumes held by containers that `existing` doesn't return.
   boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> existing);
 
-  // The name of the volume that a mount means: its source, else one that follows from the container
-  // and the place.
+  // The name of a mount's volume: its source, or else a name derived from the container and the
+  // target.
   static std::string name_of(const std::string& container, const model::Mount& mount);
-  // A sentence about each mount whose options are not those of the existing volume; else empty.
+  // A message for each mount whose options differ from the existing volume's. Empty if none do.
   std::string ignored_options(const std::vector<model::Mount>& mounts) const;
-  // What `docker inspect` shows of a container's mounts.
+  // A container's mounts as `docker inspect` shows them.
   std::vector<ContainerMount> shown_mounts(const std::string& container,
                                            const std::vector<model::Mount>& mounts) const;
 
  private:
-  // The volumes that a driver could not take back for a passing reason, and that reason. Shared,
-  // because a driver that is being restored may tell it when nobody is left to hear.
+  // The volumes whose restore failed with a transient error, and the errors. Shared, because a
+  // driver's restore may report after this object's owner is destroyed.
   struct Withheld {
     explicit Withheld(boost::asio::any_io_executor loop) : grown(std::move(loop)) {}
     std::map<std::string, std::string> volumes;
@@ -125,25 +123,24 @@ class NodeVolumes final : public Volumes {
         : named(std::move(which)), withheld(std::make_shared<Withheld>(loop)), changed(loop) {}
     NamedVolumeDriver named;
     std::string scope = "local";
-    bool told = false;    // once, since agent.db began: which volumes it has
-    bool ready = false;   // has had its volumes back
-    std::string trouble;  // why it isn't ready
-    std::set<std::string>
-        untracked;  // names it has and no row tells of: nobody may clear them away
+    bool told = false;                // has listed its volumes once for this agent.db
+    bool ready = false;               // its volumes are restored
+    std::string trouble;              // why it isn't ready
+    std::set<std::string> untracked;  // its volumes that have no row; they must not be removed
     std::shared_ptr<Withheld> withheld;
-    bool outdated = false;  // holders came or went while it was told of them
+    bool outdated = false;  // holders changed during its restore
     async::Signal changed;
   };
   using Rows = std::map<std::string, StoredVolume, std::less<>>;
-  // Whether a create may have been tried before, with an outcome that nobody knows.
+  // Whether an earlier create may have been attempted, with an unknown outcome.
   enum class Attempt : uint8_t { first, repeated };
 
-  // Errors: not_found, in Docker's words.
+  // Errors: not_found, with Docker's message.
   Result<Driver*> driver(std::string_view name);
-  // Waits a while for a driver that is taking its volumes back. Errors: unavailable; also when the
-  // volume is one that it could not take back yet.
+  // Waits a limited time for a driver to finish restoring. Errors: unavailable, also if this volume
+  // couldn't be restored yet.
   boost::asio::awaitable<Status> ready(Driver& driver, std::string name);
-  // Waits a while until every driver has told once what it has. Errors: unavailable.
+  // Waits a limited time until every driver has listed its volumes once. Errors: unavailable.
   boost::asio::awaitable<Status> await_inventories();
 
   boost::asio::awaitable<void> restore(Driver& driver);
@@ -154,22 +151,22 @@ class NodeVolumes final : public Volumes {
   drivers::RestorePlan plan(const Driver& driver) const;
   VolumeHolders holders_at(const Driver& driver) const;
 
-  // These require that the caller holds the volume's lock, so that nobody else changes its row.
-  // The driver that is meant, ready: `wanted`, else whose the volume is, else the default one.
+  // These require the caller to hold the volume's lock, which protects its row. choose() returns a
+  // ready driver: `wanted`, or else the volume's current driver, or else the default.
   boost::asio::awaitable<Result<Driver*>> choose(std::string name, std::string wanted);
-  // The row, made; `owner` as in StoredVolume.
+  // Creates the volume if needed and returns its row. `owner` is as in StoredVolume.
   boost::asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
   boost::asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   boost::asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   boost::asio::awaitable<Status> release_hold(std::string name, std::string container);
   boost::asio::awaitable<Status> settle_one(std::string name);
-  // The row as it is from now on, unless it can't be written: then nothing has changed.
+  // Persists the row and updates it in memory. If the write fails, nothing changes.
   Status keep(StoredVolume row);
-  // What is so in any case: if it can't be written now, settle() does it.
+  // Updates the row unconditionally. If the write fails, settle() retries it.
   void correct(StoredVolume row);
   Status forget(const std::string& name);
 
-  // What was written survives a loss of power from here on.
+  // Makes earlier writes durable against power loss.
   boost::asio::awaitable<void> to_disk();
   Volume shown(const StoredVolume& row) const;
   void publish_event(const StoredVolume& row, std::string action, model::Labels more);
@@ -183,10 +180,11 @@ class NodeVolumes final : public Volumes {
   async::CoroutineGroup& background_;
   async::NameLocks locks_;
   Rows rows_;
-  std::set<std::string> unwritten_;  // rows that agent.db has otherwise
-  // Volume and container of a holder that has not had the volume yet: no event has told of it.
+  std::set<std::string> unwritten_;  // rows that are stale in agent.db
+  // (volume, container) pairs of holders that haven't received the volume yet, so no event has been
+  // published.
   std::set<std::pair<std::string, std::string>> arriving_;
-  VolumeHolders found_;  // of volumes that may be taken up yet
+  VolumeHolders found_;  // of volumes not yet adopted
   bool restore_begun_ = false;
 };
 

@@ -1,7 +1,7 @@
-// After a start: each driver gets back what it had, and what was begun is finished.
+// Restores each driver's volumes after startup and completes unfinished operations.
 //
-// Nothing here takes a volume's lock while a driver is restored: whoever holds one may be waiting
-// for exactly that driver. In return nobody else touches its rows, since all wait for ready().
+// No volume lock is taken while a driver is being restored, because the lock's holder may be
+// waiting for that driver. This is safe: all other users of its rows wait for ready().
 // SPDX-License-Identifier: Apache-2.0
 
 #include <algorithm>
@@ -19,7 +19,7 @@ namespace asio = boost::asio;
 namespace {
 
 constexpr int64_t kPageVolumes = 256;
-constexpr size_t kPagesMax = 4096;  // a million volumes; a driver that never ends is no driver
+constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endless listing
 
 }  // namespace
 
@@ -56,8 +56,8 @@ void NodeVolumes::set_wait_reason(const std::string& why) {
   }
 }
 
-// Goes on as long as the agent: what a driver could not take back, now or when its process was
-// started anew, is given to it again.
+// Runs for the agent's lifetime. Retries any volumes that the driver failed to restore, at startup
+// or after a restart.
 asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
   std::chrono::milliseconds delay = options_.retry_first;
   while (true) {
@@ -95,8 +95,8 @@ asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
   co_return co_await driver.named.driver->restore_from(std::move(source));
 }
 
-// While it serves. Its list is not asked for again: a volume that is being removed could be on it
-// yet, and would be taken up as one that nobody knew.
+// Runs while the driver is serving. Doesn't list its volumes again: one that is being removed could
+// still appear and would be adopted as unknown.
 asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
   std::erase_if(driver.withheld->volumes, [this](const auto& one) {
     const auto at = rows_.find(one.first);
@@ -106,7 +106,7 @@ asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
-  // Whoever was letting go at that moment was told to the driver as a holder again.
+  // A container that was releasing a volume just then was sent to the driver as a holder again.
   driver.outdated = before != holders_at(driver);
   co_return Status();
 }
@@ -119,7 +119,7 @@ VolumeHolders NodeVolumes::holders_at(const Driver& driver) const {
   return holders;
 }
 
-// A row for each volume of the driver that has none.
+// Adds a row for each of the driver's volumes that has none.
 asio::awaitable<Status> NodeVolumes::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
@@ -187,7 +187,7 @@ drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
     } else {
       withheld->volumes.erase(name);
     }
-    // Its row stays: that its data are gone is for a person to find out and to decide about.
+    // Keep the row. It is up to the operator to decide what to do about the lost data.
     if (back || back.error().message == before) return;
     base::log_warning("agent", "volume " + name + " of driver " + of +
                                    " is not as it was: " + back.error().message);
@@ -205,7 +205,7 @@ asio::awaitable<void> NodeVolumes::settle() {
     if (row.stage != VolumeStage::made) names.push_back(name);
   }
   for (const std::string& name : names) {
-    // Whoever holds it is at it, and may take minutes.
+    // The lock's holder is already working on it, which may take minutes.
     if (locks_.is_held(name)) continue;
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     const Status settled = co_await settle_one(name);
@@ -218,7 +218,7 @@ asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
   if (at == rows_.end() || at->second.stage == VolumeStage::made) co_return Status();
   const VolumeStage stage = at->second.stage;
   SKEP_CO_TRY_ASSIGN(Driver * owner, driver(at->second.driver));
-  if (!owner->ready) co_return Status();  // its own restore comes back to this
+  if (!owner->ready) co_return Status();  // retried after its restore
   if (stage == VolumeStage::intended) co_return co_await make(name, *owner, Attempt::repeated);
   co_return co_await destroy(name, *owner, /*force=*/false);
 }
@@ -236,13 +236,13 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     if (!gone_from(row, kept).empty()) names.push_back(name);
   }
   for (const std::string& name : names) {
-    // As in settle(); its row still names who is gone, so the next sweep looks at it again.
+    // As in settle(). The row still lists the stale holder, so the next sweep checks it again.
     if (locks_.is_held(name)) continue;
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     const auto at = rows_.find(name);
     if (at == rows_.end()) continue;
-    // Looked at anew: a task may have come back while others let go, and under the volume's lock it
-    // can't become its holder.
+    // Check again: a task may have returned during the other releases. It can't become a holder
+    // while we have the volume's lock.
     for (const std::string& container : gone_from(at->second, existing())) {
       base::log_info("agent", "container " + container + " is gone and lets go of volume " + name);
       const Status left = co_await release_hold(name, container);

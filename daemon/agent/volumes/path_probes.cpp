@@ -1,4 +1,4 @@
-// clone3, a descriptor of the process, and its exit code, which is the errno of statx(2).
+// Uses clone3 and a pidfd. The child's exit code is the errno of statx(2).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"
 
@@ -29,9 +29,9 @@ namespace asio = boost::asio;
 
 namespace {
 
-// In the process that looks: a copy of one that has threads, so locks may be held for ever and
-// nothing but system calls may be used, without what the C library or a sanitizer does around them.
-// It lets go of all descriptors, so that no socket and no lock of the daemon lives on in it.
+// Runs in the child. It was forked from a multithreaded process, so locks may be held forever. Only
+// raw system calls are safe, without libc or sanitizer wrappers. Closes all descriptors so that it
+// keeps none of the daemon's sockets or locks alive.
 [[noreturn]] void probe_and_exit(const char* path) {
   syscall(SYS_close_range, 0U, ~0U, 0U);
   syscall(SYS_prctl, PR_SET_NAME, "skepd-look", 0L, 0L, 0L);
@@ -41,8 +41,8 @@ namespace {
   for (;;) syscall(SYS_exit_group, missed == 0 ? 0 : errno);
 }
 
-// Returns the descriptor of a process that looks at `path`, or -1 with errno. Not fork(): the
-// descriptor comes with the process or there is neither, and no handler of a signal is inherited.
+// Returns the pidfd of a process that checks `path`, or -1 with errno. Unlike fork(), this creates
+// the process and its descriptor atomically, and no signal handler is inherited.
 int start_process(const char* path) {
   int descriptor = -1;
   clone_args plan{};
@@ -74,7 +74,7 @@ Result<bool> answer_of(int number) {
     case ELOOP:
     case ENAMETOOLONG:
       return fail(ErrorKind::invalid, std::strerror(number));
-    default:  // the disk's or the server's trouble, which may pass
+    default:  // a disk or server error, possibly transient
       return fail(unavailable_error(std::strerror(number)));
   }
 }
@@ -88,7 +88,7 @@ Result<bool> answer_of_process(int descriptor) {
 
 }  // namespace
 
-// One process that looks. It stays in the table until it has ended.
+// One checking process. It stays in the table until it exits.
 struct PathProbes::Probe {
   explicit Probe(const asio::any_io_executor& loop) : process(loop), ended(loop) {}
 
@@ -109,7 +109,7 @@ PathProbes::PathProbes(asio::any_io_executor loop, std::chrono::milliseconds lim
     : limit_(limit), state_(std::make_shared<State>(std::move(loop))) {}
 
 PathProbes::~PathProbes() {
-  // What waits for their end is told "aborted" by the release, and doesn't touch the table.
+  // The release aborts the pending waits, whose handlers then don't touch the table.
   for (const auto& [path, probe] : state_->running) end_process(probe->process.release());
   state_->running.clear();
 }

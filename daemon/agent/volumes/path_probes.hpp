@@ -1,18 +1,17 @@
-// Looking whether there is something at a path that a user named.
+// Checks whether a user-supplied path exists.
 //
-// Such a path may lie on a server that does not answer, and then whoever looks may hang for ever,
-// beyond the reach of SIGKILL (a FUSE file system that has taken the request). A thread that hangs
-// so keeps its whole process from ending, with all its locks and ports. So each look is a process
-// of its own that holds nothing of ours: it may be left behind, and nobody ever waits for it.
+// The path may be on an unresponsive server, where a check can hang forever, immune even to SIGKILL
+// (a FUSE file system that has accepted the request). A thread stuck like that keeps its process
+// from exiting and releasing its locks and ports. So each check runs in a separate process that
+// holds none of our resources. It can be abandoned, and we never block on it.
 //
 // Such a process is killed after some seconds, and the question is answered with `unavailable`. One
 // that can't be killed keeps its path's place: whoever asks again joins the same look, so a path
 // costs at most one process, and there are at most kProbesMax of them. When they are used up, other
 // paths are answered with `unavailable` too.
 //
-// The surprise: it is a copy of this process (a fork without exec), so it may do nothing but plain
-// system calls. To start one holds up the loop for 0.5 ms, and for some 40 ms for each gigabyte
-// that this process has in memory.
+// Note that the child is a fork without exec, so it may only make raw system calls. Starting one
+// blocks the loop for 0.5 ms, plus about 40 ms per gigabyte of this process's memory.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,20 +28,21 @@ namespace skep::agent {
 
 class PathProbes {
  public:
-  // At once. Tasks ask one after the other, so more than a few mean that servers don't answer.
+  // Maximum concurrent checks. Tasks check sequentially, so more than a few means that servers are
+  // unresponsive.
   static constexpr size_t kProbesMax = 16;
 
   explicit PathProbes(boost::asio::any_io_executor loop,
                       std::chrono::milliseconds limit = std::chrono::seconds(3));
-  // Kills the looks that are under way, and leaves those that can't be killed to the one who reaps
-  // the daemon's processes (sdk/host/spawner.hpp). Never blocks.
+  // Kills the checks in progress and leaves unkillable ones to the daemon's reaper
+  // (sdk/host/spawner.hpp). Never blocks.
   ~PathProbes();
   PathProbes(const PathProbes&) = delete;
   PathProbes& operator=(const PathProbes&) = delete;
 
-  // Whether there is something, links followed. Requires: an absolute path. On the loop; may be
-  // cancelled. Errors, which leave it to the caller to name the path: invalid, for one that can't
-  // be a path; unavailable, when it is not known within the limit or at this moment.
+  // Whether the path exists, following symlinks. Requires: an absolute path. Runs on the loop;
+  // cancellable. Errors (the caller adds the path): invalid for a malformed path; unavailable on
+  // timeout or if the path can't be checked right now.
   boost::asio::awaitable<Result<bool>> exists(std::string path);
 
  private:
@@ -52,7 +52,7 @@ class PathProbes {
   Result<std::shared_ptr<Probe>> begin(const std::string& path);
 
   std::chrono::milliseconds limit_;
-  std::shared_ptr<State> state_;  // shared with what waits for the processes
+  std::shared_ptr<State> state_;  // shared with the process waiters
 };
 
 }  // namespace skep::agent

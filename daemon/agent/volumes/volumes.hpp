@@ -1,12 +1,12 @@
 // The volumes of this node, as the Engine API needs them.
 //
-// What is asked is answered from the agent's own table, so that `docker volume ls` never waits for
-// a driver. A volume belongs to one driver, is kept until it is removed, and can't be removed while
-// a container has it. All on the daemon's loop.
+// Queries are served from the agent's table, so `docker volume ls` never waits for a driver. A
+// volume belongs to one driver, persists until it is removed, and can't be removed while a
+// container uses it. Everything runs on the daemon's loop.
 //
-// Errors are in Docker's words: an unknown volume is not_found "get X: no such volume"; one that is
-// in use is conflict; an unknown driver is not_found and names it; what a driver says comes with
-// the driver's name.
+// Errors use Docker's messages: not_found "get X: no such volume" for an unknown volume; conflict
+// for one in use; not_found, with its name, for an unknown driver. Driver errors include the
+// driver's name.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,19 +29,19 @@ struct Volume {
   std::map<std::string, std::string> options;
   model::Labels labels;
   model::WallTime created_at;
-  std::string path;   // where the data are on the node; empty: not told before it is in use
-  std::string scope;  // "local" or "global"
-  std::set<std::string> holders;  // ids of the containers that have it
+  std::string path;               // data location on the node; empty if unknown until first use
+  std::string scope;              // "local" or "global"
+  std::set<std::string> holders;  // ids of the containers using it
 };
 
 struct VolumeSpec {
-  std::string name;    // empty: one is made up, and the volume is labelled as anonymous
-  std::string driver;  // as the user named it; empty: local, or whose the volume is already
+  std::string name;    // if empty, generated, and the volume is labelled anonymous
+  std::string driver;  // as given by the user; empty: local, or the existing volume's
   std::map<std::string, std::string> options;
   model::Labels labels;
 };
 
-// Docker's mark of a volume that nobody named; `volume prune` takes these alone by default.
+// Docker's label for anonymous volumes. By default `volume prune` removes only these.
 inline constexpr const char* kAnonymousVolumeLabel = "com.docker.volume.anonymous";
 
 class Volumes {
@@ -51,15 +51,15 @@ class Volumes {
   virtual std::vector<Volume> list() const = 0;  // by name
   virtual Result<Volume> find(std::string_view name) const = 0;
 
-  // The one there is when its driver is the same, whatever its options: as Docker has it.
+  // As in Docker, returns the existing volume if the driver matches, regardless of options.
   virtual boost::asio::awaitable<Result<Volume>> create(VolumeSpec wish) = 0;
-  // The data are gone afterwards. `force`: also when they can't be reached, or when the driver
-  // isn't there any more; never while a container has it. An unknown one is success with it.
+  // Removes the volume and its data. With `force`, also succeeds if the data is unreachable, the
+  // driver is gone or the volume is unknown. Never removes a volume that a container uses.
   virtual boost::asio::awaitable<Status> remove(std::string name, bool force) = 0;
-  // Bytes that its data take. May take long.
+  // The size of the volume's data in bytes. May be slow.
   virtual boost::asio::awaitable<Result<int64_t>> usage(std::string name) = 0;
 
-  // The drivers of this node, as users name them.
+  // The user-visible names of this node's drivers.
   virtual std::vector<std::string> drivers() const = 0;
 };
 

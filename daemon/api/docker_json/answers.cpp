@@ -1,4 +1,4 @@
-// Documents as text and back, and the small answers that have no noun.
+// Parsing and printing of JSON documents, and small responses that belong to no resource.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -8,9 +8,9 @@
 namespace skep::docker_json {
 namespace {
 
-// Deeper than any noun of the API; bounds the recursion over what a client sends.
+// Deeper than any API object. Bounds recursion over client input.
 constexpr int kDepthMax = 64;
-// More than any noun has. Each new member is compared with those before it.
+// More than any API object has. Each new member is compared with all earlier ones.
 constexpr size_t kMembersMax = 4096;
 
 }  // namespace

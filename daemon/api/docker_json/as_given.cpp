@@ -1,11 +1,12 @@
-// What a client set to an empty value is shown again, and what it left out stays out.
+// Preserves the difference between fields that a client set to an empty value and fields it
+// omitted.
 //
-// Ansible and others compare what they sent with what they read: a restart policy sent with
-// "Window": 0 and read without one looks changed, and is sent again at each run. Specs don't tell 0
-// from absent, as nothing but this needs to know it. So a parse notes the members whose emptiness
-// the tables wouldn't show, by JSON pointer ("/UpdateConfig/Delay": "0"), and a print puts them
-// back. The pointer of a list's element holds its index, so reordering a list has to
-// move its notes. "null" notes a member that was left out, where the tables would show a default.
+// Ansible and other tools compare what they sent with what they read back. A restart policy sent
+// with "Window": 0 and returned without it looks changed, and is resent on every run. Specs don't
+// distinguish 0 from absent, since nothing else needs to. So parsing records, by JSON pointer, the
+// empty members that the tables would omit ("/UpdateConfig/Delay": "0"), and printing restores
+// them. A list element's pointer contains its index, so reordering a list must move its records.
+// "null" marks an omitted member for which the tables would print a default.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <utility>

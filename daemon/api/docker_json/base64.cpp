@@ -1,4 +1,4 @@
-// Six bits at a time, both ways.
+// Encodes and decodes six bits at a time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/base64.hpp"
 

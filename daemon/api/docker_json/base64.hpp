@@ -1,5 +1,5 @@
-// Base64 as JSON carries bytes: the standard alphabet with padding when printing; when reading, the
-// URL alphabet and missing padding are accepted too, because registry credentials come that way.
+// Base64 for bytes in JSON. Encoding uses the standard alphabet with padding. Decoding also accepts
+// the URL alphabet and missing padding, which registry credentials use.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,8 +1,8 @@
-// Where two task templates differ, by comparing what the field table prints of them.
+// Finds where two task templates differ by comparing the JSON that the field table prints for them.
 //
-// The comparison is of meaning: defaults are written out on both sides first, and null, absent and
-// empty are one thing, because clients send any of them for the same wish. Whatever gets a row in
-// the table is compared without a line here.
+// The comparison is semantic. Defaults are filled in on both sides first, and null, absent and
+// empty are equal, because clients use them interchangeably. New table rows are compared
+// automatically.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -15,8 +15,8 @@ std::string below(const std::string& path, const std::string& key) {
   return path.empty() ? key : path + "." + key;
 }
 
-// Whether an object with this member means the same without it. An empty text is a label without a
-// value, since rows of the tables leave out theirs.
+// Whether this member is equivalent to an absent one. An empty string isn't: table rows omit
+// theirs, so it must be a label without a value.
 bool means_nothing(const Json& member) {
   if (member.is_string()) return false;
   return member.is_object() ? std::ranges::all_of(member, means_nothing) : is_empty_value(member);
@@ -44,15 +44,15 @@ std::optional<std::string> first_difference(const Json& before, const Json& afte
   return before == after ? std::nullopt : std::optional<std::string>(path);
 }
 
-// "httpd", "httpd:latest" and "docker.io/library/httpd" are one image: clients differ in how much
-// of the name they write out, and what one has stored another sends back.
+// "httpd", "httpd:latest" and "docker.io/library/httpd" are the same image. Clients abbreviate
+// names differently, and one may send back what another stored.
 std::string full_name(std::string image) {
   for (const std::string_view prefix : {"index.docker.io/", "docker.io/"}) {
     if (!image.starts_with(prefix)) continue;
     image.erase(0, prefix.size());
     break;
   }
-  // "library/httpd" has no host in front of it, so it is the same folder of the same registry.
+  // "library/httpd" has no host, so it refers to the same path in the same registry.
   if (image.starts_with("library/")) image.erase(0, std::string_view("library/").size());
   const size_t slash = image.rfind('/');
   const size_t name = slash == std::string::npos ? 0 : slash;
@@ -66,7 +66,7 @@ Json normalised(const model::TaskSpec& task) {
   spec = with_defaults(std::move(spec));
   if (spec.task.placement) spec.task.placement->constraints.clear();
   spec.task.container.image = full_name(std::move(spec.task.container.image));
-  // Docker's command sorts the mounts each time it updates a service.
+  // Docker's CLI sorts the mounts on every service update.
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();

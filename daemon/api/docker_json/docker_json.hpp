@@ -23,7 +23,7 @@ namespace skep::docker_json {
 
 // --- node
 
-// What a certificate's issuer is, so that clients can compare a node's with the cluster's.
+// Identifies a certificate's issuer, so that clients can compare a node's with the cluster's.
 struct TrustView {
   std::string root_certificate_pem;
   std::string issuer_subject_der;     // raw bytes; base64 in JSON
@@ -61,7 +61,7 @@ struct ServiceView {
   std::optional<model::ServiceSpec> previous;
   std::optional<model::UpdateStatus> update;
   std::optional<ServiceCounts> counts;   // asked for with status=true
-  std::vector<model::PortConfig> ports;  // as allocated; the spec has them as asked for
+  std::vector<model::PortConfig> ports;  // as allocated; the spec has them as requested
   std::vector<model::NetworkAddress> virtual_ips;
   bool operator==(const ServiceView&) const = default;
 };
@@ -71,14 +71,14 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view json);
 std::string service_to_json(const ServiceView& service);
 std::string services_to_json(const std::vector<ServiceView>& services);
 
-// What `insertDefaults=true` shows: the defaults of the restart policy, update, rollback, endpoint
-// and stop grace period written out.
+// Implements `insertDefaults=true`: fills in the defaults for restart policy, update, rollback,
+// endpoint and stop grace period.
 model::ServiceSpec with_defaults(model::ServiceSpec spec);
 
-// The path of the first field in which two task templates differ ("TaskTemplate.ContainerSpec.
-// Image"), in the order of the table; none if they mean the same. Null, absent, empty and default
-// are equal. Placement.Constraints is left out of the comparison: changing them restarts nothing.
-// The registry credential is not a field of the template.
+// The path of the first field, in table order, in which two task templates differ
+// ("TaskTemplate.ContainerSpec.Image"), or nullopt if they are equivalent. Null, absent, empty and
+// default are equal. Placement.Constraints is ignored, because changing it restarts nothing. The
+// registry credential is not part of the template.
 std::optional<std::string> first_template_difference(const model::TaskSpec& before,
                                                      const model::TaskSpec& after);
 // Puts the mounts into the order of `wanted`, which has the same targets.
@@ -95,7 +95,7 @@ struct TaskView {
   model::Task task;  // service_name is not part of the JSON: clients look it up by ServiceID
   model::TaskSpec spec;
   std::vector<Attachment> attachments;   // printed only
-  std::vector<model::PortConfig> ports;  // the published ports that lead to it
+  std::vector<model::PortConfig> ports;  // the published ports routed to it
   bool operator==(const TaskView&) const = default;
 };
 
@@ -105,7 +105,7 @@ std::string tasks_to_json(const std::vector<TaskView>& tasks);
 // --- swarm
 
 struct SwarmView {
-  // Keys are never printed; the tokens are, by swarm_to_json only.
+  // Keys are never printed. Only swarm_to_json prints the tokens.
   model::Cluster cluster;
   TrustView trust;
   bool operator==(const SwarmView&) const = default;
@@ -115,12 +115,12 @@ std::string swarm_to_json(const SwarmView& swarm);         // GET /swarm: with J
 std::string cluster_info_to_json(const SwarmView& swarm);  // /info's Swarm.Cluster: without
 Result<model::ClusterSpec> parse_cluster_spec(std::string_view json);
 
-// Body of POST /swarm/unlock, and the answer of GET /swarm/unlockkey; empty: there is no lock.
+// Body of POST /swarm/unlock and response of GET /swarm/unlockkey. Empty means no lock.
 Result<std::string> parse_unlock_key(std::string_view json);
 std::string unlock_key_to_json(const std::string& key);
 
-// CAConfig of a cluster's spec in a request: a root that is to take the present one's place. Never
-// printed, as Docker doesn't: a client that sends back what it read asks for nothing.
+// CAConfig in a request's cluster spec: a root to replace the current one. As in Docker it is never
+// printed, so a client that sends back what it read requests no change.
 struct SigningRoot {
   std::string certificate_pem;
   std::string key_pem;  // secret
@@ -136,7 +136,7 @@ struct SwarmInit {
   std::vector<std::string> address_pools;
   uint32_t subnet_size = 0;
   bool force_new_cluster = false;
-  bool auto_lock_managers = false;  // as in the spec; one of the two is enough
+  bool auto_lock_managers = false;  // also in the spec; either is enough
   model::NodeAvailability availability = model::NodeAvailability::active;
   model::ClusterSpec spec;
   bool operator==(const SwarmInit&) const = default;
@@ -157,7 +157,7 @@ Result<SwarmJoin> parse_swarm_join(std::string_view json);
 
 // --- network
 
-// A network as Docker lists it, node-local or of the whole cluster.
+// A node-local or cluster network, as Docker lists it.
 struct NetworkView {
   struct Endpoint {
     std::string name;  // of the container
@@ -192,7 +192,7 @@ struct NetworkCreate {
   bool ingress = false;
 };
 Result<NetworkCreate> parse_network_create(std::string_view json);
-// Answers of POST /networks/create and POST /networks/prune.
+// Responses of POST /networks/create and POST /networks/prune.
 std::string created_network_to_json(model::NetworkId id);
 std::string pruned_networks_to_json(const std::vector<std::string>& names);
 
@@ -202,7 +202,7 @@ std::string pruned_networks_to_json(const std::vector<std::string>& names);
 struct VolumeView {
   std::string name;
   std::string driver;
-  std::string mountpoint;  // empty: its driver doesn't say before it is used
+  std::string mountpoint;  // empty if unknown until the volume is used
   model::WallTime created_at;
   std::string scope;  // "local" or "global"
   std::map<std::string, std::string> options;
@@ -219,7 +219,7 @@ struct VolumeList {
 };
 std::string volumes_to_json(const VolumeList& list);
 
-// Body of POST /volumes/create. All may be empty.
+// Body of POST /volumes/create. All fields may be empty.
 struct VolumeCreate {
   std::string name;
   std::string driver;
@@ -229,7 +229,7 @@ struct VolumeCreate {
 };
 Result<VolumeCreate> parse_volume_create(std::string_view json);
 
-// Answer of POST /volumes/prune. `warnings` are ours, shown when there are any; Docker has none.
+// Response of POST /volumes/prune. `warnings` is a skep extension, omitted when empty.
 std::string pruned_volumes_to_json(const std::vector<std::string>& names, uint64_t bytes,
                                    const std::vector<std::string>& warnings = {});
 
@@ -261,7 +261,7 @@ Result<ExecCreate> parse_exec_create(std::string_view json);
 // Body of POST /exec/{id}/start.
 struct ExecStart {
   bool detach = false;
-  bool tty = false;  // the client reads the terminal's bytes as they are, not in frames
+  bool tty = false;  // the client reads raw terminal bytes, without framing
   ConsoleSize console;
   bool operator==(const ExecStart&) const = default;
 };
@@ -279,13 +279,13 @@ struct RegistryLogin {
 };
 Result<RegistryLogin> parse_registry_login(std::string_view header);
 
-// --- small answers
+// --- small responses
 
 // {"message": text}: the body of every error.
 std::string error_to_json(std::string_view message);
-// {"ID": id}: the answer to a create.
+// {"ID": id}: the response to a create.
 std::string created_to_json(std::string_view id);
-// A bare JSON string, as /swarm/init answers.
+// A bare JSON string, as returned by /swarm/init.
 std::string text_to_json(std::string_view text);
 
 }  // namespace skep::docker_json

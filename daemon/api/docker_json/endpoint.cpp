@@ -62,7 +62,7 @@ std::span<const Field<model::NetworkAttachment>> Table<model::NetworkAttachment>
   static const Field<T> rows[] = {
       field<T, &T::target>("Target"),
       field<T, &T::aliases>("Aliases", Show::if_not_empty),
-      // Only an empty one gets here. The row makes it come back as it was given.
+      // Only an empty value gets here. This row makes it round-trip.
       {"DriverOpts", Show::if_not_empty, [](const Json&, T&, const Path&) { return Status(); }},
   };
   return rows;

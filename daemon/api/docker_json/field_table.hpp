@@ -1,13 +1,13 @@
 // The machinery behind the field tables: one row per JSON key, used to parse and to print.
 //
-// A noun's table is a list of Field<T>: a key, how to read it into a T and how to print it from
-// one. `field<T, &T::member>("Key")` makes both from the member's type through Codec<V>, so a table
-// is read like the API's documentation. `group` is a JSON object with no struct of its own: its
-// fields belong to the same T. A key with odd rules brings its two functions itself.
+// An object type's table is a list of Field<T>: a key, a parse function and a print function.
+// `field<T, &T::member>("Key")` derives both functions from the member's type through Codec<V>, so
+// a table reads like the API documentation. `group` is a JSON object with no struct of its own: its
+// fields belong to the same T. A key with special rules supplies its own two functions.
 //
-// null and absent are the same when parsing: the member keeps what it had. The names of members
-// match without regard to case. Internal to this folder: the only header that includes the JSON
-// library.
+// Parsing treats null and absent alike and leaves the member unchanged. Member names are
+// case-insensitive. This header is internal to this folder and is the only one that includes the
+// JSON library.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,14 +31,14 @@
 
 namespace skep::docker_json {
 
-// Keeps the order of the tables, so that people find fields where the API's reference has them.
+// Preserves table order, so that fields appear in the same order as in the API reference.
 using Json = nlohmann::ordered_json;
 
-// Where in the document we are, for messages. Lives on the stack of the parse.
+// The current position in the document, for error messages. Lives on the parser's stack.
 struct Path {
   const Path* parent = nullptr;
   std::string_view name;
-  // Of an object that is to be shown as it was given: where note_given notes it.
+  // Where note_given records members. Set for objects that must be printed as they were given.
   std::map<std::string, std::string>* given = nullptr;
 
   std::string text() const {
@@ -72,8 +72,8 @@ struct Field {
 template <class T>
 struct Table;
 
-// The words of an enumeration: specialised with `static constexpr std::pair<E, string_view>
-// words[]`, and with `any_case = true` where Docker takes them in any case.
+// The names of an enum's values: specialised with `static constexpr std::pair<E, string_view>
+// words[]`, plus `any_case = true` where Docker ignores case.
 template <class E>
 struct Words;
 
@@ -89,7 +89,8 @@ concept HasWords = requires {
   Words<V>::words;
 };
 
-// null, false, 0, "", [], {} and objects of nothing else: what a Go client sends for "not set".
+// True for null, false, 0, "", [], {} and objects containing only those. Go clients send these for
+// "not set".
 inline bool is_empty_value(const Json& value) {
   switch (value.type()) {
     case Json::value_t::null:
@@ -116,23 +117,23 @@ inline bool is_empty_value(const Json& value) {
   return false;
 }
 
-// The member of this name, whatever the case of its letters; nullptr when it is absent or null, or
-// when `json` isn't an object. Of several spellings the last one counts.
+// Finds a member by case-insensitive name; the last match wins. Returns nullptr if it is absent or
+// null, or if `json` isn't an object.
 //
-// Docker reads requests with Go's encoding/json, which matches names this way, and clients rely on
-// it: docker-py sends {"Mode": {"replicated": ...}}. So every member that the API defines is looked
-// up here. The keys of a map (labels, options, sysctls) are the user's, and stay as they are.
+// Docker parses requests with Go's encoding/json, which matches names this way, and clients rely on
+// it: docker-py sends {"Mode": {"replicated": ...}}. So every API-defined member is looked up here.
+// Map keys (labels, options, sysctls) are user data and are left unchanged.
 const Json* find_member(const Json& json, std::string_view name);
 // The same for a path: "CAConfig.ExternalCAs".
 const Json* find_path(const Json& json, std::string_view path);
 
-// null, false, 0, "", [] and {}: what isn't shown where a row says if_not_empty. A label without a
-// value is something.
+// True for null, false, 0, "", [] and {}, which an if_not_empty row omits. A label without a value
+// doesn't count as blank.
 inline bool is_blank(const Json& value) {
   return value.is_structured() ? value.empty() : is_empty_value(value);
 }
 
-// The two halves of as_given.cpp: `path` is that of the member, `json` the printed object.
+// Defined in as_given.cpp. `path` is the member's path and `json` is the printed object.
 void note_given(const Path& path, const Json& value);
 void show_given(const std::map<std::string, std::string>& given, Json& json);
 
@@ -203,7 +204,7 @@ struct Codec<double> {
     out = json.get<double>();
     return {};
   }
-  // A whole number is printed without a fraction, as the original does.
+  // As in Docker, a whole number is printed without a fraction.
   static Json print(double value) {
     return value == static_cast<double>(static_cast<int64_t>(value))
                ? Json(static_cast<int64_t>(value))
@@ -255,7 +256,7 @@ struct Codec<model::Id<Tag>> {
 
 template <HasWords E>
 struct Codec<E> {
-  // The empty word keeps what was there: Go clients send it for "not set".
+  // An empty string leaves the value unchanged. Go clients send it for "not set".
   static Status parse(const Json& json, E& out, const Path& path) {
     std::string text;
     SKEP_TRY(Codec<std::string>::parse(json, text, path));
@@ -308,7 +309,7 @@ struct Codec<std::vector<V>> {
     for (size_t i = 0; i < json.size(); ++i) {
       const std::string index = "[" + std::to_string(i) + "]";
       const Path inner{&path, index};
-      V value{};  // which is also what null stands for, as in Go
+      V value{};  // null also means the zero value, as in Go
       if (!json[i].is_null()) SKEP_TRY(Codec<V>::parse(json[i], value, inner));
       out.push_back(std::move(value));
     }
@@ -341,9 +342,9 @@ struct Codec<std::map<std::string, V>> {
   }
 };
 
-// One row for what `Get` reaches: a pointer to member, or a captureless lambda
-// `[](auto& object) -> auto& { return object.a.b; }`. clang-format takes the brackets around such a
-// lambda for comparisons (llvm-project 54798), so tables with them are laid out by hand.
+// A row for the value that `Get` accesses. `Get` is a pointer to member or a captureless lambda
+// `[](auto& object) -> auto& { return object.a.b; }`. clang-format mistakes the angle brackets
+// around such a lambda for comparisons (llvm-project 54798), so those tables are formatted by hand.
 template <class T, auto Get>
 constexpr Field<T> field(std::string_view key, Show show = Show::always) {
   using V = std::remove_cvref_t<std::invoke_result_t<decltype(Get), T&>>;
@@ -364,15 +365,15 @@ constexpr Field<T> group(std::string_view key, Show show = Show::always) {
           [](const T& object) -> Json { return print_fields<T>(object, Fields()); }};
 }
 
-// A key that is printed for clients and ignored when it comes back.
+// A key that is printed for clients and ignored when parsing.
 template <class T>
 constexpr Field<T> shown(std::string_view key, Json (*print)(const T&), Show show = Show::always) {
   return {key, show, nullptr, print};
 }
 
-// Text that may come from anywhere to a document; too deep or broken is `invalid`.
+// Parses untrusted text. Malformed or too deeply nested input is `invalid`.
 Result<Json> parse_document(std::string_view text);
-// Bytes that aren't UTF-8 (a log message, a container's environment) are replaced, never thrown on.
+// Replaces invalid UTF-8 (in a log message or a container's environment) instead of throwing.
 std::string document_text(const Json& json);
 
 template <class T>

@@ -1,8 +1,8 @@
 // Mounts of a task template, and the volumes of a node.
 //
-// A mount's type is looked at before its table is: a type that Docker knows and skep doesn't is
-// `unimplemented` and named, as everything else is that isn't built. The surprise: a mount without
-// a type is a bind, which is what Docker's conversion for the swarm makes of it.
+// A mount's type is checked before its table is parsed. A Docker type that skep lacks is reported
+// by name as `unimplemented`, like any other missing feature. Note that a mount without a type is a
+// bind, as in Docker's swarm conversion.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>

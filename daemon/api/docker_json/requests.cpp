@@ -1,7 +1,7 @@
-// Requests about this node's containers and images: the bodies of an exec, and the registry login.
+// Requests about this node's containers and images: the exec bodies and the registry login.
 //
-// An exec's body may be missing altogether. ConsoleSize is [rows, columns]; one that isn't says
-// nothing, since clients without a terminal send all sorts of things there.
+// An exec's body may be missing entirely. ConsoleSize is [rows, columns]. Any other value is
+// ignored, since clients without a terminal send all sorts of things there.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"

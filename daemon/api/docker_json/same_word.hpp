@@ -1,7 +1,6 @@
-// Words that Docker takes in any case: names of JSON members, some enumerations, booleans in
-// queries.
+// Case-insensitive comparison, as Docker uses for JSON member names, some enums and query booleans.
 //
-// Only ASCII letters have a case here; nothing that the API defines has any other.
+// Only ASCII letters are folded, since all names in the API are ASCII.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
-// Service and ServiceSpec. Replicated is the one mode; a request that leaves the mode or the number
-// out means one replica, because the clients' display can't do without the number.
+// Service and ServiceSpec. Replicated is the only mode. A request without a mode or count means one
+// replica, because clients need a count to display.
 //
-// Endpoint and UpdateStatus are the managers' findings: printed, ignored when they come back.
+// Endpoint and UpdateStatus are set by the managers. They are printed, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/update_state.hpp"
 #include "daemon/api/docker_json/tables.hpp"
@@ -109,8 +109,8 @@ std::span<const Field<model::UpdateStatus>> Table<model::UpdateStatus>::fields()
   return rows;
 }
 
-// In Docker's structures an absent Parallelism is 0, all at once, and an absent Monitor is none,
-// which means the default.
+// In Docker's structs, an absent Parallelism is 0 (all at once) and an absent Monitor means the
+// default.
 Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& out,
                                          const Path& path) {
   out.parallelism = 0;

@@ -1,14 +1,14 @@
 // The cluster: its spec, its tokens, and the bodies of init and join.
 //
-// A number that is 0 in a request means "the default", as the clients' structs can't say "absent".
-// The raft ticks are skep's own constants, shown so that clients find the fields.
+// A 0 in a request means "the default", because the clients' structs can't express "absent". The
+// raft ticks are skep constants, printed because clients expect the fields.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
 namespace {
 
-// A row whose 0 keeps the default that the member already has.
+// A row for which 0 keeps the member's default.
 template <class T, auto Get>
 Field<T> default_if_zero(std::string_view key) {
   using V = std::remove_cvref_t<std::invoke_result_t<decltype(Get), T&>>;

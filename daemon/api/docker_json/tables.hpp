@@ -1,5 +1,5 @@
-// Which nouns have a table, and where their words stand. The tables themselves are in the .cpp
-// named after the noun.
+// Declares the field tables and enum names. Each table is defined in the .cpp file named after its
+// object type.
 //
 // Internal to this folder.
 // SPDX-License-Identifier: Apache-2.0
@@ -50,7 +50,7 @@ SKEP_TABLE(RegistryLogin);
 
 #undef SKEP_TABLE
 
-// Addresses and subnets are text; the empty text is none.
+// Addresses and subnets are strings. An empty string means unset.
 template <class A>
 concept IsAddress = std::is_same_v<A, model::Ipv4> || std::is_same_v<A, model::Cidr>;
 
@@ -71,21 +71,21 @@ struct Codec<A> {
   static Json print(const A& value) { return value ? value.str() : ""; }
 };
 
-// By its table, but for the type of one that has none.
+// Uses the table, with special handling for a missing type.
 template <>
 struct Codec<model::Mount> {
   static Status parse(const Json& json, model::Mount& out, const Path& path);
   static Json print(const model::Mount& value);
 };
 
-// By its table, but for what is absent.
+// Uses the table, with special handling for absent fields.
 template <>
 struct Codec<model::UpdateConfig> {
   static Status parse(const Json& json, model::UpdateConfig& out, const Path& path);
   static Json print(const model::UpdateConfig& value);
 };
 
-// By its table, and as the client gave it.
+// Uses the table, and preserves the form that the client sent.
 template <>
 struct Codec<model::ServiceSpec> {
   static Status parse(const Json& json, model::ServiceSpec& out, const Path& path);
@@ -111,7 +111,7 @@ struct Words<model::NodeRole> {
   };
 };
 
-// "Version": {"Index": n}, and the two times: the first rows of every stored object.
+// "Version": {"Index": n} and the two timestamps: the first rows of every stored object.
 template <class T, auto GetMeta>
 Field<T> version_row() {
   return {"Version", Show::always,
@@ -138,12 +138,12 @@ Field<T> updated_row() {
   // clang-format on
 }
 
-// Fails with `unimplemented` naming the first key of `json` that the table of unsupported.cpp knows
-// and that is set. `noun` is "ServiceSpec", "SwarmSpec", ...
+// Fails with `unimplemented`, naming the first key that is set in `json` and listed in
+// unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...
 Status refuse_unsupported(std::string_view noun, const Json& json);
 // The same for each element of the list at `path` in `json`, if there is such a list.
 Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
-// The same for each of a service's mounts, whose types it judges too.
+// The same for each of a service's mounts. Also checks their types.
 Status refuse_unsupported_mounts(const Json& service_spec);
 
 }  // namespace skep::docker_json

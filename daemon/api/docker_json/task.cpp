@@ -1,5 +1,5 @@
-// Task: what the clients' ps and progress displays read. Spec.ContainerSpec is always there, since
-// the CLI's templates fail without it.
+// Task, as read by the clients' ps and progress displays. Spec.ContainerSpec is always present,
+// since the CLI's templates fail without it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -1,7 +1,7 @@
-// The task template and what hangs on it: container, resources, restart policy, placement.
+// The task template and its parts: container, resources, restart policy, placement.
 //
-// A template is printed with empty fields left out, because a client sends back what it read, and
-// what it sends back must compare equal.
+// Empty fields are omitted when printing, because clients send back what they read and it must
+// compare equal.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"

@@ -1,4 +1,4 @@
-// RFC 3339 by the calendar of std::chrono; no locale, no time zone database.
+// RFC 3339 using the std::chrono calendar, without locales or a time zone database.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/time_text.hpp"
 
@@ -47,7 +47,7 @@ std::string print(model::WallTime time, bool trim) {
   return text + "Z";
 }
 
-// Reads exactly `width` digits at the front and drops them.
+// Consumes exactly `width` leading digits.
 std::optional<int> take_digits(std::string_view& text, size_t width) {
   if (text.size() < width) return std::nullopt;
   int value = 0;
@@ -126,7 +126,7 @@ std::optional<model::WallTime> parse_time(std::string_view text) {
                             day(static_cast<unsigned>(*day_number))};
   if (!date.ok() || *hour > 23 || *minute > 59 || *second > 60) return std::nullopt;
   if (*year_number == 1) return model::WallTime{};
-  // 64 bits of nanoseconds reach from 1677 to 2262.
+  // 64 bits of nanoseconds cover 1677 to 2262.
   if (*year_number < 1678 || *year_number > 2261) return std::nullopt;
   const int64_t seconds =
       duration_cast<std::chrono::seconds>(sys_days(date).time_since_epoch()).count() +

@@ -1,7 +1,7 @@
 // Times as Docker writes them: RFC 3339, up to nine decimals, UTC, and year 1 for "not set".
 //
-// Pure conversions between text and WallTime; the zone offset of a parsed time is applied, trailing
-// zeros of the fraction are not printed unless a fixed width is asked for (log lines line up).
+// Pure conversions between text and WallTime. Parsing applies the zone offset. Printing drops the
+// fraction's trailing zeros unless a fixed width is requested (to align log lines).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,8 @@ namespace skep::docker_json {
 std::string time_text(model::WallTime time);
 // Always nine decimals: "2026-08-04T10:00:00.123000000Z".
 std::string time_text_nine(model::WallTime time);
-// nullopt for anything that isn't RFC 3339 between the years 1678 and 2261, or year 1 (zero).
+// Returns nullopt unless the text is RFC 3339 with a year from 1678 to 2261, or year 1 (the zero
+// time).
 std::optional<model::WallTime> parse_time(std::string_view text);
 
 }  // namespace skep::docker_json

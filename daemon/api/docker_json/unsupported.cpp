@@ -1,8 +1,7 @@
-// The one table of what Docker knows and skep doesn't do yet.
+// The table of Docker features that skep doesn't support yet.
 //
-// A key listed here and set to something else than its empty value is refused with its name, so
-// that nobody believes a mount or a port was taken when it was dropped. When a feature is built,
-// its line goes.
+// A listed key with a non-empty value is rejected by name, so that a mount or port is never dropped
+// silently. Remove a row when its feature is implemented.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -15,10 +14,10 @@ namespace {
 enum class Refuse : uint8_t {
   when_set,         // anything but null, false, 0, "", [], {}
   when_present,     // anything but null: an empty object means something
-  unless_ours,      // anything but the one log driver there is
-  templates,        // texts, or lists or values of texts, that hold a placeholder
-  propagation,      // propagations of mounts other than the one there is
-  log_options,      // those of logs that don't say when a file is full and how many are kept
+  unless_ours,      // anything but our only log driver
+  templates,        // strings with a placeholder, also inside lists or maps
+  propagation,      // any mount propagation but the supported one
+  log_options,      // log options other than file size and file count
   unless_tty,       // input for a container without a terminal
   host_mode,        // a port that only the task's node publishes
   sctp,             // a port of that protocol
@@ -97,7 +96,7 @@ bool holds_placeholder(const Json& value) {
   if (value.is_string()) {
     return value.get_ref<const std::string&>().find(kPlaceholder) != std::string::npos;
   }
-  // Of an object the values: Docker doesn't look into keys either.
+  // For objects, check only the values. Docker ignores keys too.
   return value.is_structured() && std::any_of(value.begin(), value.end(), holds_placeholder);
 }
 
@@ -144,7 +143,7 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
   return true;
 }
 
-// What is said after the path.
+// The message text that follows the path.
 std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::templates) return ": placeholders ({{...}})";
   if (refuse == Refuse::propagation) return ": the only propagation is rprivate";

@@ -1,4 +1,4 @@
-// To the pool and back, by two posts.
+// Posts the job to the pool and posts the result back.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/blocking_work.hpp"
 
@@ -32,8 +32,8 @@ BlockingWork::~BlockingWork() {
   pool_.join();
 }
 
-// Not co_spawn() on the pool: a cancellation would be told there, to an object that the loop may
-// be destroying at that moment.
+// Avoids co_spawn() on the pool, which would deliver a cancellation there to an object that the
+// loop may be destroying.
 asio::awaitable<Status> BlockingWork::run(std::function<Status()> work) {
   const auto start = [this](auto handler, asio::any_io_executor loop,
                             std::function<Status()> piece) {

@@ -1,5 +1,5 @@
-// Work that waits for the disk or the kernel, done on threads of its own so that the loop never
-// does.
+// Runs work that blocks on the disk or the kernel on dedicated threads, so that the loop never
+// blocks.
 //
 // With one thread the pieces run one after the other, in the order they were given. They must not
 // touch anything of the loop; what they need goes into the function by value. Whoever waits, waits
@@ -20,12 +20,13 @@ namespace skep::async {
 class BlockingWork {
  public:
   explicit BlockingWork(size_t threads = 1);
-  // Waits for what is under way.
+  // Waits for jobs in progress.
   ~BlockingWork();
   BlockingWork(const BlockingWork&) = delete;
   BlockingWork& operator=(const BlockingWork&) = delete;
 
-  // Resumes on the caller's executor with what `work` returned, or internal with what it threw.
+  // Resumes on the caller's executor with the result of `work`. An exception becomes an internal
+  // error.
   boost::asio::awaitable<Status> run(std::function<Status()> work);
 
  private:

@@ -1,4 +1,4 @@
-// One cancellation signal per coroutine; its place in the list is freed by the completion.
+// Each coroutine has a cancellation signal, which its completion handler removes from the list.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 
@@ -44,7 +44,7 @@ void CoroutineGroup::start(boost::asio::awaitable<void> body) {
 
 void CoroutineGroup::cancel() {
   cancelled_ = true;
-  // A member may end, and leave the list, while it is being told.
+  // A member may finish and leave the list during emit().
   for (auto next = members_.begin(); next != members_.end();) {
     const auto member = next++;
     member->emit(boost::asio::cancellation_type::terminal);

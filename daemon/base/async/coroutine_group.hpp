@@ -1,10 +1,9 @@
-// Coroutines that end together.
+// A group of coroutines that are cancelled together.
 //
-// Whoever starts background coroutines owns a group of them. cancel() asks all to end (each next
-// co_await in them throws operation_aborted, which is their normal end here), done() awaits the
-// last. A coroutine that ends with any other exception is logged: it is a bug, and it costs that
-// coroutine alone. The group must outlive its coroutines, except when the io_context is destroyed.
-// All on the loop.
+// Code that starts background coroutines owns a group for them. cancel() makes the next co_await in
+// each one throw operation_aborted, which is their normal way to exit. done() waits for all of
+// them. Any other exception is a bug; it is logged and ends only that coroutine. The group must
+// outlive its coroutines, except when the io_context is destroyed. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

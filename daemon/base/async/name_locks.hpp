@@ -1,8 +1,8 @@
-// One at a time for each name: coroutines that would change the same object wait for one another.
+// Per-name locks that serialize coroutines modifying the same object.
 //
-// Nothing is fair or counted: whoever wakes first goes on. A lock is given back when its holder is
-// destroyed, also with a coroutine that was cancelled or never resumed, and also after the
-// NameLocks itself is gone. On the loop.
+// The locks are neither fair nor counted: the first waiter to wake proceeds. A lock is released
+// when its holder is destroyed, even if the coroutine was cancelled or never resumed, or the
+// NameLocks no longer exists. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Each waiter brings a timer of its own; to notify is to cancel them all. The list is shared with
-// the waiters so that neither side's end leaves the other with a dangling pointer.
+// Each waiter has its own timer, and notify() cancels them all. The list is shared with the
+// waiters, so destroying either side leaves no dangling pointer.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/signal.hpp"
 

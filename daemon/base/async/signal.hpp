@@ -1,9 +1,9 @@
-// Waiting for "something changed" on the loop.
+// A condition variable for coroutines on the loop.
 //
-// The waiter looks at the state, finds it not as it wants it, and awaits changed(); whoever changes
-// the state calls notify(). All on one thread, so nothing can slip in between the look and the
-// wait, and spurious wake-ups are harmless: the state is looked at again. Nothing is counted: this
-// is not a semaphore. A waiter may outlive the Signal; it then sleeps until it is cancelled.
+// A waiter checks its condition and awaits changed() if it is false. Code that changes the state
+// calls notify(). Everything runs on one thread, so no notification is lost between the check and
+// the wait. Spurious wake-ups are harmless, because the waiter checks again. Notifications aren't
+// counted: this is not a semaphore. A waiter that outlives the Signal sleeps until it is cancelled.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,11 +22,11 @@ class Signal {
 
   void notify();
 
-  // Returns after the next notify(), or at the end of the coroutine's life (then the following
-  // co_await throws operation_aborted, as Asio has it).
+  // Returns after the next notify() or on cancellation. In the latter case Asio throws
+  // operation_aborted from the next co_await.
   boost::asio::awaitable<void> changed();
 
-  // The same, but not longer than `limit`.
+  // Like changed(), but waits at most `limit`.
   boost::asio::awaitable<void> changed_within(std::chrono::nanoseconds limit);
 
  private:
