@@ -30,7 +30,7 @@ skep_library(skep_cli_text
 skep_library(skep_cli_grammar SOURCES grammar.cpp help_text.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
 
-# `skep plugin new` works where there is no tree: the templates are inside the program.
+# The templates are embedded in the binary, so `skep plugin new` works without a source tree.
 file(GLOB_RECURSE skep_templates CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/examples/*)
 add_custom_command(
   OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
@@ -39,7 +39,7 @@ add_custom_command(
   DEPENDS ${skep_templates} plugin/embed.cmake
   VERBATIM)
 
-# What authors of plugins do with files and processes; the daemon has no part in it.
+# Tools for plugin authors. They work on files and processes, without the daemon.
 skep_library(skep_cli_plugin
   SOURCES plugin/console.cpp plugin/console_line.cpp plugin/daemon_view.cpp plugin/file_report.cpp plugin/input_lines.cpp
     plugin/object_book.cpp plugin/project.cpp ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp

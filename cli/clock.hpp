@@ -1,4 +1,4 @@
-// The command line's one look at the clock; everything else is handed the time.
+// The only place where the CLI reads the clock; all other code is passed the time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// What a Grammar keeps of each command, between the file that parses and the one that prints help.
+// A Grammar's record of each command, shared by the parser and the help printer.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,7 +40,7 @@ struct CommandRecord {
 // "Usage:  skep service ls [OPTIONS]"
 std::string usage_line(const CommandRecord& command);
 
-// The whole answer to --help.
+// The full --help output.
 std::string help_text(const CommandRecord& command);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// The reading, pacing and drawing around the rules in progress.hpp.
+// Polling and drawing for the rules in progress.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/converge.hpp"
 
@@ -22,7 +22,7 @@ namespace {
 constexpr int kLookEveryMs = 200;
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);
 
-// Ctrl-C as something to wait for, for as long as this lives.
+// Turns Ctrl-C into a pollable event for this object's lifetime.
 class Interrupt {
  public:
   Interrupt() {
@@ -35,7 +35,7 @@ class Interrupt {
   Interrupt(const Interrupt&) = delete;
   Interrupt& operator=(const Interrupt&) = delete;
   ~Interrupt() {
-    // Taken off the queue first: unblocking it would end the program.
+    // Consume the pending signal first, or unblocking it would kill the program.
     if (came_) {
       signalfd_siginfo taken;
       came_ = ::read(file_, &taken, sizeof(taken)) == sizeof(taken);
@@ -44,7 +44,7 @@ class Interrupt {
     pthread_sigmask(SIG_SETMASK, &before_, nullptr);
   }
 
-  // True if it came within the time.
+  // True if the signal arrived before the timeout.
   bool wait(int milliseconds) {
     pollfd one{.fd = file_, .events = POLLIN, .revents = 0};
     came_ = ::poll(&one, 1, milliseconds) > 0;
@@ -77,7 +77,7 @@ class Display {
   }
 
  private:
-  // Every name keeps its row: up to it, clear, write, and down again.
+  // Each name has a fixed row: move up to it, clear it, write, and move back down.
   void redraw(const ProgressLine& line) {
     auto row = std::ranges::find(rows_, line.name);
     if (row == rows_.end()) {
@@ -137,7 +137,7 @@ Result<ProgressView> look(const Daemon& daemon, const std::string& name) {
   for (const Json& node : nodes) {
     if (text_at(node, "/Status/State") != "down") view.live_nodes.insert(text_at(node, "/ID"));
   }
-  // A global service has one task for each live node that has got one.
+  // A global service's target is the number of live nodes that were assigned a task.
   if (!view.replicas) {
     std::set<std::string> used;
     for (const ProgressTask& task : view.tasks) {

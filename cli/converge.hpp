@@ -1,7 +1,7 @@
-// Waits until a service is what was asked for, showing the way there.
+// Waits for a service to converge, and shows its progress.
 //
-// Bars that redraw themselves on a terminal, one line per change when piped. Interrupting the wait
-// (Ctrl-C) leaves the service alone and says how to go on looking.
+// Draws progress bars on a terminal, and one line per change when piped. Interrupting the wait
+// (Ctrl-C) leaves the service alone and prints how to keep watching it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,9 +15,8 @@ struct ConvergeOptions {
   bool quiet = false;
 };
 
-// Blocks until the service has converged, or its update or rollback has paused (an Error), or the
-// person interrupts (which counts as success). `service` is its name or ID; the display calls it
-// so.
+// Blocks until the service converges, its update or rollback pauses (an Error), or the user
+// interrupts (success). `service` is its name or ID, and is displayed as given.
 Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options);
 

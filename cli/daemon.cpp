@@ -1,4 +1,4 @@
-// Requests with JSON on both sides, and the filters' encoding.
+// JSON requests and responses, and filter encoding.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/daemon.hpp"
 
@@ -69,7 +69,7 @@ Result<Json> Daemon::post_patiently(std::string_view path) const {
 Status Daemon::stream_lines(Method method, std::string_view path,
                             const std::function<bool(std::string_view line)>& line,
                             const std::vector<Header>& headers) const {
-  constexpr size_t kLineBytesMax = 16 * 1024 * 1024;  // more is not a line of JSON
+  constexpr size_t kLineBytesMax = 16 * 1024 * 1024;  // limit for one line of JSON
   RequestOptions options;
   options.timeout = kNoTimeout;
   options.headers = headers;

@@ -1,8 +1,8 @@
-// The daemon as commands see it: JSON in, JSON out, and refusals worded as docker words them.
+// The commands' interface to the daemon: JSON in, JSON out, and errors worded like docker's.
 //
-// Where it is: --host, else SKEP_HOST, else DOCKER_HOST, else the socket of this machine's skepd. A
-// refusal reads "Error response from daemon: ..."; a daemon that could not be reached keeps the
-// sentence of EngineClient.
+// The address comes from --host, then SKEP_HOST, then DOCKER_HOST, and defaults to the local
+// skepd's socket. Daemon errors read "Error response from daemon: ..."; connection errors keep
+// EngineClient's message.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,28 +23,28 @@ class Daemon {
   // `host` as given by --host. Does not connect.
   static Result<Daemon> open(const std::optional<std::string>& host);
 
-  // One exchange each; the answer's body as JSON, null when it has none. `path` is escaped.
+  // Each sends one request and returns the response body as JSON, or null if it is empty. `path`
+  // must be escaped.
   Result<Json> get(std::string_view path) const;
   Result<Json> post(std::string_view path) const;
   Result<Json> post(std::string_view path, const Json& body,
                     const std::vector<Header>& headers = {}) const;
   Result<Json> del(std::string_view path) const;
 
-  // As get, for answers that may take as long as they like (wait, stop).
+  // Like get, but without a timeout (wait, stop).
   Result<Json> post_patiently(std::string_view path) const;
 
-  // Gives each line of the answer to `line`, until it returns false or the daemon ends.
+  // Passes each response line to `line`, until it returns false or the stream ends.
   Status stream_lines(Method method, std::string_view path,
                       const std::function<bool(std::string_view line)>& line,
                       const std::vector<Header>& headers = {}) const;
 
-  // Gives the answer's bytes to `sink` as they come.
+  // Passes the response bytes to `sink` as they arrive.
   Status stream(std::string_view path, const ChunkSink& sink) const;
 
-  // Asks by POST for something big, and gives its bytes to `sink` as they come; takes as long as it
-  // takes.
+  // Sends a POST and streams its large response to `sink`, without a timeout.
   Status download(std::string_view path, const Json& body, const ChunkSink& sink) const;
-  // Sends bytes that are no JSON; the answer is.
+  // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
 
   const EngineClient& client() const { return client_; }
@@ -57,7 +57,7 @@ class Daemon {
   EngineClient client_;
 };
 
-// What the commands share: how to reach the daemon, known once the arguments are read.
+// State shared by the commands: the daemon's address, known once the arguments are parsed.
 struct Session {
   std::optional<std::string> host;
   Result<Daemon> daemon() const { return Daemon::open(host); }

@@ -1,10 +1,9 @@
-// The libcurl side of EngineClient: one easy handle for each request, made and freed here.
+// The libcurl side of EngineClient: one easy handle per request, created and freed here.
 //
-// The surprise is in which failures are told apart. "Nobody listens" must read differently from
-// "may not connect", and a connection that breaks after a POST was sent leaves the caller not
-// knowing whether it was carried out, which is an ErrorKind of its own. Answers that are kept in
-// memory are bounded: a daemon, or whatever listens there instead, must not be able to fill the
-// client.
+// Failures are classified carefully. "Nothing is listening" must read differently from "permission
+// denied". If the connection breaks after a POST was sent, the caller can't know whether it was
+// executed, so that case has its own ErrorKind. Buffered responses are bounded: whatever listens on
+// the socket must not be able to exhaust the client's memory.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/engine_client.hpp"
 
@@ -28,7 +27,7 @@ constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost
 using EasyHandle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
 using HeaderList = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
 
-// What the two callbacks share while one request runs.
+// State shared by the two callbacks during one request.
 struct Exchange {
   CURL* handle = nullptr;
   Response response;
@@ -52,7 +51,7 @@ std::string_view trimmed(std::string_view text) {
 size_t on_header(char* data, size_t size, size_t count, void* context) {
   Exchange& exchange = *static_cast<Exchange*>(context);
   const std::string_view line(data, size * count);
-  // A new status line (after "100 Continue") starts the headers of the real answer.
+  // A new status line (after "100 Continue") starts the final response's headers.
   if (line.starts_with("HTTP/")) exchange.response.headers.clear();
   const size_t colon = line.find(':');
   if (colon != std::string_view::npos && exchange.response.headers.size() < kHeadersMax) {
@@ -218,7 +217,7 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http");
-  // The path is the caller's: "/.." must reach the daemon, not be folded away here.
+  // Send the caller's path unchanged: "/.." must reach the daemon without being normalised.
   curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
 
   const CURLcode code = curl_easy_perform(curl);

@@ -1,4 +1,4 @@
-// The frame parser: collects a header, then hands on its payload.
+// The frame parser: collects a header, then forwards its payload.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/framed_stream.hpp"
 

@@ -1,6 +1,7 @@
-// Takes apart the multiplexed stream of logs and exec: 8-byte headers (stream, length), payloads.
+// Demultiplexes the logs and exec stream: 8-byte headers (stream, length), each followed by a
+// payload.
 //
-// Bytes are fed as they arrive and cut anywhere; payloads come out whole or in pieces, never mixed.
+// Input may be split anywhere. Payloads are delivered whole or in pieces, but never mixed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +21,7 @@ class FramedStream {
  public:
   using Sink = std::function<void(OutputStream stream, std::string_view payload)>;
 
-  // Fails when the bytes are not such a stream, or carry the daemon's error (stream 3).
+  // Fails if the stream is malformed or carries a daemon error (stream 3).
   Status feed(std::string_view bytes, const Sink& sink);
 
   // Whether the last byte fed ended a frame.

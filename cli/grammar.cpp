@@ -1,10 +1,10 @@
-// The CLI11 side of Grammar: declares options, reads arguments, and words what was wrong with them.
+// The CLI11 side of Grammar: declares options, parses arguments and reports usage errors.
 //
-// CLI11's own callbacks and messages are not used for our commands: it parses, then the deepest
-// command that was named is run here, outside the library, so that no exception has to carry an
-// exit code. Positional arguments are counted here too, because docker words that per command. The
-// surprise is prefix_command: a command whose options end at the first positional hands over
-// everything from there on, unread, but unknown options in front of it land in the same list.
+// Our commands don't use CLI11's callbacks or messages. CLI11 parses, then this file runs the
+// deepest named command outside the library, so no exception has to carry an exit code. Positional
+// arguments are counted here too, because docker's message depends on the command. Beware of
+// prefix_command: a command whose options end at the first positional gets everything from there on
+// unparsed, but unknown options before it land in the same list.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/grammar.hpp"
 
@@ -21,7 +21,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr int kExitUsage = 125;  // as docker answers an unknown or unreadable option
+constexpr int kExitUsage = 125;  // docker's code for an unknown or malformed option
 constexpr int kExitFailure = 1;
 
 OptionRecord option_record(std::string_view names, std::string_view kind, std::string_view about) {
@@ -42,14 +42,15 @@ CLI::ValidationError wrong_value(const std::string& text, const std::string& opt
                               "\" flag: " + error.message);
 }
 
-// For "--tty=false". Without it CLI11 throws what is no CLI::Error at other words.
+// For "--tty=false". Without this check, other values make CLI11 throw something that is not a
+// CLI::Error.
 void take_only_truths(CLI::Option* flag) {
   flag->check([](const std::string& text) {
     return parse_truth(text) ? std::string() : "\"" + text + "\" is neither true nor false";
   });
 }
 
-// An option whose text goes through `parse`; what it refuses is reported in docker's words.
+// Adds an option that is converted by `parse`. Errors use docker's wording.
 template <class T>
 void add_parsed(CommandRecord& command, OptionRecord record, std::string_view names,
                 std::optional<T>& into, std::function<Result<T>(std::string_view)> parse) {
@@ -117,8 +118,7 @@ int report_unknown_option(const CommandRecord& command, const std::string& word)
   return report(command, sentence, kExitUsage);
 }
 
-// Whoever types one of docker's own commands that isn't there yet has made no mistake, and must not
-// be led to another command.
+// docker commands that skep lacks. They are not typos, so don't suggest another command.
 constexpr std::string_view kOnlyDockers[] = {
     "attach", "build",   "commit", "compose", "cp",     "create", "diff",  "export", "history",
     "import", "kill",    "load",   "login",   "logout", "pause",  "port",  "prune",  "push",
@@ -143,7 +143,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
   return report(group, sentence, kExitFailure);
 }
 
-// The sentence about a wrong number of positional arguments; empty when it is right.
+// The error message for a wrong number of positional arguments; empty if the number is right.
 std::string wrong_count(const CommandRecord& command) {
   const size_t given = command.given.size();
   const Positionals& takes = command.takes;
@@ -163,7 +163,7 @@ bool was_given(const CommandRecord& command, const OptionRecord& option) {
   return known != nullptr && known->count() > 0;
 }
 
-// The sentence about an option that skep doesn't do yet; empty when none was given.
+// The error message for an unsupported option; empty if none was given.
 std::string unbuilt_option(const CommandRecord& command) {
   for (const OptionRecord& option : command.options) {
     if (option.unbuilt.empty() || !was_given(command, option)) continue;
@@ -179,7 +179,7 @@ int run_command(CommandRecord& command) {
   }
   if (command.takes.options_end_at_first) {
     command.given = command.app->remaining();
-    // "--" in front of the first positional has done its work.
+    // Drop a "--" before the first positional.
     if (!command.given.empty() && command.given.front() == "--") {
       command.given.erase(command.given.begin());
     } else if (!command.given.empty() && command.given.front().starts_with('-')) {
@@ -220,7 +220,7 @@ int report_parse_error(CommandRecord& command, const CLI::ParseError& error) {
 Command Command::group(std::string_view name, std::string_view about) const {
   auto child = child_record(*record_, name, about);
   child->is_group = true;
-  // At most one: words behind it are never taken for commands of an outer level.
+  // At most one subcommand, so later words are never mistaken for commands of an outer level.
   child->app->require_subcommand(0, 1);
   record_->children.push_back(std::move(child));
   return Command(*record_->children.back());
@@ -270,7 +270,7 @@ void Command::list(std::string_view names, Words& into, std::string_view kind,
   OptionRecord record = option_record(names, kind, about);
   const std::string shown = display_name(record);
   record_->options.push_back(std::move(record));
-  // One value per mention: more would swallow the positional arguments behind it.
+  // One value per occurrence: more would swallow the positional arguments that follow.
   record_->app
       ->add_option_function<Words>(std::string(names),
                                    [&into, shown, check = std::move(check)](const Words& given) {
@@ -407,7 +407,7 @@ int Grammar::parse_and_run(int argc, char** argv) {
     return report_parse_error(named, error);
   }
   CommandRecord& named = deepest_named(*root_);
-  // Somebody else's family, which has done its work as a callback.
+  // A family registered directly with CLI11 has already run as a callback.
   if (&named == root_.get() && !root_->app->get_subcommands().empty()) return 0;
   return run_command(named);
 }

@@ -1,9 +1,9 @@
-// The words of the command line: which commands there are, what they take, what they run.
+// The command-line grammar: the commands, their arguments and their actions.
 //
-// A Command is declared by the file that carries it out: options write into variables the command
-// owns, and `run` gets the positional arguments. CLI11 does the parsing and stays behind this
-// header, in grammar.cpp, so that no command file pays for it. What people see (usage, help, the
-// sentences about wrong arguments) follows the docker command, which they know.
+// A Command is declared in the file that implements it. Options write into variables that the
+// command owns, and `run` receives the positional arguments. CLI11 does the parsing but is confined
+// to grammar.cpp, so command files don't pay to compile it. Usage, help and argument errors follow
+// the docker CLI, which users already know.
 //
 // An option that was not given leaves its variable alone: std::optional tells "not given" from "0".
 // SPDX-License-Identifier: Apache-2.0
@@ -39,18 +39,18 @@ struct Positionals {
   static constexpr size_t kAnyNumber = std::numeric_limits<size_t>::max();
 };
 
-// What a command does; the value is the exit code of the program.
+// A command's implementation. Returns the program's exit code.
 using Action = std::function<Result<int>(const Words& positionals)>;
 
-// Refuses one value of an option, before the command runs.
+// Validates one option value before the command runs.
 using Check = std::function<Status(const std::string& value)>;
 
 class Grammar;
 struct CommandRecord;
 
-// A handle to one command of a Grammar; copying it copies nothing. `names` are as docker writes
-// them, "-f,--filter" or "--force"; `kind` is the word for the value in the help text. The variable
-// behind `into` must live as long as the Grammar: see own().
+// A cheap, copyable handle to one command of a Grammar. `names` use docker's notation,
+// "-f,--filter" or "--force"; `kind` is the value's placeholder in the help text. The variable that
+// `into` refers to must live as long as the Grammar: see own().
 class Command {
  public:
   Command group(std::string_view name, std::string_view about) const;
@@ -65,7 +65,7 @@ class Command {
             std::string_view about) const;
   void list(std::string_view names, Words& into, std::string_view kind, std::string_view about,
             Check check = nullptr) const;
-  // The option every list has: -f, --filter NAME=VALUE, any number of times.
+  // The repeatable option that every list command has: -f, --filter NAME=VALUE.
   void filters(Words& into) const;
   void number(std::string_view names, std::optional<uint64_t>& into, std::string_view about) const;
   void integer(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
@@ -77,18 +77,18 @@ class Command {
   // Billionths of a CPU, from "0.5".
   void cpus(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
 
-  // An option that docker has and skep doesn't do yet. It is shown and read, so that the answer
-  // names `feature` instead of an unknown flag. Without `kind` it is a flag.
+  // A docker option that skep doesn't support yet. It is listed and parsed, so the error names
+  // `feature` instead of an unknown flag. Without `kind` it is a flag.
   void unbuilt(std::string_view names, std::string_view kind, std::string_view about,
                std::string_view feature) const;
 
   void run(Action action) const;
 
-  // The long names of the options that were given, for those that exclude others. Empty before the
-  // arguments were read.
+  // The long names of the options that were given, for checking mutual exclusion. Empty before
+  // parsing.
   Words options_given() const;
 
-  // Makes a T that lives as long as the Grammar, for options to write into.
+  // Creates a T that lives as long as the Grammar, for options to write into.
   template <class T>
   T& own() const {
     auto made = std::make_shared<T>();
@@ -125,7 +125,7 @@ class Grammar {
   std::unique_ptr<CommandRecord> root_;
 };
 
-// The candidate nearest to `word`, if one is near enough to be a slip of the finger.
+// The candidate closest to `word`, if it is close enough for `word` to be a typo.
 std::optional<std::string> nearest_word(std::string_view word, const Words& candidates);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// The answer to --help: usage, what the command is for, its commands and its options in columns.
+// The --help output: usage, description, and columns of subcommands and options.
 //
 // Explanations are wrapped at 80 columns under their own column, as docker's are, so that the
 // option names stay readable as a list.
@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kPageColumns = 80;
 constexpr size_t kAboutColumnsMin = 30;
 
-// `text` cut at spaces into lines of at most `columns`; a longer word gets a line of its own.
+// Wraps `text` at spaces into lines of at most `columns`. A longer word gets its own line.
 Words wrapped(std::string_view text, size_t columns) {
   Words lines;
   std::string line;

@@ -1,4 +1,4 @@
-// The socket side of a hijacked connection, with poll and nothing else.
+// The socket side of a hijacked connection, using plain poll.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/hijacked_connection.hpp"
 
@@ -88,7 +88,7 @@ Status send_all(int socket, std::string_view bytes) {
   return {};
 }
 
-// Appends what one read gives; false at the end of the stream.
+// Appends the result of one read. Returns false at the end of the stream.
 Result<bool> receive_some(int socket, std::string& into) {
   std::array<char, kCopyBytes> buffer;
   ssize_t got = 0;
@@ -109,7 +109,7 @@ int status_of(std::string_view head) {
   return status;
 }
 
-// The length a refusal's head announces; none: the body ends with the connection.
+// An error response's Content-Length. Without one, the body ends when the connection closes.
 size_t content_length(std::string_view head) {
   constexpr std::string_view kName = "\r\ncontent-length:";
   std::string lower(head);
@@ -182,7 +182,8 @@ void HijackedConnection::take_input(int file) {
 void HijackedConnection::send_input() {
   const ssize_t sent = ::send(socket_, unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
   if (sent < 0 && (errno == EINTR || errno == EAGAIN)) return;
-  // A program that ended closes its side while we still type: its output decides, not this.
+  // A program may exit and close its side while the user is typing. That is not an error; its
+  // output decides the result.
   input_ended_ = input_ended_ || sent < 0;
   unsent_.erase(0, sent < 0 ? unsent_.size() : static_cast<size_t>(sent));
 }

@@ -1,11 +1,10 @@
-// One HTTP request after which the connection belongs to a program's input and output (exec).
+// An HTTP request whose connection then carries a program's input and output (exec).
 //
-// libcurl cannot hand over a connection both of whose ends go on talking, so this is a plain
-// socket: it sends the POST with an upgrade, reads the answer's head, and from there on copies
-// bytes both ways until the daemon closes. End of input is told by closing the writing half only.
-// Input waits until the daemon takes it, and output never waits for input: a program that doesn't
-// read would otherwise never get rid of what it writes.
-// Unix sockets, and tcp:// without TLS.
+// libcurl cannot hand over a bidirectional connection, so this uses a plain socket. It sends the
+// POST with an upgrade, reads the response headers, then copies bytes both ways until the daemon
+// closes. End of input is signalled by closing only the write half. Input waits for the daemon to
+// accept it, but output never waits for input; otherwise a program that doesn't read could never
+// write. Supports Unix sockets, and tcp:// without TLS.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +18,7 @@ namespace skep::cli {
 
 class HijackedConnection {
  public:
-  // Sends the request and reads the answer's head. A refusal is the daemon's Error.
+  // Sends the request and reads the response headers. An error response becomes an Error.
   static Result<HijackedConnection> open(const std::string& address, std::string_view path,
                                          std::string_view json_body);
   HijackedConnection(HijackedConnection&& other) noexcept;
@@ -42,7 +41,7 @@ class HijackedConnection {
   void send_input();
 
   int socket_ = -1;
-  std::string early_;   // output that came with the head
+  std::string early_;   // output read with the headers
   std::string unsent_;  // input that the daemon has not taken yet
   bool input_ended_ = false;
 };

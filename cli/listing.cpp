@@ -50,7 +50,7 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
     return {};
   }
   if (format == "json") {
-    // By name, as docker has them, not in the order of the columns.
+    // Keys are sorted by name as in docker, not in column order.
     for (const Json& row : rows) put(nlohmann::json::parse(compact(row)).dump() + "\n");
     return {};
   }

@@ -1,8 +1,8 @@
-// What every `ls` shares: rows of named fields, printed as a table, as ids, as JSON lines, or
-// through a --format template.
+// Output code shared by every `ls`: prints rows of named fields as a table, as ids, as JSON lines,
+// or through a --format template.
 //
-// A row is a JSON object whose keys are the names that templates use; the columns say which of them
-// stand in the table and under which heading.
+// A row is a JSON object whose keys are the names that templates use. The columns select the fields
+// that appear in the table and give their headings.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ struct ListingOptions {
   std::optional<std::string> format;
 };
 
-// Prints `rows` to stdout. `extra` names fields for "table TEMPLATE" that have no column.
+// Prints `rows` to stdout.
 Status print_listing(const std::vector<Column>& columns, const std::vector<Json>& rows,
                      const ListingOptions& options);
 

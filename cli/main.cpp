@@ -1,7 +1,7 @@
 // skep, the command line: declares every family of commands, then runs the one that was named.
 //
-// The words and columns are docker's, so that `skep` can be typed in its place. This file only
-// knows the families; each declares its own grammar.
+// Syntax and columns match docker's, so `skep` can be typed in its place. This file only lists the
+// families; each declares its own grammar.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 #include "cli/grammar.hpp"

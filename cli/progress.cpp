@@ -1,4 +1,4 @@
-// The rules of convergence, look by look.
+// The convergence rules, applied on each poll.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/progress.hpp"
 
@@ -17,7 +17,8 @@ constexpr int kRunning = 9;
 constexpr size_t kLongestStateCharacters = 9;
 constexpr uint64_t kTaskLinesMax = 20;
 
-// 1 for "new" to 13; 0 for states that no longer stand for their slot (remove, orphaned).
+// From 1 ("new") to 13; 0 for states in which a task no longer represents its slot (remove,
+// orphaned).
 int state_number(std::string_view state) {
   const auto* found = std::ranges::find(kStates, state);
   return found == kStates.end() ? 0 : static_cast<int>(found - kStates.begin()) + 1;
@@ -32,7 +33,7 @@ std::string task_key(const ProgressView& view, const ProgressTask& task) {
   return view.replicas ? std::to_string(task.slot) : task.node;
 }
 
-// The one task that stands for each slot (or node).
+// The task that represents each slot (or node).
 std::map<std::string, const ProgressTask*> tasks_by_slot(const ProgressView& view) {
   std::map<std::string, const ProgressTask*> chosen;
   for (const ProgressTask& task : view.tasks) {
@@ -89,7 +90,7 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
                    view.update_message;
     return true;
   }
-  // It gave up: some slots keep their old task, and the message says why.
+  // The update gave up: some slots keep their old task, and the message says why.
   const bool ended = state == "completed" || state == "rollback_completed";
   if (ended && view.update_message.find(", but ") != std::string::npos) {
     step.end = ProgressEnd::failed;
@@ -100,8 +101,9 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
     step.lines.push_back({.name = "rollback", .text = view.update_message});
   }
   if (state == "rollback_started" || state == "rollback_completed") rolling_back_ = true;
-  // Once the tasks have converged the monitor time decides, whatever the updater says. The end of a
-  // rollback says nothing of the tasks that it only has to add (moby 35312), so it ends no wait.
+  // Once the tasks have converged, the monitor time decides regardless of the update's state. A
+  // completed rollback says nothing about tasks that it only has to add (moby 35312), so it doesn't
+  // end the wait.
   if (state != "completed" || converged_at_) return false;
   step.end = ProgressEnd::succeeded;
   return true;

@@ -1,11 +1,11 @@
-// When has a service converged, and what does the waiting person see? The rules as a pure machine.
+// A pure state machine that decides when a service has converged and what progress to display.
 //
-// Each look at the service (spec, its tasks of the present spec, the live nodes) goes into `step`,
-// with the time; out come the lines that changed and whether the wait is over. The reading, the
-// sleeping and the drawing are converge.cpp's. The rules are those docker clients follow: as many
-// running tasks as replicas, held for the update's monitor time; an update that paused ends the
-// wait as a failure. One rule per slot: the task that is wanted most and has come farthest
-// backwards stands for it, so a replacement shows instead of what it replaces.
+// `step` takes the time and each poll of the service (its spec, its tasks of the current spec, the
+// live nodes). It returns the changed lines and whether the wait is over. converge.cpp does the
+// polling, sleeping and drawing. The rules match docker clients: as many running tasks as replicas,
+// sustained for the update's monitor time; a paused update fails the wait. Each slot is represented
+// by the task with the lowest desired state and then the lowest actual state, so a replacement is
+// shown instead of the task it replaces.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@
 
 namespace skep::cli {
 
-// What is looked at in one round.
+// The input for one poll.
 struct ProgressTask {
   uint64_t slot = 0;
   std::string node;  // empty until placed
@@ -30,7 +30,7 @@ struct ProgressTask {
 };
 
 struct ProgressView {
-  std::string service;               // as the person called it
+  std::string service;               // as the user typed it
   std::optional<uint64_t> replicas;  // none: a global service, one per eligible node
   uint64_t eligible_nodes = 0;       // of a global service
   model::Nanoseconds monitor{0};
@@ -40,7 +40,7 @@ struct ProgressView {
   std::set<std::string> live_nodes;
 };
 
-// One line of the display; the same name again replaces its line.
+// One line of the display. A later line with the same name replaces it.
 struct ProgressLine {
   std::string name;  // "overall progress", "1/3", "verify"
   std::string text;
@@ -66,7 +66,7 @@ class Progress {
   bool finished_by_update(const ProgressView& view, ProgressStep& step);
 
   bool drawn_ = false;
-  bool complete_ = false;  // all were running at the last look
+  bool complete_ = false;  // all were running at the last poll
   bool rolling_back_ = false;
   std::map<std::string, uint64_t> line_of_slot_;  // key: slot, or node of a global service
   std::optional<model::WallTime> converged_at_;

@@ -1,4 +1,4 @@
-// Which entry of "auths" is the image's, and what the header says.
+// Finds the image's entry in "auths" and builds the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/registry_login.hpp"
 
@@ -22,7 +22,7 @@ std::string registry_of(const std::string& image) {
   return is_host && first != "docker.io" && first != "index.docker.io" ? first : kDockerHub;
 }
 
-// "https://host:5000/v2/" is the login of "host:5000".
+// Reduces "https://host:5000/v2/" to "host:5000".
 std::string host_of(std::string server) {
   const size_t scheme = server.find("://");
   if (scheme != std::string::npos) server.erase(0, scheme + 3);
@@ -40,14 +40,14 @@ std::string base64url(const std::string& bytes) {
   return text;
 }
 
-// "user:password" from its base64; empty if it is none.
+// Decodes "user:password" from base64; empty if the text is invalid.
 std::string decoded(const std::string& text) {
   std::string bytes(3 * text.size() / 4 + 1, '\0');
   const int length = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
                                      reinterpret_cast<const unsigned char*>(text.data()),
                                      static_cast<int>(text.size()));
   bytes.resize(static_cast<size_t>(std::max(length, 0)));
-  while (bytes.ends_with('\0')) bytes.pop_back();  // what the padding became
+  while (bytes.ends_with('\0')) bytes.pop_back();  // decoded padding
   return bytes;
 }
 

@@ -1,9 +1,9 @@
-// The login for an image's registry, for pull and --with-registry-auth: docker's own, since
-// `docker login` is where people gave it.
+// Registry credentials for pull and --with-registry-auth. We use docker's, since users enter them
+// with `docker login`.
 //
-// It is read from config.json in $DOCKER_CONFIG or ~/.docker, and goes to the daemon as the header
-// X-Registry-Auth. Without a login an empty one is sent, which says so. Logins kept by a credential
-// helper aren't fetched yet; that is an error rather than an update that can't pull its image.
+// They are read from config.json in $DOCKER_CONFIG or ~/.docker and sent to the daemon in the
+// X-Registry-Auth header. If there are none, empty credentials are sent. Credential helpers aren't
+// supported yet; we report an error instead of starting an update that can't pull its image.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace skep::cli {
 
-// docker's configuration; an empty object if there is none, or an empty file.
+// Returns docker's configuration, or an empty object if the file is missing or empty.
 Result<Json> read_docker_config();
 
 // The header's value for `image`, from docker's configuration. Pure.

@@ -1,5 +1,5 @@
-// Columns of text, as docker prints its lists: left-aligned, three spaces apart, none narrower than
-// ten characters, no padding behind the last one.
+// Prints columns like docker's lists: left-aligned, three spaces apart, at least ten characters
+// wide, with no padding after the last one.
 //
 // Debian packages no C++ table printer; libsmartcols fits columns to the terminal, which docker's
 // lists don't. Width is counted in code points.

@@ -1,4 +1,4 @@
-// Sorting task lines into their history.
+// Sorts task lines into history order.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/task_history.hpp"
 
@@ -11,7 +11,7 @@ namespace skep::cli {
 void arrange(std::vector<TaskLine>& lines, HistoryMark mark) {
   std::ranges::stable_sort(lines, [](const TaskLine& a, const TaskLine& b) {
     if (a.name != b.name) return natural_less(a.name, b.name);
-    // Parsed, because the daemon drops final zeros and texts of different length don't compare.
+    // Parse the times: the daemon drops trailing zeros, so the strings don't sort correctly.
     const model::WallTime a_time = parse_time(a.created_at).value_or(model::WallTime{});
     const model::WallTime b_time = parse_time(b.created_at).value_or(model::WallTime{});
     return a_time > b_time;

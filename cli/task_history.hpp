@@ -1,5 +1,5 @@
-// The order in which `service ps` and `node ps` show tasks: by name, newest first, so that what a
-// slot ran before stands under what it runs now, marked by a branch.
+// Orders tasks for `service ps` and `node ps`: by name, newest first. A slot's earlier tasks appear
+// under its current one, marked with a branch.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,7 +11,7 @@ namespace skep::cli {
 struct TaskLine {
   std::string name;        // "web.1"; the branch is added by arrange()
   std::string created_at;  // RFC 3339, as the daemon gave it
-  size_t index = 0;        // where the caller keeps the rest of it
+  size_t index = 0;        // index into the caller's task data
 };
 
 enum class HistoryMark { branch, none };

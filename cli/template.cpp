@@ -1,9 +1,8 @@
 // A small recursive printer for Template: text, a value, `if` and `range` with their bodies.
 //
-// Go prints a missing map key as "<no value>" and refuses a missing struct field; JSON objects
-// don't tell which of the two they were. A missing key is an error at the top level, where it is
-// nearly always a slip in the template, and "<no value>" below it, where the API leaves out what is
-// empty.
+// Go prints a missing map key as "<no value>" and rejects a missing struct field, but JSON doesn't
+// distinguish maps from structs. At the top level a missing key is nearly always a typo, so it is
+// an error. Below that, where the API omits empty values, it prints "<no value>".
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/template.hpp"
 
@@ -20,7 +19,7 @@ struct TemplateNode {
   std::string text;                 // literal text
   std::vector<std::string> words;   // the expression, split: {"json", ".Spec"}
   std::vector<TemplateNode> body;   // of conditional and loop
-  std::vector<TemplateNode> other;  // behind {{else}}
+  std::vector<TemplateNode> other;  // after {{else}}
 };
 
 namespace {
@@ -48,8 +47,8 @@ std::string unescaped(std::string_view text) {
   return out;
 }
 
-// Splits at blanks; a quoted word keeps its opening quote as a mark. nullopt: a quote is not
-// closed.
+// Splits at whitespace. A quoted word keeps its opening quote as a marker. Fails on an unclosed
+// quote.
 Result<std::vector<std::string>> split_words(std::string_view expression) {
   std::vector<std::string> words;
   size_t i = 0;
@@ -299,7 +298,8 @@ Result<std::string> Template::print(const Json& object) const {
 
 namespace {
 
-// A field that no table shows, as docker heads it: "CreatedAt" is "CREATED AT", "ID" one word.
+// docker's heading for a field without a column: "CreatedAt" becomes "CREATED AT"; "ID" stays one
+// word.
 std::string heading_of(const std::string& field) {
   const auto capital = [](char c) { return c >= 'A' && c <= 'Z'; };
   const auto small = [](char c) { return c >= 'a' && c <= 'z'; };

@@ -1,10 +1,9 @@
-// The part of Go's text templates that people write behind --format: `{{.Spec.Name}}`,
-// `{{json .}}`, `{{index .Labels "a"}}`, `{{range .Tasks}}..{{end}}`, `{{if
-// .X}}..{{else}}..{{end}}`, and upper, lower, title, len, join. A template is parsed once, then
-// printed for each object.
+// The subset of Go's text templates commonly used with --format: `{{.Spec.Name}}`, `{{json .}}`,
+// `{{index .Labels "a"}}`, `{{range .Tasks}}..{{end}}`, `{{if .X}}..{{else}}..{{end}}`, and upper,
+// lower, title, len, join. A template is parsed once, then printed for each object.
 //
-// Variables, pipelines, comparisons and nested templates are refused with a sentence, not guessed
-// at: printing something else than docker would is worse than printing nothing.
+// Variables, pipelines, comparisons and nested templates are rejected with an error, because output
+// that differs from docker's is worse than no output.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,14 +21,14 @@ struct TemplateNode;
 
 class Template {
  public:
-  // `\t` and `\n` written as two characters count as tab and newline, as docker has it.
+  // As in docker, the two-character sequences `\t` and `\n` mean tab and newline.
   static Result<Template> parse(std::string_view text);
 
   // Fails when a named field does not exist in an object.
   Result<std::string> print(const Json& object) const;
 
-  // The header line for "table TEMPLATE": each field replaced by its column name, or
-  // by its own in capitals.
+  // The header line for "table TEMPLATE". Each field becomes its column name, or its own name in
+  // upper case.
   std::string header(const Json& column_names) const;
 
  private:

@@ -22,7 +22,7 @@ namespace {
 termios saved_settings;
 volatile sig_atomic_t saved_file = -1;
 
-constexpr size_t kAnswerBytesMax = 4096;  // of what a person types or pipes in
+constexpr size_t kAnswerBytesMax = 4096;  // for typed or piped input
 
 constexpr std::array<int, 4> kEndingSignals = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
 

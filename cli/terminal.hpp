@@ -1,9 +1,8 @@
-// The person's terminal: raw or silent mode that is always undone, its size, and news of a changed
-// size.
+// The user's terminal: raw and silent modes that are always undone, its size, and resize events.
 //
-// RawMode restores the terminal when it is destroyed and also when the process is ended by SIGINT,
-// SIGTERM, SIGHUP or SIGQUIT: the handlers put the saved settings back, then let the signal do its
-// work. One RawMode at a time, because a signal handler can only reach one.
+// RawMode restores the terminal on destruction, and also when SIGINT, SIGTERM, SIGHUP or SIGQUIT
+// kills the process: the handlers restore the saved settings, then let the signal take effect. Only
+// one RawMode may exist at a time, because a signal handler can reach only one.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,18 +25,18 @@ struct TerminalSize {
 bool is_terminal(int file);
 std::optional<TerminalSize> terminal_size(int file);
 
-// Up to the end of the line or of the file, byte by byte: what follows stays unread. Errors:
-// invalid if it is over 4 KiB.
+// Reads to the end of the line or file, byte by byte so that later input stays unread. Errors:
+// invalid if the line is over 4 KiB.
 Result<std::string> read_line(int file);
 
-// Asks on standard error and reads one line from `file`, a terminal, without showing it.
+// Prompts on standard error and reads one line from the terminal `file` without echo.
 Result<std::string> read_hidden_line(int file, const std::string& prompt);
 
 class RawMode {
  public:
-  // Takes `file` (a terminal) to raw mode.
+  // Switches the terminal `file` to raw mode.
   static Result<RawMode> enter(int file);
-  // Leaves all as it is, but what is typed is not shown.
+  // Disables echo and changes nothing else.
   static Result<RawMode> enter_silent(int file);
   RawMode(RawMode&& other) noexcept;
   RawMode(const RawMode&) = delete;
@@ -50,8 +49,8 @@ class RawMode {
   bool active_ = false;
 };
 
-// Makes SIGWINCH readable: returns a file that becomes readable after each change of size. Blocks
-// the signal for the process. The caller closes the file.
+// Returns a file that becomes readable after each SIGWINCH (resize). Blocks the signal for the
+// process. The caller closes the file.
 Result<int> window_change_file();
 
 // Prints the warning, asks whether to continue, and reads the answer from standard input.

@@ -1,7 +1,6 @@
-// How durations, sizes, ages and times are read and written.
+// Parses and formats durations, sizes, ages and times.
 //
-// Durations are core/model/duration.hpp's; times are parsed by hand, since their grammar is
-// Docker's.
+// Durations use core/model/duration.hpp. Times are parsed by hand to match Docker's grammar.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/values.hpp"
 
@@ -63,7 +62,7 @@ bool take_char(std::string_view& text, std::string_view any_of) {
   return true;
 }
 
-// The part behind the seconds: ".123" to nanoseconds.
+// Converts fractional seconds (".123") to nanoseconds.
 std::optional<int64_t> take_fraction_ns(std::string_view& text) {
   if (!take_char(text, ".")) return 0;
   int64_t value = 0;
@@ -164,7 +163,7 @@ std::optional<model::WallTime> parse_time(std::string_view text) {
   }
   const std::optional<int64_t> fraction = take_fraction_ns(text);
   const std::optional<int64_t> zone = fraction ? take_zone_seconds(text) : std::nullopt;
-  // int64 nanoseconds reach from 1678 to 2262; Go's zero time (year 1) means "not set".
+  // int64 nanoseconds cover the years 1678 to 2262; Go's zero time (year 1) means "not set".
   if (!zone || !text.empty() || year < 1678 || year > 2261) return std::nullopt;
   parts.tm_year = year - 1900;
   parts.tm_mon = month - 1;

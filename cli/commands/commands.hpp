@@ -1,4 +1,4 @@
-// The families of commands; each function adds its own to the grammar. `session` must outlive it.
+// The command families. Each function adds one to the grammar; `session` must outlive the grammar.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,9 +23,9 @@ void add_net_commands(Command root, const Session& session);      // net check, 
 void add_volume_commands(Command root, const Session& session);   // volume ...
 void add_event_commands(Command root, const Session& session);    // events
 void add_inspect_commands(Command root, const Session& session);  // inspect
-// "inspect" in the group of one kind, e.g. "image": nothing else is looked for.
+// Adds an "inspect" that searches only one kind of object, e.g. "image".
 void add_inspect_of(Command parent, std::string_view kind, const Session& session);
-// These stand at the root and, as docker has it, under "container" and "image" too.
+// These are available at the root and, as in docker, under "container" and "image" too.
 void add_container_commands(Command parent, const Session& session);  // stop, kill, rm, wait
 void add_container_list(Command parent, std::string_view name, const Session& session);
 void add_log_command(Command parent, const Session& session);

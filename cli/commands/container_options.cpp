@@ -1,4 +1,4 @@
-// Small grammars, and the arithmetic of capabilities.
+// Option parsers, and set operations on capabilities.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/container_options.hpp"
 
@@ -104,7 +104,7 @@ Result<Json> parse_ulimit(const std::string& text) {
 }
 
 Result<std::string> parse_host(const std::string& text) {
-  constexpr const char* kGateway = "host-gateway";  // the daemon's own word for its address
+  constexpr const char* kGateway = "host-gateway";  // the daemon's alias for its address
   const size_t split = text.find_first_of(":=");
   if (split == std::string::npos || split == 0) {
     return fail(ErrorKind::invalid, "bad format for add-host: \"" + text + "\"");

@@ -83,7 +83,7 @@ Result<int> list(const ContainerListOptions& options, const Session& session) {
   return 0;
 }
 
-// Does `act` for each name, prints the names it worked for, and collects what failed.
+// Runs `act` for each name, prints the names that succeeded, and collects the errors.
 Result<int> for_each(const Words& names, const Session& session,
                      const std::function<Status(const Daemon&, const std::string&)>& act) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());

@@ -18,7 +18,7 @@ struct PortRange {
   int64_t last = 0;
 
   int64_t size() const { return last - first + 1; }
-  // A single port stands for itself at every index.
+  // A single port is returned for every index.
   int64_t at(int64_t index) const { return std::min(first + index, last); }
   std::string text() const {
     return std::to_string(first) + (first == last ? "" : "-" + std::to_string(last));
@@ -104,7 +104,7 @@ Result<Json> parse_long_port(const std::string& text) {
   return port;
 }
 
-// "80/tcp/ingress": what --publish-rm knows a port by.
+// "80/tcp/ingress": the key by which --publish-rm identifies a port.
 std::string port_target(const Json& port) {
   const auto word = [&](const char* path, const char* fallback) {
     const std::string text = text_at(port, path);

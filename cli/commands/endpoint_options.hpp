@@ -1,8 +1,8 @@
 // A service's ports and networks on the command line: --publish, --network, their -add and -rm
 // forms, and the PORTS column.
 //
-// The API knows single ports only, so a range is expanded when it is read and folded again when it
-// is shown. What the daemon doesn't do (host mode, sctp) is sent all the same, and refused there.
+// The API has only single ports, so ranges are expanded when parsed and collapsed for display.
+// Unsupported settings (host mode, sctp) are sent anyway, and the daemon rejects them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,8 +18,8 @@ namespace skep::cli {
 // API's PortConfigs. Errors: invalid.
 Result<std::vector<Json>> parse_published_ports(const std::string& text);
 
-// Changes the ports of a service's spec. A port is removed by its target, protocol and mode, as
-// with docker: "53/udp" leaves 53/tcp alone. Adding a port that is there changes nothing.
+// Changes the ports in a service's spec. As in docker, a port is removed by its target, protocol
+// and mode: "53/udp" leaves 53/tcp alone. Adding an existing port has no effect.
 Status edit_ports(const ListChange& change, Json& spec);
 
 // "*:8000-8002->80-82/tcp, *:53->53/udp": the ingress ports among `ports`, as in `service ls`.
@@ -28,11 +28,12 @@ std::string ingress_ports_text(const Json& ports);
 // "NAME" or "name=NAME,alias=A,driver-opt=K=V" as the API's NetworkAttachmentConfig. Errors: invalid.
 Result<Json> parse_network_attachment(const std::string& text);
 
-// Gives the id of the network that a user named.
+// Returns the id of the network that a user named.
 using NetworkIdOf = std::function<Result<std::string>(const std::string& reference)>;
 
-// Changes the networks of a service's spec, which holds their ids. Removing and adding a network at
-// once replaces its aliases. Errors: those of `id_of`; conflict when an added network is there.
+// Changes the networks in a service's spec, which holds their ids. Removing and adding a network
+// together replaces its aliases. Errors: those of `id_of`; conflict if an added network is already
+// attached.
 Status edit_networks(const ListChange& change, const NetworkIdOf& id_of, Json& spec);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// `skep events`: what happens, as it happens.
+// `skep events`: streams events in real time.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>

@@ -1,8 +1,8 @@
-// `skep exec`: run a command in a container, with our input and output, and end as it ended.
+// `skep exec`: runs a command in a container with our input and output, and exits with its code.
 //
-// The order matters: the exec is made, the terminal goes raw, the connection is hijacked, the size
-// is told; when the daemon closes, the terminal is restored before anything is printed, and only
-// then the exit code is asked for.
+// The order matters: create the exec, switch the terminal to raw mode, hijack the connection, send
+// the size. When the daemon closes the connection, restore the terminal before printing anything,
+// and only then request the exit code.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -69,13 +69,13 @@ Status write_output(int file, std::string_view bytes) {
 void send_size(const Daemon& daemon, const std::string& exec_path) {
   const auto size = terminal_size(STDOUT_FILENO);
   if (!size || size->rows == 0) return;
-  // A size that doesn't arrive costs the layout, not the command.
+  // A failed resize only affects the layout, so it doesn't fail the command.
   const Result<Json> told = daemon.post(exec_path + "/resize?h=" + std::to_string(size->rows) +
                                         "&w=" + std::to_string(size->columns));
   (void)told;
 }
 
-// Copies input and output until the command has ended. The terminal is restored on return.
+// Copies input and output until the command exits. The terminal is restored on return.
 Status attach(const Daemon& daemon, const ExecOptions& options, const std::string& exec_path) {
   std::optional<RawMode> raw;
   if (options.tty && options.interactive) {

@@ -16,7 +16,7 @@
 namespace skep::cli {
 namespace {
 
-// "registry:5000/name:tag" into what stands before and behind the tag's colon.
+// "registry:5000/name:tag", split at the tag's colon.
 struct Reference {
   std::string repository;
   std::string tag;  // or "sha256:..."; empty if none is given
@@ -31,7 +31,8 @@ Reference split_reference(const std::string& text) {
   return {text.substr(0, colon), text.substr(colon + 1)};
 }
 
-// "busybox" is "docker.io/library/busybox"; only what looks like a host is a registry.
+// "busybox" becomes "docker.io/library/busybox". A prefix is a registry only if it looks like a
+// host.
 std::string full_repository(const std::string& repository) {
   const size_t slash = repository.find('/');
   if (slash == std::string::npos) return "docker.io/library/" + repository;
@@ -81,7 +82,7 @@ Result<int> list(const ImageListOptions& options, const Words& words, const Sess
   return 0;
 }
 
-// The lines of a pull: each layer keeps its row on a terminal; piped, only what isn't a bar.
+// Shows pull progress. On a terminal each layer has its own row; piped output omits progress bars.
 class PullDisplay {
  public:
   explicit PullDisplay(bool quiet) : quiet_(quiet), terminal_(is_terminal(STDOUT_FILENO)) {}
@@ -124,7 +125,7 @@ class PullDisplay {
   std::vector<std::string> rows_;
 };
 
-// A login that can't be read doesn't stop the pull: the image may need none.
+// Unreadable credentials don't stop the pull: the image may not need any.
 std::vector<Header> login_header(const std::string& image) {
   const Result<std::string> login = read_docker_config().and_then(
       [&](const Json& config) { return registry_login(config, image); });

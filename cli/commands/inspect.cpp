@@ -1,4 +1,4 @@
-// `skep inspect NAME...`: whatever is called that, looked for kind by kind in docker's order.
+// `skep inspect NAME...`: finds an object by name, trying each kind in docker's order.
 // SPDX-License-Identifier: Apache-2.0
 #include <array>
 #include <nlohmann/json.hpp>
@@ -26,7 +26,7 @@ constexpr std::array<Kind, 9> kKinds = {{{"container", "/containers/", "/json"},
                                          {"secret", "/secrets/", "", true},
                                          {"config", "/configs/", "", true}}};
 
-// A kind this daemon has no such object of, or doesn't serve at all.
+// The daemon has no such object of this kind, or doesn't support the kind.
 bool means_absent(ErrorKind kind) {
   return kind == ErrorKind::not_found || kind == ErrorKind::unimplemented;
 }
@@ -38,7 +38,7 @@ Result<Json> find(const Daemon& daemon, const std::string& name,
     Result<Json> object =
         daemon.get(std::string(kind.before) + url_escape(name) + std::string(kind.after));
     if (object) return object;
-    // A worker, or a node of no cluster, cannot know objects of the cluster.
+    // A worker or a node outside a cluster can't look up cluster objects.
     const bool no_manager = kind.on_managers && object.error().kind == ErrorKind::unavailable &&
                             object.error().message.find("not a swarm manager") != std::string::npos;
     if (!type && (means_absent(object.error().kind) || no_manager)) continue;

@@ -1,7 +1,7 @@
 // `skep logs` and `skep service logs`: the output of containers, stdout and stderr kept apart.
 //
-// A container without a terminal sends frames, one with a terminal raw bytes; which one it is, its
-// inspection tells.
+// A container sends raw bytes if it has a terminal, and frames otherwise. We inspect it to find
+// out.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>

@@ -1,4 +1,4 @@
-// Fields of the record, then each by its key, then what doesn't go together.
+// Splits the record into fields, handles each by its key, then checks for conflicts.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/mount_option.hpp"
 
@@ -20,7 +20,7 @@ tl::unexpected<Error> invalid_value(const std::string& key, const std::string& v
   return fail(ErrorKind::invalid, "invalid value for " + key + ": " + value);
 }
 
-// One field into the mount. `value` is empty for a key alone, which only flags may be.
+// Builds the mount field by field. `value` is empty for a bare key, which only flags allow.
 class MountFields {
  public:
   Status take(const std::string& field);
@@ -52,7 +52,7 @@ Status MountFields::put_flag(Json& into, const std::string& key, const std::stri
 void MountFields::put_pair(Json& into, const std::string& pair) {
   const size_t equals = std::min(pair.find('='), pair.size());
   if (into.is_null()) into = Json::object();
-  if (equals == 0) return;  // without a key it is nothing, as with Docker
+  if (equals == 0) return;  // an empty key is ignored, as in Docker
   into[pair.substr(0, equals)] = equals < pair.size() ? pair.substr(equals + 1) : "";
 }
 
@@ -163,7 +163,7 @@ Status MountFields::take(const std::string& field) {
   return fail(ErrorKind::invalid, "unexpected key '" + key + "' in '" + field + "'");
 }
 
-// Docker asks for the other options that these two need only when all were read.
+// Like Docker, check the prerequisites of these two options only after all fields are read.
 Status MountFields::check_recursion() const {
   const auto needs = [&](const char* option, const char* other) {
     return fail(ErrorKind::invalid, std::string("option 'bind-recursive=") + option +

@@ -1,8 +1,8 @@
 // The grammar of `--mount`: comma-separated key=value pairs, as Docker's command takes them.
 //
-// The whole is one record of comma-separated values: a field in double quotes may hold commas
-// ("volume-opt=o=addr=10.0.0.1,rw"), and a doubled quote in it is one quote. Keys, and values that
-// are words of Docker's, may be written in capitals. Pure.
+// The value is one CSV record: a field in double quotes may contain commas
+// ("volume-opt=o=addr=10.0.0.1,rw"), and a doubled quote inside it is a literal quote. Keys and
+// Docker's keyword values are case-insensitive. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,8 +13,8 @@
 
 namespace skep::cli {
 
-// "type=volume,source=data,target=/data,..." as the Engine API's Mount. Errors: invalid, in
-// Docker's words.
+// Parses "type=volume,source=data,target=/data,..." into the Engine API's Mount. Errors: invalid,
+// with Docker's messages.
 Result<Json> parse_mount(const std::string& text);
 
 }  // namespace skep::cli

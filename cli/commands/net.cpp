@@ -1,4 +1,4 @@
-// `skep net check` and `skep net trace`: the daemon finds out, and this file prints.
+// `skep net check` and `skep net trace`: the daemon runs the diagnosis, and this file prints it.
 //
 // Both exit with 0 when all is well, 1 when something is wrong, and 2 when they can't tell.
 // SPDX-License-Identifier: Apache-2.0
@@ -15,7 +15,7 @@ namespace {
 
 constexpr int kExitCannotTell = 2;
 
-// Prints the findings of one state as a table, if there are any. Gives their number.
+// Prints the findings in one state as a table, if there are any. Returns their count.
 size_t print_findings(const Json& nodes, std::string_view state, TableRow heading) {
   std::vector<TableRow> rows = {std::move(heading)};
   for (const Json& node : nodes) {

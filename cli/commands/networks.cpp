@@ -1,7 +1,7 @@
 // `skep network`: create, list, inspect, remove and prune networks, with docker's options.
 //
-// As with docker, the default driver is bridge. What the daemon doesn't do yet, such as that, is
-// sent all the same: the daemon refuses it by name.
+// As in docker, the default driver is bridge. Unsupported settings, including that one, are sent
+// anyway; the daemon's error names them.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>

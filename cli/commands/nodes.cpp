@@ -1,4 +1,4 @@
-// `skep node`: the machines of the cluster, and what is wanted of them.
+// `skep node`: lists and configures the cluster's machines.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>
@@ -17,12 +17,12 @@ std::string capitalized(std::string word) {
   return word;
 }
 
-// "self" is the node whose daemon was asked; a manager's own id stands in /info.
+// "self" is the node whose daemon we are talking to; /info has a manager's own id.
 Result<std::string> node_id(const Daemon& daemon, const std::string& name) {
   if (name != "self") return name;
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string id = text_at(info, "/Swarm/NodeID");
-  // The daemon's sentence about not being a manager, or in no cluster, is the answer then.
+  // In that case, return the daemon's error about not being a manager or not being in a cluster.
   if (id.empty()) SKEP_TRY(daemon.get("/nodes"));
   return id;
 }
@@ -33,7 +33,7 @@ std::string manager_status(const Json& node) {
   return capitalized(text_at(node, "/ManagerStatus/Reachability"));
 }
 
-// Ready: the node trusts the cluster's root and has a certificate of the one that is wanted.
+// Ready: the node trusts the cluster's root and has a certificate from the target root.
 std::string tls_status(const Json& node, const Json& info) {
   const Json theirs = value_at(node, "/Description/TLSInfo");
   if (text_at(theirs, "/CertIssuerSubject").empty() ||

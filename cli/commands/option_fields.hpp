@@ -1,7 +1,7 @@
 // The long syntax that --mount, --network and --publish share: "key=value,key=value".
 //
-// The value is one CSV record: a field in double quotes may hold commas, and a doubled quote in it
-// is one quote. Keys may be written in capitals. Pure.
+// The value is one CSV record: a field in double quotes may contain commas, and a doubled quote
+// inside it is a literal quote. Keys are case-insensitive. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace skep::cli {
 
-// The text with its ASCII capitals in lower case.
+// Converts ASCII letters to lower case.
 std::string lowered(std::string text);
 
 // The fields of the record, without their quotes. Errors: invalid, for a misplaced quote.

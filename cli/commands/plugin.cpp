@@ -1,7 +1,7 @@
-// `skep plugin`: the drivers of a daemon, and the workbench of those who write them.
+// `skep plugin`: manages a daemon's drivers, and has tools for driver authors.
 //
-// The daemon's part is here: what it has loaded, taking up a new file, and how much one of them is
-// heard. It is always the node's own daemon: plugins belong to a machine.
+// This file has the daemon commands: listing loaded drivers, loading a new file, and setting a
+// driver's log level. They always address the node's own daemon, because plugins are per machine.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -28,7 +28,7 @@ Result<int> list(const PluginListOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json answer, daemon.get("/skep/v1/plugins"));
   std::vector<Json> rows = plugin_rows(answer);
-  // A template or a program wants the whole sentence.
+  // Templates and programs need the full message.
   const bool as_table = options.format.value_or("table").starts_with("table");
   for (Json& row : rows) {
     if (as_table && !options.no_trunc)

@@ -1,8 +1,8 @@
-// `skep plugin inspect`: a file on this disk, or a plugin of the daemon by its name.
+// `skep plugin inspect`: inspects a local file, or one of the daemon's plugins by name.
 //
-// What has a '/' or ends in .so is a file: its note and its tables are read and nothing of it is
-// run, so that a stranger's plugin can be looked at before it is trusted. Anything else is asked of
-// the daemon.
+// An argument that contains '/' or ends in .so is a file. Its note and tables are read without
+// running any of its code, so an untrusted plugin is safe to inspect. Any other name is looked up
+// in the daemon.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -24,7 +24,7 @@ bool names_a_file(const std::string& word) {
   return word.find('/') != std::string::npos || word.ends_with(".so");
 }
 
-// Prints `text` for a person or `document` as asked for.
+// Prints the human-readable `text`, or `document` in the requested format.
 Status show(const PluginInspectOptions& options, const Json& document, const std::string& text) {
   if (options.format) return print_objects({document}, options.format);
   const std::string out = options.json ? indented(document) + "\n" : text;

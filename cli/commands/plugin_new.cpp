@@ -1,4 +1,4 @@
-// `skep plugin new`: a project that builds, passes the tests and says what to do next.
+// `skep plugin new`: creates a project that builds and passes the tests, and prints the next steps.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 

@@ -1,4 +1,4 @@
-// `skep plugin run`: a driver of one's own under one's hands, with or without a process of its own.
+// `skep plugin run`: calls a driver interactively, in this process or a separate one.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -24,7 +24,7 @@ struct PluginRunOptions {
   bool debug = false;
 };
 
-// A JSON object as it is, or a file that holds one.
+// Accepts a literal JSON object or the path of a file that contains one.
 Result<std::string> config_text(const std::string& given) {
   if (given.starts_with('{')) return given;
   std::ifstream file(given);

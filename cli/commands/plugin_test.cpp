@@ -1,7 +1,7 @@
-// `skep plugin test`: the conformance kit over one plugin or several.
+// `skep plugin test`: runs the conformance kit on one or more plugins.
 //
-// Each file has a report of its own; the exit code is the worst of them: 0 when every case passed
-// or was skipped, 1 when one failed, 2 when the cases of a file could not run.
+// Each file gets its own report, and the worst result sets the exit code: 0 if every case passed or
+// was skipped, 1 if one failed, 2 if a file's cases could not run.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>

@@ -1,4 +1,4 @@
-// Specs from options: lists are where create and update differ, fields are ServiceFields'.
+// Builds specs from options. Create and update differ in lists; ServiceFields handles other fields.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_edit.hpp"
 
@@ -13,8 +13,7 @@
 namespace skep::cli {
 namespace {
 
-// A spec names its tag: whoever lists it sees which image that is. Anything else is the daemon's to
-// judge.
+// Makes the tag explicit, so listings show which image is meant. The daemon validates the rest.
 std::string tagged(const std::string& image) {
   if (image.empty() || image.find('@') != std::string::npos) return image;
   const size_t slash = image.rfind('/');
@@ -101,8 +100,8 @@ Status edit_mounts(const ListChange& change, Json& container) {
     }
   }
   change_list(container, "Mounts", change.remove, added, target);
-  // Docker's command sorts them so at every update, whatever it changes: its next one, a change of
-  // replicas perhaps, must not look like a change of the mounts.
+  // The docker CLI sorts mounts this way on every update. Match it, or its next update (say, of the
+  // replica count) would look like a change to the mounts.
   Json& mounts = container["Mounts"];
   std::stable_sort(mounts.begin(), mounts.end(), [&](const Json& a, const Json& b) {
     return std::pair(text_at(a, "/Source"), target(a)) <
@@ -164,7 +163,7 @@ Status edit_placement(const EditOptions& options, Json& task) {
   return {};
 }
 
-// An option's check that reads the value and forgets it; the reading that counts comes later.
+// Validates an option by parsing it and discarding the result. It is parsed again for use later.
 template <auto parse>
 Status readable(const std::string& text) {
   const auto value = parse(text);
@@ -269,7 +268,7 @@ Status edit_spec(const EditOptions& options, Json& spec) {
   SKEP_TRY(edit_container(options, task["ContainerSpec"]));
   SKEP_TRY(edit_placement(options, task));
   if (options.force) task["ForceUpdate"] = integer_at(task, "/ForceUpdate") + 1;
-  return edit_ports(options.ports, spec);  // may add a member, which ends the reference above
+  return edit_ports(options.ports, spec);  // may invalidate the reference above
 }
 
 }  // namespace skep::cli

@@ -1,6 +1,5 @@
-// Making a service's spec and changing it: `service create` and `service update` without the
-// talking to the daemon. An update edits the spec as it was read, so that what this program
-// does not know stays.
+// Builds and edits service specs for `service create` and `service update`, without contacting the
+// daemon. An update edits the spec as it was read, so unknown fields are preserved.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,7 +37,7 @@ struct EditOptions {
   void declare(const Command& command);
 };
 
-// Applies all options but the networks, whose ids the daemon must be asked for: see edit_networks().
+// Applies all options except networks, whose ids must come from the daemon; see edit_networks().
 Status edit_spec(const EditOptions& options, Json& spec);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// Options into spec fields, and the small grammars of preferences and variables.
+// Converts options to spec fields, and parses preferences and variables.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
@@ -40,8 +40,8 @@ void UpdatePolicyOptions::declare(const Command& command, const std::string& pre
 void UpdatePolicyOptions::apply(Json& spec, const char* key) const {
   if (!parallelism && !delay && !monitor && !max_failure_ratio && !failure_action && !order) return;
   Json& policy = spec[key];
-  // As docker's command begins: an absent number would read as 0, which means "all at once" for
-  // Parallelism and "don't watch" for Monitor.
+  // Start from the docker CLI's defaults. An absent number would read as 0, which means "all at
+  // once" for Parallelism and "don't watch" for Monitor.
   if (!policy.is_object()) {
     policy = {{"Parallelism", 1},
               {"FailureAction", "pause"},
@@ -182,7 +182,7 @@ Status ServiceFields::apply(Json& spec) const {
   apply_resources(task);
   apply_restart(task);
   if (replicas_max_per_node) task["Placement"]["MaxReplicas"] = *replicas_max_per_node;
-  // Another driver has other options.
+  // Setting the driver discards the old driver's options.
   if (log_driver) task["LogDriver"] = {{"Name", *log_driver}};
   for (const std::string& option : log_options) {
     const size_t equals = std::min(option.find('='), option.size());
@@ -248,7 +248,7 @@ Result<Words> variables_of_file(const std::string& path) {
     if (line.front() == '=') {
       return fail(ErrorKind::invalid, "no variable name on line '" + line + "' of " + path);
     }
-    // A name without a value is dropped here: docker reads files so.
+    // Drop a name without a value, as docker does for files.
     std::string variable = resolved_variable(line);
     if (variable.find('=') != std::string::npos) variables.push_back(std::move(variable));
   }

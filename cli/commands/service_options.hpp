@@ -1,8 +1,8 @@
-// The options of `service create` and `service update` that mean the same in both: each sets one
-// field of the spec, and one that was not given leaves the field as it is.
+// Options shared by `service create` and `service update`. Each sets one spec field, and an omitted
+// option leaves its field unchanged.
 //
-// A field skep's daemon doesn't do yet is sent all the same: the daemon knows best what it can do
-// and says so, naming the field.
+// Fields that the daemon doesn't support yet are sent anyway. The daemon knows what it supports,
+// and its error names the field.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace skep::cli {
 
-// "update-" or "rollback-": the same fields for two directions.
+// The fields shared by the "update-" and "rollback-" options.
 struct UpdatePolicyOptions {
   std::optional<uint64_t> parallelism;
   std::optional<int64_t> delay;
@@ -50,7 +50,7 @@ struct ServiceFields {
   bool no_resolve_image = false;
 
   void declare(const Command& command);
-  // Writes what was given into a ServiceSpec, replicas included.
+  // Writes the given options into a ServiceSpec, including replicas.
   Status apply(Json& spec) const;
 
  private:
@@ -59,14 +59,14 @@ struct ServiceFields {
   Status apply_container(Json& container) const;
 };
 
-// Words as a shell would split them: blanks, quotes and backslashes.
+// Splits words as a shell would, handling spaces, quotes and backslashes.
 Result<Words> shell_words(std::string_view text);
 
-// "K=V" stays; "K" takes its value from our own environment. Without one it stays "K", which takes
-// the image's variable away.
+// "K=V" is unchanged; "K" takes its value from our environment. If it is unset there, it stays "K",
+// which unsets the image's variable.
 std::string resolved_variable(const std::string& variable);
 
-// The variables of an --env-file: one a line, '#' comments.
+// Reads an --env-file: one variable per line, with '#' comments.
 Result<Words> variables_of_file(const std::string& path);
 
 // "spread=node.labels.zone" as a placement preference.

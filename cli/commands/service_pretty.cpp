@@ -1,7 +1,7 @@
-// A service in words, line for line as docker's command writes it: its order, its tabs and its
-// blanks, since people cut columns out of it.
+// The output matches the docker CLI line for line, including order, tabs and spaces, because users
+// extract columns from it.
 //
-// Only what is set is written; defaults were filled in by the daemon, which was asked for them.
+// Only fields that are set are printed. The daemon was asked to fill in the defaults.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_pretty.hpp"
 
@@ -19,7 +19,7 @@ std::string word_of(const Json& item) {
   return item.is_string() ? item.get<std::string>() : compact(item);
 }
 
-// The shortest text that reads as the same number: "0.15".
+// The shortest text that parses back to the same number: "0.15".
 template <class Number>
 std::string number_text(Number value) {
   std::array<char, 32> text;
@@ -27,7 +27,7 @@ std::string number_text(Number value) {
   return std::string(text.data(), end);
 }
 
-// `name` is all of the line in front of the value.
+// `name` is everything on the line before the value.
 std::string line(const char* name, const std::string& value) {
   return name + value + "\n";
 }
@@ -36,7 +36,7 @@ std::string line_if_set(const char* name, const std::string& value) {
   return value.empty() ? "" : line(name, value);
 }
 
-// Each item and a blank behind it.
+// Each item followed by a space.
 std::string spaced(const Json& list) {
   std::string out;
   for (const Json& item : list) out += word_of(item) + " ";
@@ -49,7 +49,7 @@ std::string joined(const Json& list) {
   return out;
 }
 
-// In the order of the names, which the daemon need not keep.
+// Sorted by name, since the daemon doesn't guarantee an order.
 std::string pairs(const char* heading, const Json& object, const std::string& indent,
                   const std::string& between) {
   if (!object.is_object() || object.empty()) return {};
@@ -80,7 +80,7 @@ std::string update_status(const Json& status, model::WallTime now) {
   };
   std::string out = "UpdateStatus:\n" + line(" State:\t\t", state);
   out += ago(" Started:\t", "/StartedAt");
-  // A rollback's end isn't shown; docker's doesn't either.
+  // As in docker, a rollback's completion time isn't shown.
   if (state == "completed") out += ago(" Completed:\t", "/CompletedAt");
   return out + line(" Message:\t", text_at(status, "/Message"));
 }

@@ -1,4 +1,4 @@
-// A service in words: `service inspect --pretty`. Pure.
+// Formats a service for `service inspect --pretty`. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// `skep service`: run, look at, scale, change and remove services.
+// `skep service`: create, inspect, scale, update and remove services.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <charconv>
@@ -33,7 +33,7 @@ void print_warnings(const Json& answer) {
   }
 }
 
-// The headers of a call that makes the nodes pull `spec`'s image with the person's login.
+// The request headers that let the nodes pull `spec`'s image with the user's credentials.
 Result<std::vector<Header>> login_headers(const ServiceFields& fields, const Json& spec) {
   if (!fields.with_registry_auth) return std::vector<Header>{};
   SKEP_TRY_ASSIGN(const Json config, read_docker_config());
@@ -128,7 +128,7 @@ Result<Json> cluster_network(const Daemon& daemon, const std::string& reference)
   return daemon.get("/networks/" + url_escape(reference) + "?scope=swarm");
 }
 
-// Puts the names of the service's networks in the place of their ids, where they can be found.
+// Replaces the service's network ids with names where they can be resolved.
 Json with_network_names(const Daemon& daemon, Json service) {
   if (array_at(service, "/Spec/TaskTemplate/Networks").empty()) return service;
   for (Json& attachment : service["Spec"]["TaskTemplate"]["Networks"]) {

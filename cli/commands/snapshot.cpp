@@ -1,9 +1,9 @@
-// `skep snapshot`: the whole cluster into a file, and a cluster out of one.
+// `skep snapshot`: saves the whole cluster to a file, and restores a cluster from one.
 //
-// The file holds the key of the cluster's root, so it is sealed with a passphrase unless --plain is
-// asked for. It is written beside its place under another name and takes its place when all of it
-// is on the disk: there is never half a file by its name. A passphrase is never an argument, where
-// others could see it: it is asked for, or read from a file.
+// The file contains the cluster's root key, so it is encrypted with a passphrase unless --plain is
+// given. It is written under a temporary name and renamed once it is fully on disk, so a partial
+// file never appears. The passphrase comes from a prompt or a file, never from an argument, which
+// other users could see.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <unistd.h>
@@ -22,7 +22,7 @@
 namespace skep::cli {
 namespace {
 
-// As daemon/storage/archive.hpp has them.
+// These match daemon/storage/archive.hpp.
 constexpr std::string_view kMagic = "skep snapshot ";
 constexpr std::string_view kSealedMark = "key scrypt\n";
 constexpr size_t kMarkWithin = 64;
@@ -39,7 +39,7 @@ tl::unexpected<Error> failure(const std::string& path) {
 
 // --- the passphrase ------------------------------------------------------------------------
 
-// What JSON can't carry would arrive as something else, and another line as the same.
+// Bytes that JSON can't carry would be altered in transit, so different passphrases could collide.
 Result<std::string> as_text(std::string line) {
   try {
     static_cast<void>(Json(line).dump());
@@ -49,7 +49,7 @@ Result<std::string> as_text(std::string line) {
   return line;
 }
 
-// The first line; "-" is standard input.
+// Reads the first line; "-" is standard input.
 Result<std::string> passphrase_from(const std::string& path) {
   std::string line;
   bool read = false;
@@ -93,14 +93,14 @@ Result<std::optional<std::string>> new_passphrase(const SecretOptions& options) 
 
 // --- save ----------------------------------------------------------------------------------
 
-// A file in the making; gone unless keep() is called.
+// A file being written. It is deleted unless keep() is called.
 class NewFile {
  public:
   static Result<NewFile> create(const std::string& path) {
     NewFile made;
     made.path_ = path;
     made.temporary_ = path + ".new";
-    // Made by us or not at all: another's file would keep its owner and its mode.
+    // Always create the file ourselves: an existing one would keep its owner and mode.
     if (::unlink(made.temporary_.c_str()) != 0 && errno != ENOENT) return failure(made.temporary_);
     made.file_ =
         ::open(made.temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);

@@ -1,12 +1,11 @@
-// Lists and maps of a spec, changed item by item: what --KEY-add and --KEY-rm do to the JSON that
-// the daemon gave.
+// Applies --KEY-add and --KEY-rm to the lists and maps in the spec JSON that the daemon returned.
 //
-// An added item takes the place of the one with the same name, and the others stay where they are.
-// So adding what is there already changes nothing, and no task is replaced for it.
+// An added item replaces the one with the same name, and the others keep their positions. So adding
+// an existing item changes nothing and replaces no tasks.
 //
-// An item that is added and removed at once is there afterwards, with the added value. Docker's
-// command ends so for labels, variables and ulimits, but without the item for mounts, constraints,
-// groups and DNS, where naming it twice would then be useless.
+// An item that is both added and removed ends up present, with the added value. The docker CLI does
+// the same for labels, variables and ulimits. For mounts, constraints, groups and DNS it drops the
+// item, which makes naming it twice useless.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,23 +28,23 @@ struct ListChange {
                Check check = nullptr);
 };
 
-// Refuses a label whose name is empty or holds whitespace.
+// Rejects a label whose name is empty or contains whitespace.
 Status check_label(const std::string& label);
 
-// "k=v" into an object, which is made if there is none; "k" alone gets the empty value.
+// Adds "k=v" pairs to an object, creating it if needed. A bare "k" gets an empty value.
 void add_pairs(Json& object, const Words& pairs);
 
-// The same for an object of `parent`, where names can be removed as well.
+// The same for parent[key], but it can also remove names.
 void change_pairs(Json& parent, const char* key, const ListChange& change);
 
-// What an item is known by: its text, or the name in it.
+// Returns an item's identity: its text, or the name within it.
 using NameOf = std::function<std::string(const Json& item)>;
 
 // Changes the list parent[key]; `remove` has names.
 void change_list(Json& parent, const char* key, const Words& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
 
-// A list of texts, each its own name.
+// Changes a list of strings, where each string is its own name.
 void change_texts(Json& parent, const char* key, const ListChange& change);
 
 }  // namespace skep::cli

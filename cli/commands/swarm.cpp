@@ -1,7 +1,7 @@
-// `skep swarm`: make a cluster, join one, hand out the way in, leave.
+// `skep swarm`: create, join and leave a cluster, and print join tokens.
 //
-// The line to paste is complete: token and address come from the daemon that was asked, the address
-// being the one managers reach this node at.
+// The printed join command is ready to paste. Token and address come from the daemon; the address
+// is the one at which managers reach this node.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -12,7 +12,7 @@
 namespace skep::cli {
 namespace {
 
-// What init and update both change in the cluster's spec.
+// Cluster spec settings shared by init and update.
 struct SwarmSettings {
   std::optional<int64_t> task_history_limit;
   std::optional<int64_t> cert_expiry;
@@ -52,7 +52,7 @@ struct SwarmSettings {
   }
 };
 
-// Where this node is reached, for init and join.
+// This node's addresses, for init and join.
 struct NodeAddresses {
   std::optional<std::string> advertise;
   std::optional<std::string> listen;
@@ -84,7 +84,7 @@ Result<Json> local_node_info(const Daemon& daemon) {
   return Json(value_at(all, "/Swarm"));
 }
 
-// The line a person pastes on the next machine.
+// Prints the command to paste on the next machine.
 Status print_join_line(const Daemon& daemon, const std::string& role, const std::string& node) {
   SKEP_TRY_ASSIGN(const Json self, daemon.get("/nodes/" + url_escape(node)));
   SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
@@ -180,7 +180,7 @@ Result<int> join_token(const TokenOptions& options, const std::string& role,
   }
   SKEP_TRY_ASSIGN(const Json info, local_node_info(daemon));
   const std::string node = text_at(info, "/NodeID");
-  // Outside a cluster the daemon's own sentence about it is the better answer.
+  // Outside a cluster, the daemon's own error message is clearer.
   if (node.empty()) SKEP_TRY(daemon.get("/swarm"));
   SKEP_TRY(print_join_line(daemon, role, node));
   return 0;

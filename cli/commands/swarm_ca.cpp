@@ -1,7 +1,8 @@
-// `skep swarm ca`: show the root of the cluster's trust, or change it and watch the nodes follow.
+// `skep swarm ca`: shows the cluster's root certificate, or rotates it and shows the nodes'
+// progress.
 //
-// The change is over when every node has a certificate of the new root and trusts it alone; a node
-// that is down holds it up. Ending this program doesn't end the change.
+// The rotation is done when every node has a certificate from the new root and trusts only that
+// root. A node that is down blocks it. Exiting this program doesn't stop the rotation.
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <cstdio>
@@ -38,7 +39,7 @@ Result<std::string> read_pem(const std::string& path) {
   return text;
 }
 
-// What needs --rotate, and what can't be.
+// Rejects options that need --rotate, and invalid combinations.
 Status check(const CaOptions& options) {
   const std::pair<bool, const char*> need_rotate[] = {
       {options.certificate_file.has_value(), "--ca-cert"},
@@ -64,8 +65,8 @@ Status check(const CaOptions& options) {
 
 struct Look {
   int64_t nodes = 0;
-  int64_t certificates = 0;  // of the wanted root
-  int64_t roots = 0;         // nodes that trust the new root alone
+  int64_t certificates = 0;  // from the new root
+  int64_t roots = 0;         // nodes that trust only the new root
   bool over = false;
   bool operator==(const Look&) const = default;
 };

@@ -50,7 +50,7 @@ Result<int> unlock_key(const KeyOptions& options, const Session& session) {
   return 0;
 }
 
-// Nobody is asked for a key that is of no use.
+// Doesn't prompt for a key unless it is needed.
 Result<int> unlock(const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));

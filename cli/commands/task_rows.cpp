@@ -1,4 +1,4 @@
-// Task rows: what each column says, and in which order the rows stand.
+// The columns and ordering of task rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/task_rows.hpp"
 
@@ -13,7 +13,7 @@
 namespace skep::cli {
 namespace {
 
-// Names of services and nodes, each asked for once. One that is gone keeps its id.
+// Caches service and node names. A removed object is shown by its id.
 class Names {
  public:
   Names(const Daemon& daemon, bool resolve) : daemon_(daemon), resolve_(resolve) {}
@@ -102,7 +102,7 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
                      .created_at = text_at(tasks[i], "/CreatedAt"),
                      .index = i});
   }
-  // Marks would be noise in the output of somebody's own format.
+  // History marks would be noise in a custom format.
   arrange(lines, options.format.value_or("table").starts_with("table") ? HistoryMark::branch
                                                                        : HistoryMark::none);
   std::vector<Json> rows;

@@ -1,4 +1,4 @@
-// Tasks as the rows of `service ps` and `node ps`, names of services and nodes filled in.
+// Formats tasks as rows for `service ps` and `node ps`, resolving service and node names.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,8 +23,8 @@ struct TaskListOptions {
 // Prints the tasks of `tasks` (an API list).
 Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
 
-// The API's filters for tasks: what the person asked, and those that belong to any of `owners`
-// under `key` ("service" or "node").
+// Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
+// ("service" or "node").
 Result<std::string> task_filters(const Words& filters, const std::string& key, const Words& owners);
 
 }  // namespace skep::cli

@@ -1,5 +1,5 @@
-// `skep volume`: the volumes of one node, with docker's words. What docker has for volumes of the
-// cluster is refused by name, as the daemon does.
+// `skep volume`: manages one node's volumes, with docker's syntax. Like the daemon, it explicitly
+// rejects docker's cluster volume features.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>
@@ -15,7 +15,7 @@ namespace {
 
 constexpr const char* kClusterVolumes = "cluster volumes";
 
-// "k=v" or "k" into an object.
+// Converts "k=v" or "k" items to an object.
 Json object_of(const Words& pairs) {
   Json object = Json::object();
   for (const std::string& pair : pairs) {
@@ -65,7 +65,7 @@ Result<int> list(const VolumeListOptions& options, const Session& session) {
   for (const Json& volume : volumes) {
     const std::string name = text_at(volume, "/Name");
     if (options.listing.quiet && !options.listing.format) std::printf("%s\n", name.c_str());
-    // What docker tells of volumes of the cluster, and counts only for `system df`.
+    // docker fills in the N/A fields only for cluster volumes or for `system df`.
     rows.push_back({{"Availability", "N/A"},
                     {"Driver", text_at(volume, "/Driver")},
                     {"Group", "N/A"},
@@ -141,7 +141,7 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
   return 0;
 }
 
-// Shown and taken, so that what is refused is the volume and not a word.
+// These options are listed and parsed, so the error is about the feature and not an unknown flag.
 void add_cluster_options(const Command& command) {
   const auto unbuilt = [&](const char* name, const char* kind, const char* about) {
     command.unbuilt(name, kind, about, kClusterVolumes);

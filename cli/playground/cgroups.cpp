@@ -22,7 +22,7 @@ constexpr milliseconds kEmptyLimit{5'000};
 
 std::vector<fs::path> hierarchies() {
   const fs::path root = "/sys/fs/cgroup";
-  std::vector<fs::path> all = {root};  // v2 alone
+  std::vector<fs::path> all = {root};  // v2 only
   std::error_code error;
   for (const fs::directory_entry& entry : fs::directory_iterator(root, error)) {
     if (entry.is_directory(error) && !entry.is_symlink(error)) all.push_back(entry.path());
@@ -30,11 +30,12 @@ std::vector<fs::path> hierarchies() {
   return all;
 }
 
-// True when the folder is gone. The files in a cgroup's folder are the kernel's: only rmdir works.
+// Returns true if the directory is gone. The kernel owns a cgroup's files, so only rmdir works.
 bool remove_tree(const fs::path& path) {
   std::error_code error;
   std::vector<fs::path> below;
-  // Not a range-for: that one throws when the folder vanishes on the way, as a dying shim makes it.
+  // A range-for would throw if the directory vanished during iteration, as when a dying shim
+  // removes it.
   for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
     std::error_code ignored;
     if (at->is_directory(ignored)) below.push_back(at->path());
@@ -52,14 +53,14 @@ Status remove_node_cgroups(const std::string& node_name) {
       return fail(ErrorKind::deadline,
                   "the cgroup " + path.string() + " still has processes in it");
     }
-    // Another node, or a skepd of the host itself, may be in it: then it stays.
+    // It stays if another node or the host's own skepd is using it.
     rmdir((hierarchy / "skep").c_str());
   }
   return {};
 }
 
 void thaw_node_cgroups(const std::string& node_name) {
-  std::error_code ignored;  // a cgroup that goes meanwhile has nothing frozen in it
+  std::error_code ignored;  // a vanished cgroup has nothing to thaw
   const fs::path top = "/sys/fs/cgroup/freezer/skep/" + node_name;
   for (fs::recursive_directory_iterator at(top, ignored), end; at != end; at.increment(ignored)) {
     if (at->path().filename() == "freezer.state") std::ofstream(at->path()) << "THAWED";

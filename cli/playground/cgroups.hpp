@@ -1,7 +1,7 @@
-// The cgroups that a node left behind: /skep/NODE in every hierarchy there is.
+// Cleans up the cgroups that a node left behind: /skep/NODE in every hierarchy.
 //
-// The kernel keeps a cgroup when the last process in it ends, so a node that lost its power leaves
-// them; on a real machine the reboot clears them, here this does.
+// The kernel keeps a cgroup after its last process exits, so a crashed node leaves them behind. On
+// a real machine the reboot would clear them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,8 +15,8 @@ namespace skep::cli::playground {
 // The node's processes must be dead; waits a few seconds for the kernel to notice that they are.
 Status remove_node_cgroups(const std::string& node_name);
 
-// Lets frozen processes of the node run on. runc freezes a container for a moment, and when it is
-// killed just then, under version 1 of cgroups not even SIGKILL ends what it froze.
+// Thaws the node's frozen processes. runc briefly freezes containers. If it is killed at that
+// moment, under cgroups v1 not even SIGKILL terminates the frozen processes.
 void thaw_node_cgroups(const std::string& node_name);
 
 }  // namespace skep::cli::playground

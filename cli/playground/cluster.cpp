@@ -16,7 +16,7 @@ using namespace nlohmann::literals;  // _json_pointer
 constexpr milliseconds kReadyLimit{60'000};
 constexpr milliseconds kJoinLimit{30'000};
 
-// Calls and reads the answer as JSON; an empty answer is null.
+// Sends a request and parses the response as JSON. An empty response is null.
 Result<json> ask(const Node& node, Method method, const std::string& path, const json& body,
                  milliseconds limit) {
   SKEP_TRY_ASSIGN(const EngineClient client, EngineClient::open(node.api_socket().string()));
@@ -33,7 +33,7 @@ Result<json> ask(const Node& node, Method method, const std::string& path, const
   return value;
 }
 
-// A text at a JSON pointer, or "" when anything on the way is missing.
+// The string at a JSON pointer, or "" if any part of the path is missing.
 std::string text_at(const json& value, const char* pointer) {
   const json::json_pointer path(pointer);
   return value.contains(path) && value[path].is_string() ? value[path].get<std::string>() : "";

@@ -1,4 +1,4 @@
-// Makes one cluster out of the playground's nodes, through the Engine API like any user would.
+// Forms a cluster from the playground's nodes through the Engine API, as a user would.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,8 +9,9 @@
 
 namespace skep::cli::playground {
 
-// The first node becomes the manager, the others join as workers; what is already formed stays as
-// it is. Returns when every node is ready, or with what was missing at the deadline.
+// The first node becomes the manager and the others join as workers; existing members are left
+// alone. Returns when every node is ready, or at the deadline with an error that says what is
+// missing.
 Status form_cluster(const Layout& layout);
 
 // "manager", "worker", "inactive", ..., or "-" when the node's daemon doesn't answer.

@@ -1,4 +1,4 @@
-// The grammar of `skep playground`: which words there are and which function each of them calls.
+// The grammar of `skep playground`: its subcommands and the functions they call.
 //
 // Options live in one struct that the callbacks share; CLI11 fills it before it calls any of them.
 // SPDX-License-Identifier: Apache-2.0
@@ -150,7 +150,7 @@ Status forward_port(const Options& options) {
   return {};
 }
 
-// The command that a person types, and the hidden one that it starts.
+// The user-facing command, and the hidden one that it starts.
 void add_forward(CLI::App& family, const Shared& options) {
   CLI::App* forward = add_command(family, options, "forward",
                                   "Relay a TCP port of the nodes to this machine's 127.0.0.1");
@@ -170,7 +170,7 @@ void add_forward(CLI::App& family, const Shared& options) {
   }
 }
 
-// The process that a node hangs on is this same program; nobody types this.
+// A node's init process is this same binary. Users never type this command.
 void add_hidden_init(CLI::App& app, const Shared& options) {
   CLI::App* init = app.add_subcommand("playground-node")->group("");
   init->add_option("--dir", options->settings.dir)->required();
@@ -182,8 +182,8 @@ void add_hidden_init(CLI::App& app, const Shared& options) {
 
 void add_playground_commands(CLI::App& app) {
   const Shared options = std::make_shared<Options>();
-  // Read here and not by CLI11: it would take the variable for every subcommand that was not named,
-  // all of which fill the same field, and so over the --dir of the one that was.
+  // Read the variable here. CLI11 would apply it to every subcommand that was not named, and since
+  // they all share one field, that would overwrite the named one's --dir.
   if (const char* dir = std::getenv("SKEP_PLAYGROUND_DIR"); dir != nullptr && *dir != '\0')
     options->settings.dir = dir;
   CLI::App* family = app.add_subcommand("playground", "A whole cluster on this machine");

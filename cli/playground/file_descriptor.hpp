@@ -1,6 +1,6 @@
 // Owns a file descriptor and closes it at the end of the scope.
 //
-// It also takes the -1 of a failed call, and then leaves errno as it is.
+// It also accepts the -1 from a failed call, and then leaves errno unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

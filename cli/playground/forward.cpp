@@ -1,5 +1,5 @@
-// The relay uses blocking sockets: a process for each connection, a thread for each direction.
-// That is enough for a person's browser. It is not meant for measurements.
+// The relay uses blocking sockets: one process per connection, one thread per direction. That is
+// enough for a browser, but not for benchmarks.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/forward.hpp"
 
@@ -24,7 +24,7 @@ namespace {
 constexpr int kRelayedConnectionsMax = 128;  // further ones wait in the listen queue
 // A dead node is silent. A live one answers within a millisecond, or after one lost SYN.
 constexpr timeval kNodeConnectLimit{.tv_sec = 1, .tv_usec = 500'000};
-constexpr milliseconds kRelayProcessLimit{10'000};  // to start or to end
+constexpr milliseconds kRelayProcessLimit{10'000};  // to start or stop
 
 sockaddr_in tcp_address(const std::string& host, uint16_t port) {
   return {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(host.c_str())}};
@@ -35,7 +35,7 @@ std::vector<std::string> relay_arguments(const Layout& layout, Forward forward) 
           std::to_string(forward.local_port)};
 }
 
-// Returns the port that the socket got.
+// Returns the port that the socket is bound to.
 Result<uint16_t> listen_on_loopback(int fd, uint16_t port) {
   sockaddr_in address = tcp_address("127.0.0.1", port);
   socklen_t size = sizeof address;

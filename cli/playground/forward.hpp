@@ -1,9 +1,9 @@
 // A relay from a TCP port on the machine's 127.0.0.1 to a port of the playground's nodes.
 //
-// The machine has no route to the playground, and must not get one. So the listening socket is made
-// in the machine's network namespace and handed, as stdin, to a process in the bridge's namespace.
-// Each connection goes to the first node that accepts it, so the relay outlives any one node.
-// Services see the bridge's address as their client.
+// The machine has no route to the playground and must not get one. So the listening socket is
+// created in the machine's network namespace and passed as stdin to a process in the bridge's
+// namespace. Each connection goes to the first node that accepts it, so the relay survives the loss
+// of any one node. Services see the bridge's address as their client.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,11 +22,11 @@ struct Forward {
   uint16_t local_port = 0;  // on 127.0.0.1; 0 takes a free one
 };
 
-// Starts a relay in the background, unless the same one runs. Returns its local port, or `conflict`
-// if that port is in use. The nodes don't have to listen yet.
+// Starts a relay in the background unless an identical one is running. Returns its local port, or
+// `conflict` if that port is in use. The nodes don't have to be listening yet.
 Result<uint16_t> start_forward(const Layout& layout, Forward forward);
 
-// Ends all relays of this playground, and their connections.
+// Stops all of this playground's relays and closes their connections.
 Status stop_forwards(const Layout& layout);
 
 // Runs as the relay process. Returns only on failure.

@@ -1,10 +1,10 @@
 // Layers with libarchive, digests with OpenSSL, configuration and manifest as JSON.
 //
-// Process 1 of the web server is a shell that only waits: `wait` is what a trap may interrupt, so a
-// SIGTERM ends the container in a millisecond or two. Were the server itself process 1 it would
-// ignore SIGTERM, as every PID 1 without a handler does, and each stop would take its whole grace
-// period. Like a real server it first finishes the requests in flight, for two seconds at most.
-// /who tells the version and the replica's host name, /cgi-bin/client the client's address.
+// The web server's PID 1 is a shell that only waits. A trap can interrupt `wait`, so SIGTERM stops
+// the container in a millisecond or two. If the server itself were PID 1, it would ignore SIGTERM
+// like any PID 1 without a handler, and every stop would take the whole grace period. Like a real
+// server, it first finishes in-flight requests, for at most two seconds. /who returns the version
+// and the replica's host name; /cgi-bin/client returns the client's address.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/image_builder.hpp"
 
@@ -82,7 +82,7 @@ using Writer = std::unique_ptr<archive, decltype(&archive_write_free)>;
 using ArchiveEntry = std::unique_ptr<archive_entry, decltype(&archive_entry_free)>;
 
 Result<std::string> tar(std::vector<Entry> entries) {
-  // By path, so that a folder stands before what is in it and the bytes depend on nothing else.
+  // Sort by path, so a directory precedes its contents and the output is deterministic.
   std::ranges::sort(entries, {}, &Entry::path);
   std::string out;
   const Writer writer(archive_write_new(), &archive_write_free);

@@ -1,8 +1,8 @@
-// Makes the walkthrough's images out of Debian's busybox-static, without any container tool.
+// Builds the walkthrough's images from Debian's busybox-static, without any container tool.
 //
-// An image is bytes only: a configuration, a manifest, and layers that are gzipped tar archives.
-// The same input gives the same bytes (no times, sorted entries), so pushing twice pushes nothing.
-// The web server is busybox's; it is in no way Apache, only its place and its answer are the same.
+// An image is just bytes: a configuration, a manifest, and gzipped tar layers. The build is
+// reproducible (no timestamps, sorted entries), so a second push uploads nothing. The web server is
+// busybox's, not Apache; it only has the same paths and response.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Finding what stands beside the running program, and copying it.
+// Finds the files next to the running program and copies them.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/install.hpp"
 

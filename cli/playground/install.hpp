@@ -1,8 +1,8 @@
 // Copies the programs and plugins that the nodes run into the playground's folder, owned by root.
 //
-// Plugins are code that runs as root, so skepd wants them where only root writes; and a rebuild of
-// the tree must not change a running cluster under its feet. A changed file is replaced by a
-// rename, so that running programs keep the one they started with.
+// Plugins run as root, so skepd requires them to be where only root can write. Also, rebuilding the
+// tree must not affect a running cluster. Changed files are replaced by rename, so running programs
+// keep the file they started with.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,8 +11,9 @@
 
 namespace skep::cli::playground {
 
-// Takes skep, skepd and everything in the plugins folder (../lib/skep/plugins, or ../plugins in a
-// build folder) from beside the running program. A missing skepd is an error if it is wanted.
+// Copies skep, skepd and the contents of the plugins folder (../lib/skep/plugins, or ../plugins in
+// a build folder), all relative to the running program. A missing skepd is an error if `with_skepd`
+// is set.
 Status install_programs(const Layout& layout, bool with_skepd);
 
 }  // namespace skep::cli::playground

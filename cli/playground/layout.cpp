@@ -19,9 +19,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its final zero
-// The longest socket name below a node's folder: one of a plugin under run/plugins/.
+// The longest socket name under a node's folder, which is a plugin's in run/plugins/.
 constexpr size_t kSocketNameBytes = 40;
-constexpr size_t kPrefixBytesMax = 10;  // the name is also a network interface's: 15 bytes at most
+constexpr size_t kPrefixBytesMax = 10;  // also used in an interface name: 15 bytes at most
 
 bool is_number_up_to(std::string_view text, int limit) {
   int value = 0;

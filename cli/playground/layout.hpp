@@ -1,11 +1,9 @@
-// Where everything of a playground is: folders, sockets, addresses and names, all from its
-// settings.
+// A playground's folders, sockets, addresses and names, all derived from its settings.
 //
-// Nothing else in the playground spells a path or a name, so `down` finds what `up` made. The
-// settings are kept in DIR/playground.json, which is also the mark by which a folder is known to be
-// ours: `down` deletes nothing in a folder without it. Names of network namespaces are
-// machine-wide, so two playgrounds can't be up at once; /run/skep-playground names the folder of
-// the one that is.
+// No other playground code builds paths or names, so `down` finds everything that `up` created. The
+// settings are stored in DIR/playground.json, which also marks the folder as ours: `down` deletes
+// nothing in a folder without it. Network namespace names are machine-wide, so only one playground
+// can be up at a time; /run/skep-playground names its folder.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,7 +32,7 @@ inline constexpr const char* kBridge = "skep-br0";
 inline constexpr int kRegistryPort = 5000;
 inline constexpr int kClusterPort = 2377;
 
-// One node's places. A value; knows nothing about whether the node exists.
+// One node's paths and names. A plain value; the node may not exist.
 struct Node {
   std::string name;     // also its hostname and the name of its port on the bridge
   std::string address;  // IPv4, without a prefix length
@@ -72,8 +70,8 @@ struct Layout {
   std::string gateway() const { return settings.net + ".1"; }
 };
 
-// Refuses settings that can't work: a relative folder, one under /run (each node has its own /run),
-// one so long that a socket in it would be over 107 bytes, a bad address or prefix, too many nodes.
+// Rejects unusable settings: a relative folder, a folder under /run (each node has its own /run), a
+// folder whose socket paths would exceed 107 bytes, a bad address or prefix, too many nodes.
 Status check(const Settings& settings);
 
 enum class IfMissing { refuse, create };
@@ -86,7 +84,7 @@ Status require_root_only(const std::filesystem::path& dir, IfMissing if_missing)
 Result<Layout> load_layout(const std::filesystem::path& dir);
 Status save_layout(const Layout& layout);
 
-// Writes the whole file or nothing (a rename), mode 0644.
+// Writes the file atomically (by rename), with mode 0644.
 Status write_file(const std::filesystem::path& path, std::string_view text);
 Result<std::string> read_file(const std::filesystem::path& path);
 

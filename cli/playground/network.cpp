@@ -1,4 +1,4 @@
-// The playground's wires, made with iproute2.
+// Sets up the playground's network with iproute2.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/network.hpp"
 
@@ -11,8 +11,8 @@
 namespace skep::cli::playground {
 namespace {
 
-// While the network namespaces of many containers end at once, the kernel has been seen to keep
-// every other change of a device waiting for over ten seconds.
+// When many containers' network namespaces are torn down at once, we have seen the kernel block all
+// other device changes for over ten seconds.
 constexpr milliseconds kIpLimit{60'000};
 
 Result<std::string> ip(std::vector<std::string> arguments) {
@@ -26,8 +26,8 @@ bool has_link(const std::string& netns, const std::string& name) {
 
 Status ensure_netns(const std::string& name) {
   if (netns_exists(name)) {
-    // `ip netns add` makes the file first and mounts on it second: killed in between, it leaves a
-    // plain file, on which every later command fails.
+    // `ip netns add` creates the file and then mounts on it. If it is killed in between, it leaves
+    // a plain file that makes every later command fail.
     if (ip({"-n", name, "link", "set", "lo", "up"})) return {};
     SKEP_TRY(ip({"netns", "delete", name}));
   }
@@ -36,8 +36,9 @@ Status ensure_netns(const std::string& name) {
   return {};
 }
 
-// A machine keeps its network card over a power cut: the same address always has the same MAC, or
-// the neighbours would send to the old one until they doubt it. Requires: an IPv4 address.
+// A real machine keeps its network card across a power cut, so an address always maps to the same
+// MAC. Otherwise neighbours would send to the old MAC until their entry expires. Requires: an IPv4
+// address.
 std::string mac_of(const std::string& address) {
   std::string mac = "02:42";
   for (size_t from = 0; from < address.size();) {
@@ -70,7 +71,7 @@ Status ensure_bridge(const Layout& layout) {
 
 Status ensure_node_network(const Node& node) {
   SKEP_TRY(ensure_netns(node.netns));
-  // A port whose other end is gone belongs to a namespace that is still being taken apart.
+  // A port whose peer is gone belongs to a namespace that is still being torn down.
   if (has_link(kNetworkNamespace, node.name) && !has_link(node.netns, "eth0")) {
     SKEP_TRY(ip({"-n", kNetworkNamespace, "link", "delete", node.name}));
   }
@@ -94,7 +95,7 @@ Link link_state(const Node& node) {
   const Result<std::string> shown =
       ip({"-o", "-n", kNetworkNamespace, "link", "show", "dev", node.name});
   if (!shown) return Link::missing;
-  // The flags stand in angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.
+  // The flags are in angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.
   const std::string flags = shown->substr(0, shown->find('>'));
   return flags.find(",UP") != std::string::npos ? Link::up : Link::down;
 }

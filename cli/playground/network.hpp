@@ -1,9 +1,9 @@
-// The playground's wires: a network namespace per node, each with a cable to one bridge.
+// The playground's network: one namespace per node, each linked to a shared bridge.
 //
-// The bridge and the registry live in a namespace of their own, so the host's network never
-// changes. "Cut" takes the bridge's end of a cable down: the node keeps its address and sees
-// silence, and no FIN or RST can leave it, as with a pulled plug. Works through the `ip` program
-// and may be repeated.
+// The bridge and the registry have their own namespace, so the host's network never changes. "Cut"
+// takes down the bridge's end of a link, like pulling the cable: the node keeps its address,
+// receives nothing, and can't send a FIN or RST. All operations use the `ip` program and are
+// idempotent.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,16 +18,17 @@ enum class Link { up, down, missing };
 
 bool netns_exists(const std::string& name);
 
-// The bridge's namespace, the bridge, and its address NET.1.
+// Creates the bridge's namespace, the bridge, and its address NET.1.
 Status ensure_bridge(const Layout& layout);
 
-// The node's namespace, its cable (eth0 inside, the node's name outside) and its address; link up.
+// Creates the node's namespace, link (eth0 inside, the node's name outside) and address, and brings
+// the link up.
 Status ensure_node_network(const Node& node);
 
 Status set_link(const Node& node, Link state);  // up or down
 Link link_state(const Node& node);
 
-// Takes the node's cable and namespace away; what isn't there is no error.
+// Removes the node's link and namespace. Missing ones are not an error.
 Status remove_node_network(const Node& node);
 Status remove_bridge();
 

@@ -1,4 +1,4 @@
-// Acting on a node from outside: /proc to see it, signals and its control socket to change it.
+// Observes a node through /proc, and controls it with signals and its control socket.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node.hpp"
 
@@ -33,7 +33,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Two cores that are busy with something else start containerd in up to ten seconds.
+// On two busy cores, containerd can take up to ten seconds to start.
 constexpr milliseconds kStartLimit{30'000};
 constexpr milliseconds kKillLimit{15'000};
 constexpr milliseconds kThawInterval{500};
@@ -49,7 +49,7 @@ std::string value_after(const Process& process, std::string_view flag) {
   return *(at + 1);
 }
 
-// The last part of the first cgroup path that is below another one: /skep/NODE/CONTAINER.
+// The last component of the first nested cgroup path: /skep/NODE/CONTAINER.
 std::string container_id(const Process& process) {
   std::ifstream lines("/proc/" + std::to_string(process.pid) + "/cgroup");
   for (std::string line; std::getline(lines, line);) {
@@ -88,8 +88,8 @@ bool answers(const fs::path& socket_path) {
   return yes;
 }
 
-// Waits until `ready`, or until the program that should become ready has died. Its parent is asked,
-// not /proc: in the middle of an exec a process has no arguments there and looks like no program.
+// Waits until `ready` or until the program dies. Asks its parent rather than /proc, where a process
+// has no arguments during exec and can't be recognised.
 Status await_program(const Node& node, const std::string& program,
                      const std::function<bool()>& ready) {
   bool died = false;
@@ -111,7 +111,7 @@ Status signal_all(const Layout& layout, const Node& node, int signal, bool wante
     for (const LabelledProcess& one : node_processes(layout, node)) {
       if ((one.process.state == 'T') == wanted_stopped) continue;
       all = false;
-      // A process that can't be signalled stays unchanged, and the deadline tells.
+      // A process that can't be signalled stays unchanged, which shows up as a timeout.
       if (!send_signal(one.process, signal)) return false;
     }
     return all;
@@ -143,7 +143,7 @@ std::vector<LabelledProcess> members_of(const Process& init, const std::vector<P
   for (const Process& process : all) {
     if (process.pid == init.pid) continue;
     bool inside = beside_init(process);
-    // The chain is bounded: parents read at different moments could in theory form a ring.
+    // Bound the walk: parents read at different moments could in theory form a cycle.
     const Process* above = &process;
     for (int depth = 0; !inside && above != nullptr && depth < 64; ++depth) {
       above = parent_of(*above);
@@ -216,7 +216,7 @@ Status start_skepd(const Node& node) {
 
 Status crash_node(const Layout& layout, const Node& node) {
   if (link_state(node) == Link::up) SKEP_TRY(set_link(node, Link::down));
-  // More than one only if two commands raced; all of them must go.
+  // There are several only if two commands raced. Kill them all.
   for (const Process& init : find_processes(node_init_arguments(layout, node))) {
     Status ended;
     wait_until(kKillLimit, [&] {

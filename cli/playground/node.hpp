@@ -1,9 +1,8 @@
-// What can be done to a node from outside: boot, crash, pause, look at its processes, run one in
-// it.
+// Controls a node from outside: boot, crash, pause, list its processes, run a program in it.
 //
-// A node has no record of its own state. It is up when its init process is in /proc; its containerd
-// and skepd run when init has such children. So a crash of the playground's own command loses
-// nothing.
+// A node's state is not recorded anywhere. It is up if its init process is in /proc, and its
+// containerd and skepd are running if init has those children. So nothing is lost if the playground
+// command itself crashes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,8 +25,9 @@ struct StartOptions {
   bool with_skepd = true;
 };
 
-// Which of `all` are in the node of this init, which comes first: those of its PID namespace, and
-// all that descends from one of them. A process whose namespace can't be read is told by descent.
+// Returns the processes in `all` that belong to this init's node, init first: those in its PID
+// namespace and their descendants. A process whose namespace can't be read is classified by
+// ancestry.
 std::vector<LabelledProcess> members_of(const Process& init, const std::vector<Process>& all);
 
 std::optional<Process> find_init(const Layout& layout, const Node& node);
@@ -35,26 +35,27 @@ std::optional<Process> find_init(const Layout& layout, const Node& node);
 // Every process of the node, init first; empty when it is down.
 std::vector<LabelledProcess> node_processes(const Layout& layout, const Node& node);
 
-// The process with this label, if it runs.
+// The process with this label, if it is running.
 std::optional<Process> find_labelled(const Layout& layout, const Node& node,
                                      std::string_view label);
 
-// Brings a node to "link up, init running"; a node without init first loses its stale cgroups.
+// Brings a node to "link up, init running". If init is not running, removes stale cgroups first.
 Status boot_node(const Layout& layout, const Node& node);
 
-// Starts what is missing and waits until it answers; on failure the end of its log goes to stderr.
+// Starts the program if needed and waits until it responds. On failure, prints the tail of its log
+// to stderr.
 Status start_containerd(const Node& node);
 Status start_rclone(const Layout& layout, const Node& node);
 Status start_skepd(const Node& node);
 
-// The power cut: silence on the wire first, then the death of all, then the namespace.
+// Simulates a power cut: cuts the link, kills all processes, then removes the namespace.
 Status crash_node(const Layout& layout, const Node& node);
 
 Status kill_skepd(const Layout& layout, const Node& node);
 Status pause_node(const Layout& layout, const Node& node);
 Status resume_node(const Layout& layout, const Node& node);
 
-// Runs a program inside the node with the caller's terminal; the value is its exit code.
+// Runs a program inside the node on the caller's terminal. Returns its exit code.
 Result<int> run_in_node(const Layout& layout, const Node& node,
                         const std::vector<std::string>& arguments);
 

@@ -15,8 +15,8 @@ std::string quoted(const fs::path& path) {
   return "\"" + path.string() + "\"";
 }
 
-// Left out of containerd are the snapshotters nobody uses here (their probing takes most of its
-// start), tracing, and `opt`, which would make /opt/containerd on the host.
+// Disables containerd's unused snapshotters (probing them takes most of its startup time), tracing,
+// and `opt`, which would create /opt/containerd on the host.
 std::string containerd_toml(const Node& node) {
   return "version = 2\n"
          "root = " +
@@ -47,7 +47,7 @@ std::string hosts_toml(const Layout& layout) {
          "\"]\n  capabilities = [\"pull\", \"resolve\"]\n";
 }
 
-// The installed file of a plugin, by its kind and name; authors differ about a "lib" in front.
+// Finds a plugin's installed file by kind and name, with or without a "lib" prefix.
 fs::path plugin_file(const Layout& layout, const std::string& name) {
   const fs::path with_lib = layout.plugin_dir() / ("lib" + name + ".so");
   std::error_code error;
@@ -106,7 +106,8 @@ Status write_node_config(const Layout& layout, const Node& node) {
     fs::create_directories(folder, error);
     if (error) return fail(ErrorKind::internal, folder.string() + ": " + error.message());
   }
-  // The control socket in it ends processes of root; the Engine API socket is root's as well.
+  // The control socket in it can kill root's processes, and the Engine API socket is for root only
+  // too.
   std::error_code error;
   fs::permissions(node.dir, fs::perms::owner_all, error);
   if (error) return fail(ErrorKind::internal, node.dir.string() + ": " + error.message());

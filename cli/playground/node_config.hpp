@@ -11,7 +11,7 @@
 
 namespace skep::cli::playground {
 
-// Makes the node's folders and writes containerd.toml, certs.d/ and skepd.toml anew.
+// Creates the node's folders and rewrites containerd.toml, certs.d/ and skepd.toml.
 Status write_node_config(const Layout& layout, const Node& node);
 
 }  // namespace skep::cli::playground

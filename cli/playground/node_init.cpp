@@ -30,7 +30,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr time_t kControlSeconds = 10;  // to say or hear one line
+constexpr time_t kControlSeconds = 10;  // to send or read a line
 constexpr size_t kLineBytesMax = 200;
 
 Error last_error(const std::string& what) {
@@ -38,8 +38,8 @@ Error last_error(const std::string& what) {
           what + ": " + std::error_code(errno, std::generic_category()).message()};
 }
 
-// A copy of the host's mounts holds the network namespaces of all other nodes; let go of them, or a
-// node's namespace would live on in the mounts of its neighbours after it was deleted.
+// The copy of the host's mounts references all other nodes' network namespaces. Unmount them, or a
+// deleted node's namespace would stay alive in its neighbours' mounts.
 Status let_go_of_namespaces() {
   std::vector<std::string> points;
   std::ifstream mounts("/proc/self/mountinfo");
@@ -66,7 +66,7 @@ Status mount_over(const char* type, const fs::path& target, const char* options)
 Status bind_file(const fs::path& source, const fs::path& target) {
   std::error_code error;
   if (!fs::exists(target, error)) return {};
-  // A link (as resolv.conf often is) may lead into the /run that this node doesn't see.
+  // A symlink (as resolv.conf often is) may point into the host's /run, which this node can't see.
   if (mount(source.c_str(), fs::weakly_canonical(target, error).c_str(), nullptr, MS_BIND,
             nullptr) != 0) {
     return fail(last_error("binding " + target.string()));
@@ -123,7 +123,7 @@ bool write_line(int fd, const std::string& line) {
   return send(fd, text.data(), text.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(text.size());
 }
 
-// The node's programs and what each is started with; `children` holds those that run.
+// The node's programs and their command lines; `children` holds the running ones.
 class Init {
  public:
   Init(const Layout& layout, const Node& node) : node_(node) {
@@ -168,7 +168,7 @@ std::string Init::start(const std::string& program) {
   for (std::string& word : environment) envp.push_back(word.data());
   argv.push_back(nullptr);
   envp.push_back(nullptr);
-  // exec closes the pipe: then the program is really there to be seen in /proc, under its name.
+  // exec closes the pipe, which tells us that the program is visible in /proc under its own name.
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return "error pipe: " + std::string(std::strerror(errno));
   const pid_t child = fork();
@@ -211,7 +211,7 @@ std::string Init::kill_child(const std::string& program) {
 }
 
 std::string Init::answer(const std::string& line) {
-  reap();  // so that "start" sees a death which poll has not told yet
+  reap();  // so "start" sees an exit that poll has not reported yet
   const size_t blank = line.find(' ');
   const std::string verb = line.substr(0, blank);
   const std::string program = blank == std::string::npos ? "" : line.substr(blank + 1);

@@ -1,10 +1,10 @@
-// The first process of a node: PID 1 of its PID namespace, and the whole node hangs on it.
+// A node's init process: PID 1 of its PID namespace, on which the whole node depends.
 //
-// It makes the machine look like one that has just booted (own /proc, empty /run, own hostname and
-// hosts file), then starts and ends containerd and skepd as the control socket asks, and reaps
-// orphans. It restarts nothing: what dies stays dead until the playground says `start`, because
-// tests want to look at a node without its skepd. SIGKILL of this process is the power cut: the
-// kernel ends every process of the node, and its mounts go with its mount namespace.
+// It makes the node look like a freshly booted machine (its own /proc, hostname and hosts file, and
+// an empty /run). It then starts and kills containerd and skepd on request from the control socket,
+// and reaps orphans. It restarts nothing until the playground sends `start`, because tests need to
+// examine a node without its skepd. SIGKILL to this process simulates a power cut: the kernel kills
+// every process in the node, and its mounts disappear with its mount namespace.
 //
 // Control protocol, one line each way on DIR/NODE/control.sock: "start PROGRAM", "kill PROGRAM" or
 // "alive PROGRAM", where PROGRAM is containerd, rclone or skepd, answered by "ok" or "error REASON".
@@ -18,13 +18,13 @@
 
 namespace skep::cli::playground {
 
-// The hidden command's arguments, program left out: also how the process is found in /proc.
+// The hidden command's arguments, without the program. Also used to find the process in /proc.
 std::vector<std::string> node_init_arguments(const Layout& layout, const Node& node);
 
-// Runs as that process; returns only when it can't (the node ends with it).
+// Runs as that process. Returns only on failure, which takes the node down.
 Status run_node_init(const Layout& layout, const Node& node);
 
-// Says one line to a node's init and reads its answer. Blocks for at most a few seconds.
+// Sends one line to a node's init and reads the reply. Blocks for at most a few seconds.
 Status ask_node_init(const Node& node, const std::string& line);
 
 }  // namespace skep::cli::playground

@@ -30,8 +30,8 @@ constexpr milliseconds kInitKillLimit{15'000};
 constexpr const char* kLockFile = "/run/skep-playground.lock";
 constexpr const char* kBusybox = "/bin/busybox";
 
-// Held while up or down works; the kernel lets go of it when the process ends, however it ends. The
-// file is unlinked under the lock, so the one who gets the lock looks whether it still is the file.
+// Held while up or down runs; the kernel releases it however the process exits. The file is
+// unlinked under the lock, so after acquiring it we check that the path still names the same file.
 class Lock {
  public:
   Lock() = default;
@@ -79,7 +79,7 @@ Status claim(const Layout& layout) {
   const std::string dir = layout.settings.dir.string();
   const std::string other = owner();
   std::error_code error;
-  // One that can't be looked at may well be up.
+  // If the other playground can't be checked, assume that it is up.
   if (!other.empty() && other != dir &&
       (fs::exists(fs::path(other) / "playground.json", error) || error)) {
     return fail(ErrorKind::conflict,
@@ -149,7 +149,7 @@ Status remove_known_files(const Layout& layout) {
   fs::remove_all(layout.store_dir(), error);
   fs::remove(layout.forward_log(), error);
   fs::remove(layout.state_file().string() + ".new", error);
-  // Last: it is the mark that the rest is ours to delete.
+  // Remove this last: it marks the rest as ours to delete.
   fs::remove(layout.state_file(), error);
   fs::remove(layout.settings.dir, error);
   if (!error) return {};
@@ -188,7 +188,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   SKEP_TRY(ensure_bridge(layout));
   SKEP_TRY(fill_registry(layout));
   const std::vector<Node> nodes = layout.nodes();
-  // All at once, so that the nodes' containerds start side by side; then each is waited for.
+  // Start all nodes' containerds in parallel, then wait for each.
   for (const Node& node : nodes) {
     SKEP_TRY(boot_node(layout, node));
     SKEP_TRY(ask_node_init(node, "start containerd"));
@@ -214,13 +214,13 @@ Status down(const Settings& settings) {
   const Result<Layout> found = load_layout(settings.dir);
   if (!found && found.error().kind != ErrorKind::not_found) return fail(found.error());
   if (!found) {
-    // Without the mark nothing was made: `up` writes it before all else.
+    // Without the marker file nothing was created, because `up` writes it first.
     if (owner() == dir) unlink(kOwnerFile);
     say("no playground in " + dir);
     return {};
   }
   const Layout& layout = *found;
-  // Everything is tried, and the first failure is told at the end: half a `down` helps nobody.
+  // Try every step and report the first failure at the end, to clean up as much as possible.
   Status outcome;
   const auto attempt = [&](const Status& step) {
     if (!step && outcome) outcome = step;

@@ -1,8 +1,8 @@
-// The playground as a whole: up, down, and what is there.
+// The playground as a whole: up, down and status.
 //
-// `up` is a list of steps each of which looks at what is there and adds what is missing, so it may
-// be repeated, also after it was killed half-way. `down` looks for everything by name and asks
-// nobody, so it also clears half a playground. Both hold a lock, so two of them never work at once.
+// Each step of `up` checks what exists and adds what is missing, so it can be rerun, even after
+// being killed halfway. `down` finds everything by name without querying any process, so it also
+// cleans up a partial playground. Both hold a lock, so they never run concurrently.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,17 +20,18 @@ struct UpOptions {
   bool with_skepd = true;  // false: containerd only, for tests of the playground itself
 };
 
-// Prints a line for each step that is done. Fails with `conflict` when another folder's playground
-// is up or this one was made with other settings.
+// Prints a line for each completed step. Fails with `conflict` if another folder's playground is up
+// or this one was created with different settings.
 Status up(const Settings& settings, const UpOptions& options);
 
-// Leaves no namespace, process, cgroup or file of this playground. Fine when there is none.
+// Removes all of this playground's namespaces, processes, cgroups and files. Succeeds if there is
+// no playground.
 Status down(const Settings& settings);
 
 // One line per node, as a table on stdout.
 Status show_status(const Layout& layout);
 
-// Boots the node if it is down, and starts what is missing of containerd, rclone and skepd.
+// Boots the node if it is down, and starts containerd, rclone and skepd as needed.
 Status start_node(const Layout& layout, const Node& node, const StartOptions& options);
 
 }  // namespace skep::cli::playground

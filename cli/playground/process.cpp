@@ -41,8 +41,8 @@ std::string reason(int error) {
   return std::error_code(error, std::generic_category()).message();
 }
 
-// A process may end while its files are read: the read fails then. `<<` takes that as the end of
-// the text, where an iterator over the buffer would throw.
+// The read fails if the process exits meanwhile. `<<` treats that as end of file, whereas an
+// iterator over the buffer would throw.
 std::string slurp(const fs::path& path) {
   std::ifstream in(path, std::ios::binary);
   std::ostringstream text;
@@ -53,7 +53,7 @@ std::string slurp(const fs::path& path) {
 std::optional<Process> read_process(pid_t pid) {
   const fs::path base = "/proc/" + std::to_string(pid);
   const std::string stat = slurp(base / "stat");
-  const size_t name_end = stat.rfind(')');  // the name may itself hold blanks and parentheses
+  const size_t name_end = stat.rfind(')');  // the name may contain spaces and parentheses
   if (name_end == std::string::npos) return std::nullopt;
   std::istringstream fields(stat.substr(name_end + 1));
   Process process{.pid = pid};

@@ -1,9 +1,8 @@
-// Processes as the playground sees them: start one apart, run one to its end, find them again, end
-// them.
+// Process helpers for the playground: spawn detached, run to completion, find and kill.
 //
-// There are no pid files. A process is found by the exact arguments it was started with, read from
-// /proc, and is signalled through a pidfd that was checked against those arguments: a recycled pid
-// is never hit, and a process whose starter was killed half-way is found all the same.
+// There are no pid files. A process is found in /proc by its exact arguments, and is signalled
+// through a pidfd checked against them. So a recycled pid is never hit, and a process is found even
+// if the command that started it was killed halfway.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +22,7 @@ namespace skep::cli::playground {
 
 using std::chrono::milliseconds;
 
-// A process as it was at one look; a zombie never appears.
+// A point-in-time view of a process. Zombies are never listed.
 struct Process {
   pid_t pid = 0;
   pid_t parent = 0;
@@ -35,21 +34,20 @@ struct Process {
 
 std::vector<Process> list_processes();
 
-// The processes whose arguments, program path left out, are exactly these.
+// The processes with exactly these arguments after the program path.
 std::vector<Process> find_processes(const std::vector<std::string>& arguments_after_program);
 
-// Sends a signal unless the process has ended since it was seen (which is no error).
+// Sends a signal. It is not an error if the process has exited since it was listed.
 Status send_signal(const Process& process, int signal);
 
-// SIGKILL, then waits until it has ended. For the init of a PID namespace that is when the last
-// process in it has.
+// Sends SIGKILL and waits for the exit. A PID namespace's init exits after all its other processes.
 Status kill_and_wait(const Process& process, milliseconds limit);
 
-// Polls until `state` holds; `false` at the deadline. For states nobody announces.
+// Polls until `state` holds; `false` on timeout. For conditions that have no notification.
 bool wait_until(milliseconds limit, const std::function<bool()>& state);
 
-// Runs a program to its end; its output (stdout and stderr together) is the value, a non-zero exit
-// an error that holds it. Killed at the deadline.
+// Runs a program to completion and returns its combined stdout and stderr. A non-zero exit is an
+// error that includes the output. Kills the program at the deadline.
 Result<std::string> run(const std::vector<std::string>& arguments, milliseconds limit);
 
 struct DetachedOptions {
@@ -60,14 +58,14 @@ struct DetachedOptions {
   std::optional<int> input;            // a descriptor that becomes its stdin; else /dev/null
 };
 
-// Starts a program with no parent, terminal or open file of ours, and with a fixed small
-// environment (so that a proxy or a DOCKER_HOST of the caller reaches no node).
+// Starts a program detached from our process, terminal and open files. It gets a small fixed
+// environment, so the caller's proxy or DOCKER_HOST never reaches a node.
 Status spawn_detached(const DetachedOptions& options);
 
 // The environment of all programs of a playground, for exec.
 std::vector<std::string> plain_environment();
 
-// The last lines of a log, to stderr, for a person looking for the reason of a failure.
+// Prints the last lines of a log to stderr, to help the user diagnose a failure.
 void show_log_tail(const std::filesystem::path& log);
 
 }  // namespace skep::cli::playground

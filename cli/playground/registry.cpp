@@ -80,7 +80,7 @@ Status push_blob(const EngineClient& client, const std::string& repository, cons
                   client.request(Method::post, base + "uploads/", {}, options));
   const std::optional<std::string_view> location = begun.header("Location");
   if (begun.status != 202 || !location) return fail(refused("starting an upload", begun));
-  // The place to upload to comes as a whole URL; only its path is wanted.
+  // The upload location is a full URL; we need only its path.
   std::string path(*location);
   const size_t scheme = path.find("://");
   if (scheme != std::string::npos) path.erase(0, path.find('/', scheme + 3));

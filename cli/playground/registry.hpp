@@ -1,8 +1,8 @@
 // The playground's image registry: Debian's docker-registry, on the bridge, filled by a real push.
 //
-// Images go in through the registry's HTTP API from a thread that has moved into the bridge's
-// network namespace (a namespace belongs to a thread, so nothing else of the process moves), and
-// nodes pull them out like from any registry: no step of a pull is replaced by a copy.
+// Images are pushed through the registry's HTTP API from a thread that has entered the bridge's
+// network namespace (namespaces are per thread, so the rest of the process is unaffected). Nodes
+// pull them as from any registry; no step of a pull is replaced by a copy.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@ namespace skep::cli::playground {
 
 std::optional<Process> find_registry(const Layout& layout);
 
-// Starts it if it doesn't run, and waits until it answers. Requires: ensure_bridge.
+// Starts the registry unless it is running, and waits until it responds. Requires: ensure_bridge.
 Status start_registry(const Layout& layout);
 
 // Sends what the registry doesn't have yet. Blocks; each request has a deadline.

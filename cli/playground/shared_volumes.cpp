@@ -25,8 +25,8 @@ Status check_shared_volumes() {
               std::string("--shared-volumes needs FUSE: /dev/fuse: ") + std::strerror(errno));
 }
 
-// rclone 1.60 hangs at its start when it restores a volume that was mounted. So it starts without
-// its state, and volume-rexray creates the volumes again.
+// rclone 1.60 hangs at startup when it restores a volume that was mounted. So we start it without
+// its state, and volume-rexray recreates the volumes.
 std::vector<std::string> rclone_command(const Node& node) {
   return {"rclone",
           "serve",

@@ -1,8 +1,8 @@
 // Volumes with the same data on every node: `playground up --shared-volumes`.
 //
 // Each node runs `rclone serve docker`, a Docker volume plugin that mounts with FUSE. All of them
-// keep the volume NAME in the folder DIR/store/NAME, which stands for a storage server. The socket
-// is called rexray.sock, so that commands written for REX-Ray work unchanged; REX-Ray itself does
+// keep the volume NAME in the folder DIR/store/NAME, which simulates a storage server. The socket
+// is called rexray.sock so that commands written for REX-Ray work unchanged; REX-Ray itself does
 // not run here. Unlike a real server, the store stays reachable when a node's link is cut.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -18,7 +18,7 @@ namespace skep::cli::playground {
 // In the node's own /run, where skepd looks for Docker volume plugins.
 inline constexpr const char* kRcloneSocket = "/run/docker/plugins/rexray.sock";
 
-// Says what the machine lacks: rclone, FUSE's mount program or FUSE's device.
+// Fails if the machine lacks rclone, FUSE's mount program or FUSE's device, and says which.
 Status check_shared_volumes();
 
 // The command line of a node's rclone.

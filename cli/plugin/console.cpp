@@ -1,7 +1,7 @@
-// The loop between the lines that come in and the driver that answers, with a look at both.
+// The console loop, which watches both the input lines and the driver.
 //
-// The driver is only heard while somebody waits on it, so every wait here is cut into ticks, and a
-// tick listens to both sides.
+// The driver's output is read only while we wait on it, so every wait is split into ticks, and each
+// tick polls both sides.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/console.hpp"
 
@@ -52,7 +52,7 @@ constexpr const char* kHelp =
     "quit               or the end of the input\n"
     "Enter or Ctrl-C ends a call that is under way.\n";
 
-// A scratch folder that goes away, or one to keep.
+// A temporary or persistent folder.
 class Folder {
  public:
   static Result<Folder> make(const std::string& keep) {
@@ -73,9 +73,10 @@ class Folder {
     return folder;
   }
   const std::string& path() const { return path_; }
-  // Where the book of a folder that is kept lies; empty for a scratch one.
+  // The path of a persistent folder's ObjectBook; empty for a temporary folder.
   std::string book_file() const { return goes_ ? "" : path_ + "/objects"; }
-  // What is mounted there is somebody's data: then nothing is removed, and the sentence says so.
+  // A mount in the folder holds user data, so in that case nothing is removed and the error says
+  // why.
   Status leave() const {
     if (!goes_) return {};
     SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, conformance::mounts_below(path_));
@@ -94,7 +95,7 @@ class Folder {
   bool goes_ = false;
 };
 
-// What tells one state of the plugin's file from another.
+// The attributes used to detect a change to the plugin's file.
 struct FileState {
   uint64_t device = 0;
   uint64_t inode = 0;
@@ -147,7 +148,7 @@ class Console {
         out_(out),
         driver_(std::make_unique<Driver>(plugin_, plugin_.mode, folder_.path(), observations_)) {}
 
-  // An error when the driver does not come up in the first place.
+  // Returns an error if the driver fails to start initially.
   Result<int> run() {
     SKEP_TRY(read_book());
     file_state_ = state_of(plugin_.path);
@@ -160,7 +161,7 @@ class Console {
   }
 
  private:
-  // ---- what is printed
+  // ---- output
   void say(const std::string& text) {
     std::fprintf(out_, "%s\n", text.c_str());
     std::fflush(out_);
@@ -172,10 +173,10 @@ class Console {
     ++failures_;
     say(text);
   }
-  // Log lines and broken rules since the last time.
+  // Prints log lines and contract violations since the last call.
   void show_news() {
     const std::vector<conformance::LogLine> lines = driver_->log();
-    if (lines.size() < lines_shown_) lines_shown_ = 0;  // another instance's
+    if (lines.size() < lines_shown_) lines_shown_ = 0;  // a new instance
     for (; lines_shown_ < lines.size(); ++lines_shown_) {
       const conformance::LogLine& line = lines[lines_shown_];
       if (line.level < log_level_) continue;
@@ -236,15 +237,15 @@ class Console {
   void kill() {
     if (options_.in_process) return complain("error: the driver is in this process");
     if (!is_up()) return complain("error: there is no process to kill");
-    loss_told_ = true;  // it was asked for
+    loss_told_ = true;  // intentional
     driver_->kill();
     say("killed");
   }
   void end_instance() {
     driver_->listen(0);
     show_news();
-    loss_told_ = true;  // what comes now is asked for
-    // It would not end in good order while it holds a call.
+    loss_told_ = true;  // this loss is intentional
+    // The driver can't shut down cleanly with a call in progress.
     if (holds_a_call_ && is_up() && !options_.in_process) driver_->kill();
     holds_a_call_ = false;
     driver_->drop();
@@ -261,8 +262,8 @@ class Console {
   }
   bool is_up() const { return driver_->loaded() && driver_->lost().empty(); }
 
-  // ---- lines
-  // Waits for a line and obeys it; false when no more will come.
+  // ---- input lines
+  // Waits for a line and executes it. Returns false when there are no more.
   bool one_line() {
     if (options_.interactive) {
       std::fprintf(out_, "%s> ", plugin_.identity.id.c_str());
@@ -279,12 +280,12 @@ class Console {
       if (options_.watch) look_at_file();
       if (*heard == Heard::line) return obey(input_.text());
       if (*heard != Heard::nothing) {
-        if (options_.interactive) say("");  // the shell's prompt begins a line
+        if (options_.interactive) say("");  // newline for the shell's prompt
         return false;
       }
     }
   }
-  // A build writes its file for a while: it counts as changed once it has stayed the same for a
+  // A build takes a while to write the file, so a change counts only once the file is stable for a
   // tick.
   void look_at_file() {
     const FileState now = state_of(plugin_.path);
@@ -378,13 +379,13 @@ class Console {
     say("error " + code_word(outcome.status) + ": " + outcome.error);
     if (!outcome.reply_text.empty()) say(pretty(outcome.reply_text));
   }
-  // Prints items until the call ends, is cancelled in vain, or its process is lost; whether it was
-  // cancelled.
+  // Prints items until the call finishes, it ignores cancellation, or its process is lost. Returns
+  // whether it was cancelled.
   bool follow(uint64_t number, const host::Operation& operation) {
     std::optional<Clock::time_point> cancelled;
     const Clock::time_point begun = Clock::now();
     for (;;) {
-      // Asked before the items are looked at: what ended has no further ones.
+      // Check this before reading items: a finished call produces no more.
       const bool ended = driver_->ended(number);
       const auto item = driver_->item(number, ended ? 0 : kTickMs);
       if (item) say(item->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
@@ -419,14 +420,14 @@ class Console {
   std::vector<conformance::Observation> observations_;
   std::unique_ptr<Driver> driver_;
   ObjectBook book_;
-  FileState file_state_;  // what runs
-  FileState file_seen_;   // at the last look
+  FileState file_state_;  // as loaded
+  FileState file_seen_;   // at the last poll
   int32_t log_level_ = options_.log_level;
   size_t lines_shown_ = 0;
   size_t observations_shown_ = 0;
   int failures_ = 0;
   bool loss_told_ = false;
-  bool holds_a_call_ = false;  // that was given up
+  bool holds_a_call_ = false;  // an abandoned one
 };
 
 }  // namespace

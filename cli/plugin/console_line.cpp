@@ -1,4 +1,4 @@
-// Splits a line at its first blank, and finds the word among operations and the console's own.
+// Splits a line at the first space, and looks up the word among operations and console commands.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/console_line.hpp"
 

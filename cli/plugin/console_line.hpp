@@ -1,12 +1,11 @@
-// A line of `skep plugin run`, understood: which operation with which request, or a word of the
-// console itself.
+// Parses a line of `skep plugin run`: an operation with its request, or a console command.
 //
 //     publish {"volume": "a", "holder": "c1", "holders": []}
 //     volume.publish {...}          the same, when another table has a publish too
 //     runtime.exec.create {...}     an optional interface is named in full
 //     ! remove {"volume": "a"}      has to fail: for scripts that show an error
 //
-// A bare name is looked for in the tables of the driver's kind first and in skep.base/1 last.
+// A bare name is looked up in the tables for the driver's kind first, and in skep.base/1 last.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,8 +34,8 @@ struct Nothing {};  // an empty line or a comment
 
 using ConsoleLine = std::variant<Nothing, ConsoleWord, ConsoleCall>;
 
-// `interfaces` are the ids the plugin names. Errors: invalid, for a word that nobody knows (with
-// the nearest one) and for a request that is no JSON object.
+// `interfaces` are the ids that the plugin declares. Errors: invalid, for an unknown command
+// (suggesting the closest one) or a request that is not a JSON object.
 Result<ConsoleLine> parse_console_line(std::string_view line,
                                        const std::vector<std::string>& interfaces);
 

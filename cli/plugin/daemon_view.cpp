@@ -1,4 +1,4 @@
-// Words for states, durations and counts.
+// Formats states, durations and counts.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/daemon_view.hpp"
 

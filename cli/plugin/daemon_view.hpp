@@ -1,8 +1,8 @@
-// What a daemon says of its plugins (GET /skep/v1/plugins), as a person reads it.
+// Formats a daemon's plugin list (GET /skep/v1/plugins) for display.
 //
-// The daemon tells three things apart that a person sees as one: whether the driver's process runs
-// (state), whether the driver says that it can work here (probe), and whether it is given up for a
-// while (breaker). `plugin_state` is that one word, with the reason when it isn't the good one.
+// The daemon reports three things that users see as one state: whether the driver's process is
+// running (state), whether the driver says it can work here (probe), and whether it is temporarily
+// disabled (breaker). `plugin_state` combines them, and adds the reason unless the driver is ready.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,14 +17,14 @@ namespace skep::cli {
 // ...".
 std::string plugin_state(const Json& plugin);
 
-// "volume": of the first interface beyond the base one; "-" when there is none.
+// The kind of the first non-base interface, such as "volume"; "-" if there is none.
 std::string plugin_kind(const Json& plugin);
 
-// Rows for the columns of `skep plugin ls` (Name, ID, Version, Kind, Isolation, State, Restarts),
-// by name. Of several balancers the one in use says so.
+// Rows for `skep plugin ls` (Name, ID, Version, Kind, Isolation, State, Restarts), sorted by name.
+// If there are several balancers, the one in use is marked.
 std::vector<Json> plugin_rows(const Json& answer);
 
-// The page of `skep plugin inspect NAME`, ending in a newline.
+// The output of `skep plugin inspect NAME`, ending in a newline.
 std::string plugin_page(const Json& plugin);
 
 }  // namespace skep::cli

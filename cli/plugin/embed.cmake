@@ -1,8 +1,9 @@
 # Writes a C++ file that holds the text of every template, so that `skep plugin new` needs no file.
 #
-# cmake -DFROM=sdk/examples -DTO=FILE -P embed.cmake. A template is an example whose name is left open: what is
-# built and tested in the tree is what an author begins with. Each of an example's files becomes one row:
-# template (KIND-LANGUAGE), path, text. Raw strings carry the text, so it may hold anything but their end mark.
+# cmake -DFROM=sdk/examples -DTO=FILE -P embed.cmake. A template is an example with a placeholder for its name, so
+# authors start from code that is built and tested in the tree. Each example file becomes one row: template
+# (KIND-LANGUAGE), path, text. The text is embedded in raw strings, so it may contain anything except their closing
+# delimiter.
 # SPDX-License-Identifier: Apache-2.0
 set(rows "")
 foreach(pair volume-cpp=volume-dir volume-c=volume-dir-c lb-cpp=lb-null lb-c=lb-null-c network-cpp=net-ip)

@@ -1,4 +1,4 @@
-// Looks at a file with the eyes of the loader (sdk/host/note.hpp) and words what it saw.
+// Runs the loader's checks (sdk/host/note.hpp) on a file and formats the results.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/file_report.hpp"
 
@@ -57,7 +57,7 @@ void judge_places(PluginFileReport& report, const Status& as_loaded) {
   for (const host::Place& place : report.places) {
     if (!place.verdict) report.problems.push_back(place.verdict.error().message);
   }
-  // What else the loader minds, e.g. the size.
+  // Any other loader error, e.g. the file's size.
   if (!as_loaded && report.problems.empty()) report.problems.push_back(as_loaded.error().message);
   const uint32_t self = ::geteuid();
   for (const host::Place& place : report.places) {
@@ -115,7 +115,7 @@ void append_lines(std::string& out, const char* heading, const std::vector<std::
 Result<PluginFileReport> examine_plugin_file(const std::string& path) {
   std::error_code error;
   PluginFileReport report;
-  // lexically_normal would be wrong across symbolic links; ".." in a path harms nobody.
+  // lexically_normal would be wrong across symbolic links, and ".." in the path is harmless.
   report.path = std::filesystem::absolute(path, error).string();
   if (error) return fail(ErrorKind::invalid, path + ": " + error.message());
 
@@ -139,7 +139,7 @@ Result<PluginFileReport> examine_plugin_file(const std::string& path) {
   if (elf) {
     report.elf = std::move(*elf);
     judge_symbols(report);
-  } else if (report.identity) {  // else the note's sentence has said it
+  } else if (report.identity) {  // else the note's error covers it
     report.problems.push_back(elf.error().message);
   }
   return report;

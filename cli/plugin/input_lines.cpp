@@ -15,7 +15,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr size_t kLineBytesMax = 2u << 20;  // a request has at most half of it
+constexpr size_t kLineBytesMax = 2u << 20;  // twice the request size limit
 
 }  // namespace
 
@@ -58,7 +58,7 @@ bool InputLines::interrupted() {
 Result<Heard> InputLines::next(int patience_ms) {
   if (take_line()) return Heard::line;
   std::array<pollfd, 2> files = {pollfd{signals_, POLLIN, 0}, pollfd{descriptor_, POLLIN, 0}};
-  // After its end a pipe is readable for ever: only the signals are worth waiting for.
+  // A pipe stays readable after EOF, so wait only for signals then.
   if (::poll(files.data(), ended_ ? 1 : 2, patience_ms) <= 0) {
     return ended_ ? Heard::end : Heard::nothing;
   }

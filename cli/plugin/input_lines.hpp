@@ -1,8 +1,8 @@
-// Lines from a terminal or a pipe for somebody who has other things to look at meanwhile.
+// Reads lines from a terminal or a pipe, for a caller that has other things to poll.
 //
-// Waits for at most a given time, and hears Ctrl-C as an event instead of an end: SIGINT is blocked
-// for this thread and those it starts, so a driver in this process, or a helper that inherits the
-// mask, is not ended by it either.
+// Waits with a timeout and reports Ctrl-C as an event. SIGINT is blocked for this thread and the
+// threads it starts, so it also doesn't kill an in-process driver or a helper that inherits the
+// mask.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,18 +17,18 @@ enum class Heard : uint8_t { nothing, line, interrupt, end };
 
 class InputLines {
  public:
-  // `descriptor` stays the caller's. Requires that no other thread runs yet.
+  // The caller keeps ownership of `descriptor`. Requires: no other thread is running yet.
   static Result<InputLines> on(int descriptor);
   InputLines(InputLines&& other) noexcept;
   InputLines(const InputLines&) = delete;
   InputLines& operator=(const InputLines&) = delete;
   ~InputLines();
 
-  // Waits for up to `patience_ms`; with `line`, `text()` is it, without its end. A last line
-  // without one counts; then `end` for ever. Errors: a line over 2 MiB.
+  // Waits for up to `patience_ms`. After `line`, `text()` is the line without its terminator. An
+  // unterminated last line counts; every later call returns `end`. Errors: a line over 2 MiB.
   Result<Heard> next(int patience_ms);
   const std::string& text() const { return text_; }
-  // Whether Ctrl-C came; leaves the lines for later.
+  // Whether Ctrl-C was pressed. Doesn't consume any lines.
   bool interrupted();
 
  private:

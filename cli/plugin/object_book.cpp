@@ -1,5 +1,4 @@
-// A reply with a handle makes an object known, a remove makes it forgotten; the lists of holders go
-// along.
+// A reply with a handle adds an object, and a remove drops it. Holder lists are tracked too.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/object_book.hpp"
 
@@ -53,7 +52,7 @@ std::vector<std::string> ObjectBook::restore_requests() const {
   return requests;
 }
 
-// Line by line what restore would be asked.
+// One restore request per line.
 std::string ObjectBook::to_text() const {
   std::string text;
   for (const std::string& request : restore_requests()) text += request + "\n";

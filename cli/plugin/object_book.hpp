@@ -1,8 +1,8 @@
-// What a host would know of a driver's objects: enough to restore them after its process was lost.
+// A host's record of a driver's objects: enough to restore them after its process is lost.
 //
-// The daemon keeps handles and holders in its own store; `skep plugin run` keeps them here, from
-// the answers it saw, so that kill and restart show what a crash shows. With --keep the book is
-// kept too: a driver that was told of none of its objects could clear them away.
+// The daemon keeps handles and holders in its own store. `skep plugin run` collects them here from
+// the responses it sees, so kill and restart behave like a real crash. With --keep the record is
+// persisted too, since a driver might delete objects that are not restored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,16 +19,16 @@ namespace skep::cli {
 
 class ObjectBook {
  public:
-  // Takes note of an operation that succeeded.
+  // Records a successful operation.
   void saw(const host::Operation& operation, std::string_view request, std::string_view reply);
 
-  // Lines of JSON, and back. Errors: invalid, for what is none of these.
+  // Converts to and from JSON lines. Errors: invalid, for malformed text.
   std::string to_text() const;
   static Result<ObjectBook> from_text(std::string_view text);
 
-  // The requests of skep.base/1 restore, one for each object, in the order of their ids.
+  // The skep.base/1 restore requests, one per object, in id order.
   std::vector<std::string> restore_requests() const;
-  // The one of restore_done.
+  // The restore_done request.
   std::string restore_done_request() const;
 
  private:

@@ -1,4 +1,4 @@
-// Checks the words, fills in the name, writes the files, and gives the folder its name last.
+// Validates the arguments, substitutes the name, writes the files, and finally renames the folder.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/project.hpp"
 
@@ -37,7 +37,7 @@ Status check_name(const std::string& name) {
   return {};
 }
 
-// What there is before or after the last '-' of the templates' names, for one language or all.
+// The parts before or after the last '-' in template names, for one language or all.
 std::set<std::string_view> kinds_of(std::span<const PluginTemplateFile> files,
                                     std::string_view language) {
   std::set<std::string_view> kinds;
@@ -84,12 +84,12 @@ Status write_text(const fs::path& path, const std::string& text) {
   return {};
 }
 
-// A folder that goes away again unless it gets its name.
+// A temporary folder that is removed unless it is renamed.
 class Unfinished {
  public:
   explicit Unfinished(fs::path path) : path_(std::move(path)) {}
   ~Unfinished() {
-    std::error_code ignored;  // a folder that can't be removed is still not the one asked for
+    std::error_code ignored;  // a leftover folder doesn't have the requested name
     if (!path_.empty()) fs::remove_all(path_, ignored);
   }
   Unfinished(const Unfinished&) = delete;
@@ -138,7 +138,7 @@ Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
     SKEP_TRY(
         write_text(folder.path() / filled(file.path, wanted.name), filled(file.text, wanted.name)));
   }
-  // As mkdir would have made it, but never writable by others: nothing is loaded from there then.
+  // Use mkdir's usual mode, but never writable by others, or plugins could not be loaded from it.
   if (::chmod(folder.path().c_str(), 0755) != 0) {
     return fail(ErrorKind::internal, target.string() + ": " + std::strerror(errno));
   }

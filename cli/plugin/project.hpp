@@ -1,7 +1,7 @@
-// Lays down the folder of a new plugin: all of it or nothing.
+// Creates a new plugin's project folder atomically.
 //
-// The files are written into a folder of another name beside the wanted one, which then takes its
-// name in one step that fails rather than replaces. Who is interrupted finds no half-made project.
+// The files are written to a temporary sibling folder, which is then renamed in one step that fails
+// rather than overwrites. An interruption never leaves a partial project.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,9 +20,8 @@ struct NewPlugin {
   std::string name;      // also the name of the folder, under `inside`
 };
 
-// Makes the folder `inside`/NAME from the files of the template KIND-LANGUAGE. Errors: invalid for
-// a bad name or an unknown kind or language (says which there are), conflict when the name is
-// taken.
+// Creates the folder `inside`/NAME from the template KIND-LANGUAGE. Errors: invalid for a bad name
+// or an unknown kind or language (lists the valid ones), conflict if the name is taken.
 Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
                            std::span<const PluginTemplateFile> files);
 
