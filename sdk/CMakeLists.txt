@@ -1,4 +1,4 @@
-# The contract. Nothing here knows core or daemon, so that it can be installed alone (cmake/install.cmake).
+# The driver contract. Nothing here depends on core or daemon, so it can be installed alone (cmake/install.cmake).
 add_library(skep_sdk INTERFACE)
 add_library(skep::sdk ALIAS skep_sdk)
 set_target_properties(skep_sdk PROPERTIES EXPORT_NAME sdk)

@@ -1,20 +1,20 @@
 #!/usr/bin/env python3
-"""The guard of the binary contract: whether the headers of today still fit the drivers of yesterday.
+"""The ABI guard: checks that the current headers are compatible with drivers compiled earlier.
 
-  check.py headers [--include DIR] [--locks DIR]  three opinions about the headers in DIR
+  check.py headers [--include DIR] [--locks DIR]  runs three checks on the headers in DIR
   check.py binaries FILE|FOLDER...                each driver exports one symbol, shares none, and carries a note
-  check.py baseline                               writes the baseline anew; the diff of it is for review
+  check.py baseline                               regenerates the baseline; review its diff
 
-The three opinions about headers, each of which can refuse:
+The headers must pass all three checks:
   lock      the blocks of static asserts (lock_1_M.c) compile against them
-  coverage  every struct, field and constant is named in a block, and in the probe that abidiff looks at; of a
-            minor that has no block yet, what it appended may be missing
-  abidiff   the probe library differs from the committed baseline by members at the end of structs, by new
-            structs and by new constants alone
+  coverage  every struct, field and constant appears in a block and in the probe that abidiff reads; the
+            additions of a minor version that has no block yet may be missing
+  abidiff   the probe library differs from the committed baseline only by members at the end of structs, new
+            structs and new constants
 
-What abidiff says is read line by line against a list of lines that mean no harm, because its exit code is
-the same for an appended member and for a moved one. It is asked for "harmless" changes too: it counts the
-exchange of two members of one type among them.
+abidiff's exit code is the same for an appended member and a moved one, so its output is matched line by line against
+an allowlist. It is asked to report "harmless" changes too, because it counts swapping two members of the same type
+as harmless.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -34,12 +34,12 @@ BASELINE = os.path.join(HERE, "baseline.xml")
 RELEASED = {}
 # Passed by value, or read out of a file: these can't grow.
 FIXED = {"skep_str", "skep_note"}
-# Macros that no compiled driver has built in.
+# Macros whose values aren't compiled into any driver.
 NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR", "SKEP_EXPORT", "SKEP_STR"}
 
 
 class Refused(Exception):
-    """One opinion's reason, a line or several."""
+    """Why a check failed, in one or more lines."""
 
 
 def run(*command):
@@ -77,7 +77,7 @@ def check_lock(include, locks):
 
 def build_probe(include, folder):
     library = os.path.join(folder, "libprobe.so")
-    # One form of debug information for all compilers; without -g every comparison would succeed.
+    # Use the same debug format with all compilers. Without -g every comparison would succeed.
     result = run(compiler(), "-std=c11", "-g", "-gdwarf-4", "-shared", "-fPIC", "-fvisibility=hidden", "-I", include,
                  "-o", library, os.path.join(HERE, "probe.c"))
     if result.returncode != 0:
@@ -91,7 +91,7 @@ def described(library):
     result = run("abidw", "--no-comp-dir-path", "--no-corpus-path", "--no-show-locs", "--no-elf-needed", library)
     if result.returncode != 0:
         raise Refused(f"abidw ended with {result.returncode}: {result.stderr.strip()}")
-    # Where the tree lies is nobody's business.
+    # The output must not depend on the location of the source tree.
     return result.stdout.replace(HERE + os.sep, "sdk/abi/")
 
 
@@ -151,7 +151,7 @@ def check_coverage(include, locks, description):
 
 # ---- abidiff ---------------------------------------------------------------------------------------------
 
-# Lines that lead to a change, say that one was told already, or count.
+# Lines that only introduce a change, refer to one already reported, or give counts.
 HARMLESS = [re.compile(pattern) for pattern in (
     r"(Functions|Variables) changes summary: 0 Removed, .*",
     r"\d+ functions? with some indirect sub-type changes?:",
@@ -168,7 +168,7 @@ HARMLESS = [re.compile(pattern) for pattern in (
     r"\d+ data member changes?( \(\d+ filtered\))?:|no data member changes \(\d+ filtered\);",
     r"type of '.*' changed:",
     r"\d+ data member insertions?:",
-    # Compilers differ in what they call the type of an array's index. Another length has lines of its own.
+    # Compilers name an array's index type differently. A changed length is reported on separate lines.
     r"array subrange changed:",
     r"underlying type of range '<anonymous range>\[\d+\]' changed:",
     r"type name changed from 'unsigned long int' to '__ARRAY_SIZE_TYPE__'",
@@ -176,7 +176,7 @@ HARMLESS = [re.compile(pattern) for pattern in (
 
 
 def judge(report):
-    """What was appended; raises with the lines that say more than that."""
+    """Returns what was appended. Raises with the lines that report any other change."""
     struct, size_before, appended, bad = None, None, [], []
     for line in filter(None, map(str.strip, report.split("\n"))):
         if found := re.fullmatch(r"underlying type 'struct (\w+)' changed:", line):
@@ -186,7 +186,7 @@ def judge(report):
             if struct is None or struct in FIXED or int(found[2]) <= size_before:
                 bad.append(f"{struct}: {line}")
         elif found := re.fullmatch(r"'(.*)', at offset (\d+) \(in bits\)", line):
-            # Within what the struct already had, an old driver's struct_size would vouch for it.
+            # A member within the struct's old size would look present by an old driver's struct_size.
             if size_before is None or int(found[2]) < size_before:
                 bad.append(f"{struct}: inserted {line}")
             else:
@@ -213,7 +213,7 @@ def check_abidiff(library, description):
         return "no difference"
     if result.returncode & 3 or not result.stdout.strip():
         raise Refused(f"abidiff ended with {result.returncode}: {result.stderr.strip()}")
-    print(result.stdout, file=sys.stderr)  # for a person, also when it is accepted
+    print(result.stdout, file=sys.stderr)  # for the user, even if it is accepted
     return "appended: " + ", ".join(judge(result.stdout))
 
 

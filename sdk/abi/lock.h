@@ -1,8 +1,9 @@
-/* The words of a lock: what a released minor of the contract promised, as static assertions.
+/* Macros for ABI locks. A lock states the guarantees of a released minor version as static
+ * assertions.
  *
- * Each says one fact of the headers that a compiled driver has built in: where a field is, what
- * type it has, what number a constant is. A fact that changed doesn't compile. What was appended
- * behind the locked fields is no change: sizes are locked from below.
+ * Each macro asserts one fact that is compiled into drivers: a field's offset, its type, or a
+ * constant's value. If the fact changes, the lock doesn't compile. Appending after the locked
+ * fields is allowed: locked sizes are lower bounds.
  *
  * A lock holds for 64-bit machines, the only ones that skep runs on.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -14,39 +15,39 @@
 
 _Static_assert(sizeof(void*) == 8, "the layouts are those of 64-bit machines");
 
-/* The struct has at least the size it had. */
+/* The struct hasn't shrunk. */
 #define LOCK_SIZE(type, bytes) \
   _Static_assert(sizeof(type) >= (bytes), #type " is shorter than it was")
 
-/* The struct has that size for ever: it is passed by value, or read from a file. */
+/* The struct's size never changes: it is passed by value or read from a file. */
 #define LOCK_EXACT(type, bytes) _Static_assert(sizeof(type) == (bytes), #type " has another size")
 
-/* A field stands where it stood, and has the type that it had. */
+/* The field keeps its offset and type. */
 #define LOCK_FIELD(type, field, offset, ...)                                        \
   _Static_assert(offsetof(type, field) == (offset), #type "." #field " has moved"); \
   _Static_assert(_Generic(((type*)0)->field, __VA_ARGS__ : 1, default : 0),         \
                  #type "." #field " has another type")
 
-/* The same of an array, which has a length too. */
+/* The array keeps its offset, type and length. */
 #define LOCK_ARRAY(type, field, offset, element, length)                            \
   _Static_assert(offsetof(type, field) == (offset), #type "." #field " has moved"); \
   _Static_assert(_Generic(&((type*)0)->field[0], element * : 1, default : 0) &&     \
                      sizeof(((type*)0)->field) == (length) * sizeof(element),       \
                  #type "." #field " has another type")
 
-/* A slot of a table: skep_call, spelled out, so that a change of its parts is seen too. */
+/* A function table slot. skep_call is spelled out to catch changes to the typedef too. */
 #define LOCK_SLOT(type, field, offset) \
   LOCK_FIELD(type, field, offset, int32_t (*)(void*, skep_op*, skep_str))
 
-/* A constant is the number that it was. */
+/* The constant keeps its value. */
 #define LOCK_VALUE(name, number) _Static_assert((name) == (number), #name " has another value")
 
-/* A text is what it was. */
+/* The string keeps its value. */
 #define LOCK_TEXT(name, text)                                                                 \
   _Static_assert(sizeof(name) == sizeof(text) && !__builtin_memcmp(name, text, sizeof(text)), \
                  #name " has another text")
 
-/* A function has the type that it had. */
+/* The function keeps its type. */
 #define LOCK_FUNCTION(name, ...) \
   _Static_assert(_Generic(&(name), __VA_ARGS__ : 1, default : 0), #name " has another type")
 

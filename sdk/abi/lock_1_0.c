@@ -1,11 +1,10 @@
-/* What minor 1.0 of the contract promised to every compiled driver.
+/* The guarantees that ABI 1.0 gives to every compiled driver.
  *
- * Drafts come first: until 1.0 is released this block follows the headers, in a commit that says
- * so. From its release on it is never edited (check.py holds the released ones by their hash); a
- * later minor gets a block of its own, lock_1_1.c, with what it appended. All blocks hold for the
- * headers of today.
+ * Until 1.0 is released, this block may follow the headers, in a commit that says so. After the
+ * release it is never edited (check.py pins released blocks by hash). A later minor version gets
+ * its own block for its additions: lock_1_1.c. The current headers must satisfy all blocks.
  *
- * A line that doesn't compile says which driver would break; so the header is wrong, not the lock.
+ * A line that doesn't compile means that a driver would break. Fix the header, not the lock.
  * SPDX-License-Identifier: Apache-2.0 */
 #include "skep/abi.h"
 #include "skep/lb.h"

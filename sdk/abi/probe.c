@@ -1,10 +1,9 @@
-/* Every struct and every constant of the contract, named in something that abidiff looks at.
+/* Exposes every struct and constant of the contract to abidiff.
  *
- * abidiff compares what the exported functions of a library reach through their types. A plugin
- * exports one function, and its tables travel as `const void*`; so this library stands in for all
- * plugins: one exported function for each struct, and one that takes the constants, as an
- * enumeration, since macros leave no trace in a binary. It is built with -g by check.py and never
- * run.
+ * abidiff compares the types reachable from a library's exported functions. A plugin exports one
+ * function and passes its tables as `const void*`, so this library is compared instead. It
+ * exports one function per struct. Constants are passed as enumerations, since macros leave no
+ * trace in a binary. check.py builds it with -g; it is never run.
  * SPDX-License-Identifier: Apache-2.0 */
 #include "skep/abi.h"
 #include "skep/lb.h"
@@ -34,7 +33,7 @@ PROBE(skep_network_1)
 PROBE(skep_lb_1)
 PROBE(skep_volume_1)
 
-/* One enumeration for each: abidiff takes two enumerators of one value for the same. */
+/* One enumeration per constant: abidiff treats enumerators with equal values as the same. */
 #define CONSTANT(name)                                       \
   enum constant_##name{value_##name = (int)(name)};          \
   SKEP_EXPORT void probe_##name(enum constant_##name value); \

@@ -1,7 +1,7 @@
 # The SDK as a component: cmake --install out/build --prefix PREFIX --component sdk
 #
-# Included at the end of the whole build, when every program is a target. Headers only and two text files for
-# CMake, so nothing here depends on the machine but the programs and the drivers.
+# Included at the end of the build, when all program targets exist. The SDK consists of headers and two CMake files, so
+# only the programs and the drivers are machine-dependent.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
@@ -32,7 +32,7 @@ if(EXISTS ${CMAKE_SOURCE_DIR}/docs/drivers)
 endif()
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk)
 
-# With a daemon and its own drivers, since a driver is tried in a playground.
+# Includes the daemon and its drivers, because authors try their driver in a playground.
 foreach(program skep skepd skep-dns skep-plugin-host skep-plugin-test)
   if(TARGET ${program})
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT sdk)

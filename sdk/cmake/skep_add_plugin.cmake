@@ -1,4 +1,4 @@
-# What builds a driver: the same file in skep's own tree and in an installed SDK.
+# Functions that build a driver, both in skep's own tree and against an installed SDK.
 #
 # skep_add_plugin(NAME SOURCES...): NAME.so, a driver that exports skep_plugin_query alone. C sources need
 # nothing but the SDK; for C++ the standard is C++20 and nlohmann_json is found and linked. The file appears in
@@ -25,9 +25,9 @@ function(skep_add_plugin name)
         "include (Debian: nlohmann-json3-dev)")
     endif()
   endif()
-  # The version script, not visibility alone, keeps libstdc++'s weak symbols in; -z defs shows a missing
-  # symbol to the author instead of to the user. A sanitizer's run time is the program's, so a library
-  # built with one has holes by design.
+  # Visibility alone doesn't hide libstdc++'s weak symbols; the version script does. With -z defs the author sees a
+  # missing symbol before the user does. A sanitizer's runtime is linked into the program, so a sanitized library has
+  # undefined symbols by design.
   target_link_options(${name} PRIVATE
     -Wl,--version-script=${CMAKE_CURRENT_FUNCTION_LIST_DIR}/plugin.map)
   if(NOT "${CMAKE_C_FLAGS} ${CMAKE_CXX_FLAGS}" MATCHES "-fsanitize=")

@@ -1,8 +1,8 @@
-// Fork, run, tell the parent through a file, and clean up behind.
+// Forks, runs the case, passes the result to the parent in a file, and cleans up.
 //
-// The child is killed with its parent (death signal), and its helpers with it. The result is a file
-// beside the scratch folder, not a pipe, so that a child that a driver ended half-way has simply
-// written none.
+// The child dies with its parent (death signal), and its helpers die with it. The result goes to a
+// file next to the scratch directory, not to a pipe: if a driver kills the child midway, there is
+// simply no file.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/child.hpp"
 
@@ -54,7 +54,7 @@ Ended body(const Plugin& plugin, const Case& about, const std::string& scratch) 
   }
   Run run(plugin, about, scratch, *network);
   const auto begun = Clock::now();
-  // A reply of another shape than the case takes for granted throws inside the JSON library.
+  // The JSON library throws if a reply doesn't have the shape that the case assumes.
   try {
     if (const Status status = about.run(run)) {
       ended.verdict = Verdict::passed;
@@ -104,7 +104,7 @@ std::optional<Ended> read_result(const std::string& path) {
   return ended;
 }
 
-// Waits for the child at most `limit_s`; its wait status, or nothing when it had to be killed.
+// Waits up to `limit_s` for the child. Returns its wait status, or nullopt if it had to be killed.
 std::optional<int> wait_for(pid_t child, int limit_s) {
   const int handle = static_cast<int>(syscall(SYS_pidfd_open, child, 0));
   const auto until = Clock::now() + std::chrono::seconds(limit_s);
@@ -132,7 +132,7 @@ std::string how_it_died(int status) {
   return fmt::format("exited with code {}", WEXITSTATUS(status));
 }
 
-// Unmounts what is mounted below and removes the folder; never reaches through a mount.
+// Unmounts everything under the directory and removes it. Never deletes across a mount point.
 void take_away(const std::string& scratch) {
   Result<std::vector<std::string>> mounts = mounts_below(scratch);
   if (!mounts) return;
@@ -140,7 +140,7 @@ void take_away(const std::string& scratch) {
   for (const std::string& mount : *mounts) umount2(mount.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);
   mounts = mounts_below(scratch);
   if (!mounts || !mounts->empty()) return;
-  std::error_code ignored;  // what stays is in the folder for temporary files
+  std::error_code ignored;  // leftovers stay in the temporary directory
   std::filesystem::remove_all(scratch, ignored);
   std::filesystem::remove(scratch + ".result", ignored);
 }
@@ -164,7 +164,7 @@ std::string unescaped(std::string_view field) {  // \040 and the like, as in mou
 Result<std::vector<std::string>> mounts_below(const std::string& folder) {
   std::vector<std::string> found;
   std::ifstream table("/proc/self/mountinfo");
-  // Every process has a root, so a table without a line is none.
+  // Every process has a root mount, so an empty table is invalid.
   bool any = false;
   for (std::string line; std::getline(table, line); any = true) {
     std::istringstream words(line);
@@ -204,7 +204,7 @@ namespace {
 
 constexpr int leavings_limit_s = 60;
 
-// The case's child and its result, or what became of the child.
+// Runs the case in a child. Returns its result, or how the child died.
 Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch);
 
 void take_leavings_away(const Plugin& plugin, const Case& about, const std::string& scratch,
@@ -251,13 +251,14 @@ Ended in_child(const Plugin& plugin, const Case& about, const std::string& scrat
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(exit_cannot_run);
-    // A crash shall look like one, whatever the caller does about signals.
+    // Restore the default handlers so that a crash is seen as a crash, whatever the caller
+    // installed.
     for (const int fatal : {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGTERM}) {
       signal(fatal, SIG_DFL);
     }
     write_result(body(plugin, about, scratch), result);
     std::cout.flush();
-    _exit(0);  // without the destructors of a driver's library: some end badly, and none matters
+    _exit(0);  // skips the driver library's destructors: some crash, and none matters
   }
   Ended ended;
   if (child < 0) {

@@ -1,4 +1,4 @@
-// One case in a process of its own: forked, watched, its leavings taken away.
+// Runs one case in its own process: forks, monitors, and cleans up.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,18 +16,19 @@ struct Ended {
   int64_t took_ms = 0;
 };
 
-// Runs the case in a forked child and waits for it; `scratch` is made and taken away again. A child
-// that dies or overstays is a failed case. After a failed one its kind takes away what it left; if
-// that fails too, the text says so. Requires that this process has one thread.
+// Runs the case in a forked child and waits for it. Creates and removes `scratch`. The case fails
+// if the child dies or times out. After a failure the case's kind removes the leftovers; if that
+// fails too, the text says so. Requires a single-threaded process.
 Ended run_apart(const Plugin& plugin, const Case& about, const std::string& scratch);
-// The same in this process, for a debugger.
+// Runs the case in this process, for debugging.
 Ended run_here(const Plugin& plugin, const Case& about, const std::string& scratch);
 
-// Mount points at or below `folder`, innermost last, from /proc/self/mountinfo; one that is mounted
-// twice is there twice. An error when that can't be read: then nothing may be removed below it.
+// Mount points at or below `folder`, innermost last, from /proc/self/mountinfo. A path mounted
+// twice is listed twice. Fails if mountinfo can't be read; the caller must then remove nothing
+// under `folder`.
 Result<std::vector<std::string>> mounts_below(const std::string& folder);
 
-// What the driver was last asked to do, readable by the parent when the child is gone.
+// The last call made to the driver. The parent can read it after the child has died.
 class Crumb {
  public:
   Crumb();  // shared memory

@@ -1,4 +1,4 @@
-// The words of `skep plugin test` and `skep-plugin-test`.
+// The command line of `skep plugin test` and `skep-plugin-test`.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

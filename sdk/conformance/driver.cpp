@@ -1,4 +1,4 @@
-// The face's calls in terms of an engine and a ledger, and what is watched on every answer.
+// Implements Driver on top of an engine and a ledger, and checks every reply.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/driver.hpp"
 
@@ -21,7 +21,7 @@ constexpr int64_t patience_without_deadline_ms = 30'000;
 constexpr auto ready_patience = std::chrono::seconds(10);
 constexpr auto probe_pause = std::chrono::milliseconds(20);
 
-// What the host says for a driver that gave none.
+// The host's wording when a driver gives no reason.
 constexpr std::string_view no_reason = " and no reason";
 
 }  // namespace
@@ -112,7 +112,7 @@ void Driver::drop() {
     engine_.reset();
     return;
   }
-  // As a host does; a case that found something returned with its streams and waits open.
+  // Cancel as a host would: a failed case returns with its streams and waits still open.
   std::vector<uint64_t> endless;
   ledger_->with([&](Ledger& book) {
     for (const auto& [number, entry] : book.entries) {
@@ -203,7 +203,7 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
     plugin_.crumb->write(fmt::format("{} with {}", operation.name, shortened(request)));
   }
 
-  // Only calls that change an object are kept in order by the host; see skep/abi.h.
+  // The host serializes only calls that change an object; see skep/abi.h.
   std::string key;
   if (operation.effect == host::Effect::changes && !operation.key.empty()) {
     const json document = json::parse(request, nullptr, false);
@@ -220,7 +220,7 @@ Outcome Driver::wait(uint64_t number, std::optional<int64_t> patience_ms) {
   const Clock::time_point until =
       patience_ms ? Clock::now() + at_most(plugin_, *patience_ms)
                   : ledger_->with([&](Ledger& book) { return book.entries.at(number).patience; });
-  // A killed or dropped driver has no engine any more; its ledger knows how everything ended.
+  // A killed or dropped driver has no engine, but its ledger has all the outcomes.
   if (engine_) {
     engine_->wait_until([&] { return ledger_->entries.at(number).ended; }, until);
   }

@@ -1,10 +1,10 @@
-// The driver under test as a case sees it: the same face whether it lives in a helper process or in
+// The driver under test. Cases use the same interface whether it runs in a helper process or in
 // this one.
 //
-// Whatever the driver says is kept in its Ledger: ends of operations, items, log lines, metrics. A
-// second end of an operation, an item after it, a reply that does not fit its schema and the like
-// are not errors of the call under way; they become Observations, which the kit reports under their
-// own rule. All calls on one thread.
+// The driver's Ledger records all its output: completions, items, log lines, metrics. Violations
+// such as a second completion, an item after completion or a reply that doesn't match its schema
+// don't fail the current call. They become Observations, which the kit reports under their own
+// rule. All calls must come from one thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,39 +30,40 @@ class Crumb;
 class Engine;
 class Ledger;
 
-// A rule that was seen broken while a case was about something else.
+// A rule violation seen while a case was testing something else.
 struct Observation {
   int rule = 0;
   std::string text;
 };
 
-// What is known about the file under test before any code of it ran, and how to run it.
+// What is known about the file under test before any of its code runs, and how to run it.
 struct Plugin {
   std::string path;
   host::PluginIdentity identity;
-  // One of its kinds does (Kind::changes_network): leave_network() before any code of it runs.
+  // True if any of its kinds has Kind::changes_network. Call leave_network() before running its
+  // code.
   bool changes_network = false;
   Mode mode = Mode::process;
   std::string host_program;
   int64_t patience_ms = 0;
-  json config;                   // what configure gets; null: made from the schema
+  json config;                   // for configure; null: derived from the schema
   json facts;                    // the profile; an object
   std::shared_ptr<Crumb> crumb;  // may be null
 };
 
-// Of the file, mode, configuration, profile and helper program that the options name. Nothing is
-// run.
+// Builds a Plugin from the file, mode, configuration, profile and helper program in `options`. Runs
+// nothing.
 Result<Plugin> plugin_of(const KitOptions& options);
 
-// As long as asked, and not longer than the user of the kit is patient.
+// The given timeout, capped by the user's limit.
 std::chrono::milliseconds at_most(const Plugin& plugin, int64_t patience_ms);
 
-// An object that the host asked for: what it would keep in its own store.
+// An object that the host requested, as the host would store it.
 struct Object {
   std::string id;
-  json handle;                          // as its make-operation answered; null before
-  std::map<std::string, json> replies;  // of the operations done, by name
-  json memory = json::object();         // whatever a kind wants to remember of it
+  json handle;                          // from the creating call; null until then
+  std::map<std::string, json> replies;  // of completed calls, by name
+  json memory = json::object();         // free for the kind's own use
 };
 
 struct LogLine {
@@ -71,13 +72,13 @@ struct LogLine {
   std::string text;
 };
 
-// How to call: the deadline the driver is told, and how long the kit waits.
+// The deadline passed to the driver, and how long the kit waits.
 struct CallOptions {
   std::optional<int64_t> deadline_ms;  // from now; absent: the operation's own
-  std::optional<int64_t> patience_ms;  // absent: the deadline and a little
+  std::optional<int64_t> patience_ms;  // absent: deadline plus a margin
 };
 
-// What a fresh instance is given besides its configuration.
+// Settings for a new instance, other than its configuration.
 struct LoadOptions {
   host::HostShape shape;
   int64_t address_space_bytes = int64_t{512} << 20;
@@ -87,70 +88,70 @@ struct LoadOptions {
 
 class Driver {
  public:
-  // `folder` (run and data below it) is made; a second Driver on the same folder is the same driver
-  // started again.
+  // Creates `folder` with the subdirectories run and data. A second Driver on the same folder acts
+  // as a restart of the first.
   Driver(const Plugin& plugin, Mode mode, std::string folder,
          std::vector<Observation>& observations);
   ~Driver();
   Driver(const Driver&) = delete;
   Driver& operator=(const Driver&) = delete;
 
-  // ---- life. Errors are the host's sentences.
-  // Maps the library and makes an instance; nothing is configured.
+  // ---- lifecycle. Errors carry the host's messages.
+  // Maps the library and creates an instance, without configuring it.
   Status load(const LoadOptions& options = {});
   // configure with `config` (absent: the plugin's), this driver's folders and a node name.
   Outcome configure(const std::optional<json>& config = std::nullopt);
   Outcome restore(const json& request);  // {"id", "handle", ..}
   Outcome restore_done(const std::vector<std::string>& ids);
-  // Probes until it is ready; an error when it says broken, or after 10 s.
+  // Probes until the driver is ready. Fails if it reports broken, or after 10 s.
   Status until_ready();
-  // All of it for a driver that knows nothing: load, configure, restore_done([]), ready.
+  // The full startup of a driver without state: load, configure, restore_done([]), ready.
   Status start(const LoadOptions& options = {});
-  // Ends the instance in good order, and the helper with it; what would never end (streams, waits)
-  // is cancelled before. Nothing when there is none.
+  // Cancels open-ended calls (streams, waits), then stops the instance and its helper gracefully.
+  // Does nothing if there is no instance.
   void drop();
-  // SIGKILL and wait for the end. Requires process mode.
+  // Sends SIGKILL and waits for the exit. Requires process mode.
   void kill();
 
   bool loaded() const { return engine_ != nullptr; }
   Mode mode() const { return mode_; }
-  // How the helper ended by itself; empty while it lives, and in-process.
+  // How the helper exited, if it did so on its own. Empty while it runs, and in in-process mode.
   std::string lost() const;
 
-  // ---- what the library told. Requires loaded().
+  // ---- what the library declares. Requires loaded().
   bool has(const host::Operation& operation) const;
   const std::string& config_schema() const;
   const std::string& options_schema() const;
   uint32_t flags() const;
-  pid_t pid() const;  // of the process the driver lives in
-  // What configure gets by default: the plugin's, or what the schema has as defaults.
+  pid_t pid() const;  // of the driver's process
+  // The default configuration: the plugin's, or else the schema's defaults.
   json default_config() const;
 
   // ---- operations
   Outcome call(const host::Operation& operation, const json& request, const CallOptions& = {});
   Outcome call_text(const host::Operation& operation, std::string_view request,
                     const CallOptions& = {});
-  // The same in two halves; the number is for wait(), item() and cancel().
+  // Asynchronous variants. Pass the returned number to wait(), item() and cancel().
   uint64_t begin(const host::Operation& operation, const json& request, const CallOptions& = {});
   uint64_t begin_text(const host::Operation& operation, std::string_view request,
                       const CallOptions& = {});
-  // Waits for the end; absent: as long as was told to begin().
+  // Waits for completion. The timeout defaults to the one given to begin().
   Outcome wait(uint64_t number, std::optional<int64_t> patience_ms = std::nullopt);
   bool ended(uint64_t number);  // without waiting
-  // The next item of a stream, or nothing when its time is over or the stream ended.
+  // The stream's next item, or nullopt on timeout or at the end of the stream.
   std::optional<json> item(uint64_t number, int64_t patience_ms = 5'000);
   void cancel(uint64_t number);
-  // Lets the driver's words in for a while, for what must not come.
+  // Receives the driver's output for a while, to catch output that must not occur.
   void listen(int64_t for_ms);
 
-  // ---- what it said
-  // What it said that no host may hear, so far; the watches are told of it too.
+  // ---- driver output
+  // The contract violations in its output so far. The watches receive them too.
   std::vector<Observation> misdeeds() const;
   std::vector<LogLine> log() const;  // and standard error, as lines of level info
   std::map<std::string, int64_t> metrics() const;
   void set_log_level(int32_t level);
 
-  // ---- its folders: absolute, there
+  // ---- its directories: absolute paths that exist
   const std::string& folder() const { return folder_; }
   std::string run_dir() const { return folder_ + "/run"; }
   std::string data_dir() const { return folder_ + "/data"; }

@@ -18,7 +18,7 @@ constexpr size_t workers_max = 32;
 constexpr std::chrono::milliseconds end_patience = std::chrono::seconds(10);
 constexpr size_t text_kept = 200;  // of a driver's text in an observation, bytes
 
-// What the host finds wrong with a driver's words it tells in the driver's own log.
+// The host reports a driver's violations in the driver's own log, with this prefix.
 constexpr std::string_view misbehaving = "plugin misbehaving: ";
 
 int rule_of_misbehaviour(std::string_view line) {
@@ -70,7 +70,7 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
   }
   Entry& entry = found->second;
   if (entry.ended) {
-    // A helper that is being killed may have answered meanwhile; that is no second end.
+    // A helper may still reply while it is being killed. That isn't a second completion.
     if (entry.status == SKEP_E_PLUGIN_LOST) return;
     note(11, fmt::format("{} with {} was completed {} with {} \"{}\"", entry.operation->name,
                          shortened(entry.request, text_kept),
@@ -149,7 +149,7 @@ bool Ledger::wait_until(const std::function<bool()>& done, Clock::time_point unt
 
 namespace {
 
-// What an instance in this process calls. Lives as long as the process, like its ledger.
+// The listener for an in-process instance. Lives as long as the process, like its ledger.
 class Ear : public host::Listener {
  public:
   explicit Ear(Ledger& ledger) : ledger_(ledger) {}
@@ -236,7 +236,7 @@ class InProcess : public Engine {
       instance_.reset();
       pool_.reset();
     } else {
-      // A thread is still inside the driver: the instance has to stay, and the process ends soon.
+      // A thread is still inside the driver, so leak the instance. The process exits soon.
       static_cast<void>(instance_.release());
       static_cast<void>(pool_.release());
     }
@@ -255,11 +255,11 @@ class InProcess : public Engine {
 
 Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptions& options,
                                            Ledger& ledger) {
-  // Who asks for one process has a debugger in mind.
+  // In-process mode is meant for debugging.
   const bool debug = options.debug || plugin.mode == Mode::in_process;
   SKEP_TRY_ASSIGN(host::CheckedFile file,
                   host::CheckedFile::open(plugin.path, std::nullopt, load_by(debug)));
-  auto* const ear = new Ear(ledger);  // for the life of the process, as the listener must
+  auto* const ear = new Ear(ledger);  // the listener must live as long as the process
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
                   host::Instance::load(std::move(file), plugin.identity, *ear, options.shape));
   const auto patience =

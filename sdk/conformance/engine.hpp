@@ -1,8 +1,8 @@
-// Where a driver lives while a case talks to it, and the book of what it said.
+// The engine that hosts a driver during a case, and the ledger that records its output.
 //
-// The Ledger is written by whoever hears the driver (the helper's events on the case's thread, or
-// the driver's own threads in-process) and read by the Driver; it lives as long as the process,
-// because a driver in-process may call late. An Engine only carries calls; it judges nothing.
+// The Ledger is written by the helper's event handlers on the case's thread or, in-process, by the
+// driver's own threads. The Driver reads it. It lives as long as the process, because an in-process
+// driver may call late. An Engine only forwards calls and checks nothing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -39,7 +39,7 @@ struct Entry {
   std::deque<std::string> items;
 };
 
-// The book of one instance. [any thread]
+// Records one instance's output. [any thread]
 class Ledger {
  public:
   uint64_t open(Entry entry);
@@ -48,21 +48,21 @@ class Ledger {
   void emitted(uint64_t number, std::string_view item);
   void logged(uint64_t number, int32_t level, std::string_view message);
   void metric(std::string_view name, int64_t value, bool set);
-  // The helper is gone: ends all that is open with PLUGIN_LOST.
+  // The helper has died: completes all open operations with PLUGIN_LOST.
   void lost(std::string_view how);
-  // The instance is destroyed: whatever comes now is a finding.
+  // The instance was destroyed: any further output is a finding.
   void close();
 
-  // `read` sees the book while nobody writes.
+  // Calls `read` with the ledger locked.
   template <class Function>
   auto with(Function&& read) {
     const std::lock_guard lock(mutex_);
     return read(*this);
   }
-  // Waits on the book until `done(book)`, for engines whose driver has threads of its own.
+  // Blocks until `done()` is true. For engines whose driver has its own threads.
   bool wait_until(const std::function<bool()>& done, Clock::time_point until);
 
-  // Read and written under with() alone.
+  // Access only inside with().
   std::map<uint64_t, Entry> entries;
   std::vector<LogLine> lines;
   std::map<std::string, int64_t> metrics;
@@ -94,9 +94,9 @@ class Engine {
                     int64_t deadline_ms, std::string_view request) = 0;
   virtual void cancel(uint64_t number) = 0;
   virtual void set_log_level(int32_t level) = 0;
-  // Waits until `done()`, which is asked with the ledger held; false when the time is over.
+  // Waits until `done()`, which is called with the ledger locked. Returns false on timeout.
   virtual bool wait_until(const std::function<bool()>& done, Clock::time_point until) = 0;
-  // Ends the instance in good order; false when it would not end and was given up or killed.
+  // Stops the instance gracefully. Returns false if it didn't stop and was abandoned or killed.
   virtual bool end() = 0;
   virtual void kill() = 0;
   const Loaded& loaded() const { return loaded_; }
@@ -105,7 +105,7 @@ class Engine {
   Loaded loaded_;
 };
 
-// Both start an instance and wait until it stands. `ledger` lives as long as the process.
+// Both start an instance and wait until it is up. `ledger` lives as long as the process.
 Result<std::unique_ptr<Engine>> start_helper(const Plugin& plugin, const LoadOptions& options,
                                              Ledger& ledger);
 Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptions& options,

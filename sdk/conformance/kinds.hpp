@@ -11,8 +11,8 @@ namespace skep::conformance {
 // Constant objects, one for each kind with cases. A new kind is one more line in kinds.cpp.
 std::vector<const Kind*> kinds();
 
-// The cases that hold for every driver, and those that hold for every kind with a Kind (repetition,
-// crashes, concurrency, ...), over it.
+// The cases for every driver, and the lifecycle cases (retries, crashes, concurrency, ...) for a
+// given Kind.
 std::vector<Case> generic_cases();
 std::vector<Case> life_cases(const Kind& kind);
 

@@ -1,7 +1,7 @@
-// Which cases, in which order, and what their outcomes add up to.
+// Selects and orders the cases, and summarizes their outcomes.
 //
-// Watches come last: a watch fails when its rule was seen broken by any case before it, and stands
-// in the report even when the filter did not select it, because what was seen was seen.
+// Watches come last. A watch fails if any earlier case observed a violation of its rule. It then
+// appears in the report even if the filter didn't select it.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/kit.hpp"
 
@@ -27,7 +27,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr size_t observations_shown = 3;  // of one watch
+constexpr size_t observations_shown = 3;  // per watch
 
 struct Selection {
   Plugin plugin;
@@ -103,7 +103,7 @@ Result<Plugin> plugin_of(const KitOptions& options) {
 
 namespace {
 
-// Whether one of the filter's globs, separated by commas, is the name's.
+// Whether `name` matches one of the filter's comma-separated globs.
 bool chosen(const std::string& filter, const std::string& name) {
   if (filter.empty()) return true;
   std::istringstream globs(filter);
@@ -144,7 +144,7 @@ Result<Selection> select(const KitOptions& options) {
     }
   }
   for (Case& one : all) {
-    // Watches are kept whatever the filter says; they stay silent unless they see something.
+    // Watches are kept regardless of the filter. They stay silent unless they see a violation.
     if (!one.run || chosen(options.filter, one.name)) selection.cases.push_back(std::move(one));
   }
   std::ranges::stable_partition(selection.cases,
@@ -187,8 +187,8 @@ std::optional<std::string> skip_reason(const Selection& selection, const Case& o
   return std::nullopt;
 }
 
-// A result gets its case's name and rules; a number stands for a rule of the platform, anything
-// else for a place of the contract.
+// Copies the case's name and rules into the result. A numeric id is a platform rule; any other id
+// is a section of the contract.
 void name_rules(CaseResult& result, const Case& one) {
   result.name = one.name;
   for (const Rule& rule : one.rules) {
@@ -199,7 +199,7 @@ void name_rules(CaseResult& result, const Case& one) {
   }
 }
 
-// What the cases before have seen of a watch's rule, once each.
+// The violations of a watch's rule that earlier cases observed, without duplicates.
 CaseResult watched(const Case& one, const std::vector<std::pair<std::string, Observation>>& seen) {
   CaseResult result;
   std::set<std::string> told;
@@ -219,7 +219,7 @@ CaseResult watched(const Case& one, const std::vector<std::pair<std::string, Obs
   return result;
 }
 
-// Rules that were seen broken and that no watch of the selection looks at.
+// Violated rules that no selected watch covers.
 std::vector<CaseResult> unwatched(const std::vector<Case>& cases,
                                   const std::vector<std::pair<std::string, Observation>>& seen) {
   std::set<std::string> watched_rules;
@@ -287,7 +287,7 @@ Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress) {
     keep(std::move(result));
   }
   for (CaseResult& more : unwatched(selection.cases, seen)) keep(std::move(more));
-  std::error_code ignored;  // a folder that is still mounted somewhere stays, in the scratch place
+  std::error_code ignored;  // a directory that is still mounted stays in the scratch area
   std::filesystem::remove(root, ignored);
   report.took_ms =
       std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun).count();

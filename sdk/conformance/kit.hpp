@@ -1,17 +1,17 @@
-// The conformance kit as one function: runs a driver's file through the cases of its kind and tells
-// which rules it keeps.
+// The conformance kit's entry point: runs a driver file through the cases for its kind and reports
+// which rules it follows.
 //
-// Every case runs in a child process of its own, which loads the driver in a helper process or,
-// with Mode::in_process, into itself; so a crash or a hang costs one case. The one exception is for
-// a debugger: in-process with exactly one case selected, nothing is forked. What a case leaves
-// behind in its scratch folder (files, mounts) is taken away after it.
+// Every case runs in its own child process, so a crash or a hang fails only that case. The child
+// loads the driver in a helper process or, with Mode::in_process, into itself. One exception helps
+// debugging: in-process with exactly one case selected, nothing is forked. A case's scratch
+// directory (files, mounts) is cleaned up afterwards.
 //
-// A driver that changes networks gets a network namespace of its own for each case, whatever the
-// network that the kit is started in. A case in this very process leaves the process there.
+// A driver that changes networks gets a new network namespace for each case, wherever the kit was
+// started. A case that runs without a fork leaves this process in that namespace.
 //
-// Three kinds of outcome of a case: passed, failed (with the rule, the operation and its request,
-// what was expected and what came), skipped (with the reason). Some cases are watches: they pass
-// unless any other case saw their rule broken on the way.
+// A case passes, fails (with the rule, the operation, its request, and the expected and actual
+// result) or is skipped (with the reason). Some cases are watches: they pass unless another case
+// observed a violation of their rule.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,9 +35,9 @@ struct KitOptions {
   std::string profile;       // path of a JSON file with facts about the driver
                              // (docs/drivers/conformance.md); empty: none
   std::string host_program;  // skep-plugin-host; empty: beside this program, or in PATH
-  std::string scratch;       // folder to work under; empty: the system's for temporary files
+  std::string scratch;       // working directory; empty: the system's temporary directory
   std::string junit;         // where to write the JUnit file; empty: nowhere
-  // No answer is waited for longer than this; 0: as long as the operation's own deadline.
+  // The longest wait for any reply. 0 means the operation's own deadline.
   int64_t patience_ms = 0;
 };
 
@@ -45,7 +45,7 @@ enum class Verdict : uint8_t { passed, failed, skipped };
 
 struct CaseResult {
   std::string name;
-  std::vector<std::string> rules;  // ids of those it upholds, as in rule.hpp
+  std::vector<std::string> rules;  // ids of the rules tested; see rule.hpp
   std::string sentence;            // "rule 11: an operation completes exactly once; rule .."
   Verdict verdict = Verdict::passed;
   // failed: the whole finding in several lines; skipped: the reason.
@@ -62,19 +62,20 @@ struct KitReport {
   int exit_code() const { return failed() == 0 ? 0 : 1; }
 };
 
-// Exit code for a run that could not take place at all.
+// Exit code when the kit can't run at all.
 inline constexpr int exit_cannot_run = 2;
 
-// Runs the selected cases and writes one line a case to `progress` as it ends, and the findings.
-// Requires that the process has one thread (it forks). Blocks until all is done. An error: it can't
-// run (no such file, a bad profile, no case matches); then the exit code is exit_cannot_run.
+// Runs the selected cases and blocks until they finish. Writes one line per finished case, and the
+// findings, to `progress`. Requires a single-threaded process (it forks). Returns an error if the
+// kit can't run (no such file, a bad profile, no case matches); the exit code is then
+// exit_cannot_run.
 Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress);
 
-// The cases that run_kit would run, a line each: name, rules, what it is about.
+// The cases that run_kit would run, one per line: name, rules, description.
 Result<std::vector<std::string>> list_cases(const KitOptions& options);
 
-// Both from a command line's words, for `skep plugin test` and `skep-plugin-test`: parses, runs,
-// prints to the two streams, and returns the exit code.
+// The main function of `skep plugin test` and `skep-plugin-test`: parses the arguments, runs or
+// lists the cases, prints to the two streams, and returns the exit code.
 int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostream& err);
 // The text of --help.
 std::string kit_usage(const std::string& program);

@@ -1,4 +1,4 @@
-// skep-plugin-test: the conformance kit as a program of its own, installed with the SDK.
+// skep-plugin-test: the conformance kit as a standalone program, installed with the SDK.
 // SPDX-License-Identifier: Apache-2.0
 #include <iostream>
 

@@ -1,5 +1,5 @@
-// unshare and setns. The kernel gives a namespace to a thread, and what that thread starts inherits
-// it. A container's namespace is made in a thread that ends; its bind mount keeps it alive.
+// unshare and setns. A namespace is per thread and is inherited by whatever the thread starts. A
+// container's namespace is created on a short-lived thread; its bind mount keeps it alive.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/namespaces.hpp"
 
@@ -49,7 +49,7 @@ Status raise_loopback() {
   return {};
 }
 
-// Also when that can't be found out.
+// Also true if the capabilities can't be read.
 bool may_change_network() {
   __user_cap_header_struct about{_LINUX_CAPABILITY_VERSION_3, 0};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};

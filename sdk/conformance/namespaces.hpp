@@ -1,13 +1,12 @@
-// Network namespaces: the one that a driver under test lives in, and those that a case makes to
-// stand for containers.
+// Network namespaces: the one that the driver under test runs in, and those that a case creates to
+// represent containers.
 //
-// A driver that changes networks must not change the one of whoever tests it. So its process enters
-// a new namespace before any of the driver's code runs, without a look at where it is: whether a
-// namespace is the machine's can't be told everywhere (/proc/1/ns/net is often unreadable).
+// A driver must not change the user's network. So a driver that changes networks always enters a
+// new namespace before any of its code runs. There is no reliable test for being in the machine's
+// own namespace (/proc/1/ns/net is often unreadable).
 //
-// A container's namespace is a file below the case's scratch folder, so that it goes with the
-// folder, whatever became of the case. It is made, and entered, by a thread of its own that ends at
-// once.
+// A container's namespace is a file under the case's scratch directory, so it is removed with the
+// directory however the case ends. It is created and entered on a short-lived thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,23 +18,23 @@
 
 namespace skep::conformance {
 
-// Makes a namespace and binds it to `path`, whose folder is made. Already there: success. Needs
-// CAP_SYS_ADMIN: the error says so.
+// Creates a namespace and binds it to `path`, creating the parent directory. Succeeds if it already
+// exists. Needs CAP_SYS_ADMIN; the error says so.
 Status make_netns(const std::string& path);
-// Unbinds it; its interfaces go with it once nobody is inside. Not there: success.
+// Unbinds the namespace, if it exists. Its interfaces disappear once nothing runs inside it.
 void remove_netns(const std::string& path);
 // Runs `work` in a thread that is inside the namespace, and waits for it.
 Status inside_netns(const std::string& path, const std::function<Status()>& work);
 
-// The network of a process with a driver in it.
+// The network namespace of a process that hosts a driver.
 enum class Network : uint8_t {
-  given,  // that of whoever started it, which it has no right to change
-  own,    // a new namespace with loopback alone, which is up
+  given,  // inherited; the process isn't permitted to change it
+  own,    // a new namespace with only loopback, which is up
 };
-// Moves the calling thread, and every thread and process that it starts from now on, into a new
-// network namespace; there is no way back. Without the right to do so it stays, if it has no right
-// to change the present network either. An error: it could change that one and can't leave it, so
-// no driver of networks may run here.
+// Permanently moves the calling thread, and all threads and processes that it starts later, into a
+// new network namespace. A thread that lacks the privilege stays where it is, provided it can't
+// change the current network either. Fails if it could change that network but can't leave it: then
+// no driver that changes networks may run here.
 Result<Network> leave_network();
 
 }  // namespace skep::conformance

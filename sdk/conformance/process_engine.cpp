@@ -1,7 +1,7 @@
-// The engine over a helper process: polls its socket whenever a case waits.
+// The engine for a helper process. It polls the helper's socket whenever a case waits.
 //
-// The helper writes nothing into the ledger unless somebody waits; what a driver says meanwhile
-// lies in the socket. That is enough, because cases wait for all they want to know.
+// The ledger is updated only while a case waits; until then the driver's output stays in the
+// socket. That is enough, because cases wait for everything they check.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <poll.h>
@@ -77,7 +77,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
   }
 
  private:
-  // Polls and turns until `done()`; at least once, so that what has come is heard.
+  // Polls and calls turn() until `done()`. Runs at least once, to process pending input.
   bool turn_until(const std::function<bool()>& done, Clock::time_point until) {
     for (bool first = true;; first = false) {
       if (!first && done()) return true;

@@ -39,7 +39,7 @@ std::string_view first_line(std::string_view text) {
   return text.substr(0, text.find('\n'));
 }
 
-// The line of a finding that says what came.
+// The line of a finding that shows the actual result.
 std::string_view essence(std::string_view text) {
   const size_t came = text.find("came: ");
   return first_line(came == std::string_view::npos ? text : text.substr(came));

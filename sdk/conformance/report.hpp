@@ -1,4 +1,4 @@
-// How outcomes are written: a line for a person as each case ends, and a JUnit file for a CI.
+// Report output: a human-readable line as each case finishes, and a JUnit file for CI.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// The table of rules. Sentences speak to the author of a driver.
+// The table of rules. The messages address the driver's author.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/rule.hpp"
 

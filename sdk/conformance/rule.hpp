@@ -1,7 +1,7 @@
-// The rules that cases uphold, each with the sentence that a failing case prints.
+// The rules that cases test, each with the message that a failing case prints.
 //
-// The numbered ones are the platform's own; a case of a kind names a place of the contract
-// instead ("volume.h publish") and brings its sentence along. Nothing here judges; it only names.
+// Numbered rules belong to the platform. A kind's case cites a section of the contract instead
+// ("volume.h publish") and supplies its own message. This file only names rules; it checks nothing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -149,7 +149,7 @@ void Run::observe(int rule, std::string text) {
 }
 
 std::vector<Observation> Run::take_observations() {
-  drivers_.clear();  // each hands its own over as it ends
+  drivers_.clear();  // each flushes its observations
   return std::exchange(observations_, {});
 }
 

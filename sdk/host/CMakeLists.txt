@@ -1,5 +1,5 @@
-# What every host of a driver shares (the daemon, the helper process, the conformance kit, `skep plugin`),
-# and the helper process itself.
+# Code shared by all driver hosts (the daemon, the helper process, the conformance kit, `skep plugin`), and the helper
+# process itself.
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 find_package(fmt REQUIRED)
@@ -10,8 +10,8 @@ skep_library(skep_plugin_host_lib
   LINK skep_sdk skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
 
-# Small: ours is linked in, and of the libraries only what it uses, so neither OpenSSL nor fmt. libstdc++
-# stays shared on purpose: a driver's exception that crosses can be caught only by the copy it came from.
+# The helper is kept small: our code is linked in, and it uses neither OpenSSL nor fmt. libstdc++ stays shared on
+# purpose: an exception that escapes a driver can be caught only by the copy that threw it.
 skep_library(skep_plugin_process
   SOURCES process/leave.cpp process/link.cpp process/output.cpp process/server.cpp process/threads.cpp
   LINK skep_plugin_host_lib)
@@ -23,6 +23,6 @@ if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(skep-plugin-host PRIVATE SKEP_SANITIZED)
 endif()
 
-# Apart, so that neither the daemon nor the helper process carries libelf.
+# A separate library, so that neither the daemon nor the helper process links libelf.
 pkg_check_modules(SKEP_LIBELF REQUIRED IMPORTED_TARGET libelf)
 skep_library(skep_elf_facts SOURCES elf_facts.cpp LINK skep_model PRIVATE_LINK PkgConfig::SKEP_LIBELF)

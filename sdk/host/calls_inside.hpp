@@ -1,11 +1,11 @@
-// Which calls are inside the driver at this moment, and which of them it has completed meanwhile.
+// Tracks which calls are currently inside the driver, and which of them it has already completed.
 //
-// Needed at one place: a driver's function has returned, and the host must know whether the
-// operation was completed from inside it, perhaps on another thread. A map under a lock would cost
-// more than the whole rest of a call, so there are 64 slots, one word each: the number of the call,
-// with its top bit set once it is completed. A call takes the slot that its number points at or one
-// of the next three; when those are taken, it goes to a list under a lock, which then is looked at
-// too. Numbers count up, so that is rare.
+// When a driver's function returns, the host must know whether the operation was completed during
+// the call, possibly on another thread. A locked map would cost more than the rest of the call, so
+// there are 64 one-word slots. Each holds a call's number, with the top bit set once it is
+// completed. A call takes the slot that its number maps to, or one of the next three. If all are
+// taken, it goes to a locked overflow list, which is then searched too. Numbers are sequential, so
+// that is rare.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::host {
 
-// [any thread] Numbers are below 2^63, not 0, and inside once at a time.
+// [any thread] Numbers are nonzero and below 2^63, and are unique among the calls inside.
 class CallsInside {
  public:
   void enter(uint64_t number) {
@@ -34,7 +34,7 @@ class CallsInside {
     crowded_.store(crowd_.size(), std::memory_order_release);
   }
 
-  // The driver has completed this number; nothing happens when it is not inside.
+  // Marks the call as completed. Does nothing if it isn't inside.
   void completed(uint64_t number) {
     for (size_t step = 0; step < steps; ++step) {
       uint64_t expected = number;
@@ -50,7 +50,7 @@ class CallsInside {
     if (found != crowd_.end()) *found |= done;
   }
 
-  // Whether it was completed. Requires that it is inside.
+  // Returns whether the call was completed. Requires that it is inside.
   bool leave(uint64_t number) {
     for (size_t step = 0; step < steps; ++step) {
       std::atomic<uint64_t>& place = slot(number, step);

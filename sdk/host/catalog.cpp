@@ -1,11 +1,10 @@
 // The lists of catalog.hpp: each line is one slot of a table, in the table's order.
 //
-// What a line says is taken from the slot's comment in sdk/include/skep/*.h; where that names no
-// time, an operation has 30 s. A table that grows without its list, or a list in another order,
-// does not compile.
+// The values come from the slot's comment in sdk/include/skep/*.h; the default deadline is 30 s.
+// The build fails if a table grows without its list, or if a list is out of order.
 //
-// The surprise: the two `signal` change something and have no key. A signal must get through while
-// a stop with a long grace holds the container's key.
+// Note that both `signal` operations change state but have no key. A signal must get through while
+// a stop with a long grace period holds the container's key.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/catalog.hpp"
 
@@ -20,7 +19,7 @@ namespace {
 constexpr int64_t usual_ms = 30'000;
 constexpr int64_t probe_ms = 5'000;
 constexpr int64_t shutdown_ms = 10'000;
-constexpr int64_t container_ms = 60'000;  // create and remove: an image is unpacked, or a tree goes
+constexpr int64_t container_ms = 60'000;  // create unpacks an image; remove deletes a tree
 constexpr int64_t image_remove_ms = 120'000;
 constexpr int64_t network_ms = 10'000;
 constexpr int64_t attach_ms = 10'000;
@@ -55,7 +54,7 @@ constexpr std::array runtime_operations{
     RUNTIME(create, "id", changes, required, container_ms),
     RUNTIME(start, "id", changes, required, usual_ms),
     RUNTIME(wait, "id", waits, required, no_deadline),
-    // The grace is the caller's to add.
+    // The caller adds the grace period.
     RUNTIME(stop, "id", changes, required, usual_ms),
     RUNTIME(signal, "", changes, required, usual_ms),
     RUNTIME(remove, "id", changes, required, container_ms),
@@ -133,7 +132,8 @@ constexpr std::array volume_operations{
     VOLUME(capacity, "", reads, optional, usual_ms),
 };
 
-// Every slot once, in order: `Table` is its struct_size, its reserved word, and slots.
+// Checks that every slot is listed once, in order. `Table` consists of struct_size, a reserved
+// word, and the slots.
 template <class Table, size_t Size>
 constexpr bool complete(const std::array<Operation, Size>& operations) {
   constexpr size_t head = 2 * sizeof(uint32_t);

@@ -1,10 +1,9 @@
-// Every operation of every kind, as data: what a host needs to know to call it without knowing it.
+// A catalog of all operations of all kinds, so that a host can call them generically.
 //
-// An operation is a place in a table: the id of the interface and the offset of its function. All
-// hosts call through this pair (the daemon, the helper process, the conformance kit, `skep plugin
-// run`), so that one proxy serves every kind, in a process of its own or not. The lists stand in
-// the order of the tables in sdk/include/skep/*.h and are complete; static assertions in
-// catalog.cpp keep it so.
+// An operation is a slot in a table, identified by the interface id and the function's offset. All
+// hosts (the daemon, the helper process, the conformance kit, `skep plugin run`) call through this
+// pair, so one proxy serves every kind, in-process or not. The lists are complete and follow the
+// order of the tables in sdk/include/skep/*.h; static assertions in catalog.cpp enforce this.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,26 +19,26 @@
 
 namespace skep::host {
 
-// What an operation does, for whoever calls it without knowing it.
+// Classifies an operation for generic callers.
 enum class Effect : uint8_t {
   reads,    // changes nothing; may overlap everything
-  changes,  // changes one object; calls with one key come one after the other
-  waits,    // answers when something has happened; holds no thread; may overlap everything
-  streams,  // gives items until it is cancelled or ended; may overlap everything
+  changes,  // changes one object; calls with the same key are serialized
+  waits,    // completes on an event; holds no thread; may overlap everything
+  streams,  // emits items until cancelled or ended; may overlap everything
 };
 
 inline constexpr int64_t no_deadline = -1;
 
-// What skep.runtime/1 create has instead of its usual deadline when one of its mounts says
-// populate: the content of a large image is copied meanwhile, from a slow disk to itself.
+// The deadline of skep.runtime/1 create when a mount has populate set. It allows for copying a
+// large image's content within one slow disk.
 inline constexpr int64_t filling_create_ms = 15 * 60'000;
 
 struct Operation {
   std::string_view interface;  // "skep.volume/1"; NUL-terminated
   std::string_view name;       // "publish", the name of the field
   uint32_t offset = 0;         // of the skep_call in the table, bytes
-  // The member of the request that names the object; empty: none, or (signal) on purpose no order.
-  // Orders the calls of effect `changes` alone.
+  // The request member that identifies the object. Empty if there is none, or if calls are
+  // deliberately unordered (signal). Only calls with effect `changes` are ordered.
   std::string_view key;
   Effect effect = Effect::reads;
   bool required = true;          // a driver of the kind must have it
@@ -52,19 +51,19 @@ struct Operation {
 
 struct Interface {
   std::string_view id;    // "skep.volume/1"; NUL-terminated
-  std::string_view kind;  // "volume"; of optional ones the kind they belong to; "base"
-  bool required = true;   // of a driver of its kind
+  std::string_view kind;  // "volume", "base"; if optional, the kind that it extends
+  bool required = true;   // for drivers of its kind
   std::span<const Operation> operations;
 };
 
 // In a fixed order: base, runtime, runtime.exec, runtime.images, network, lb, volume.
 std::span<const Interface> interfaces();
-// nullptr when there is none such.
+// These return nullptr if there is no match.
 const Interface* find_interface(std::string_view id);
 const Operation* find_operation(std::string_view interface, std::string_view name);
 const Operation* find_operation_at(std::string_view interface, uint32_t offset);
 
-// The operation at this place; for callers that know which they want:
+// The operation in this slot, for callers that need a specific one:
 //     SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, publish)
 // Requires that it exists.
 const Operation& operation_at(std::string_view interface, uint32_t offset);

@@ -1,7 +1,7 @@
-// How long a checked file is held, and what dlopen is told; the checks themselves are in note.cpp.
+// A checked file's lifetime and the path passed to dlopen. The checks themselves are in note.cpp.
 //
-// Apart from them on purpose: the helper process is handed a file that was checked, so it links
-// this and neither OpenSSL nor the ELF reader.
+// They are separate on purpose: the helper process receives a file that was already checked, so it
+// links this but neither OpenSSL nor the ELF reader.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 

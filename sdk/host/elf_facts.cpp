@@ -1,7 +1,7 @@
-// ELF by way of libelf, which survives files that lie about their sizes.
+// Reads ELF with libelf, which tolerates files with wrong size fields.
 //
-// Symbols and entries of the dynamic section are found by section headers; a linker writes them and
-// strip keeps those. A file without them (made by hand) is told as such rather than as empty.
+// Symbols and dynamic entries are found through section headers, which linkers write and strip
+// keeps. A handmade file without them is reported as such, not as empty.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/elf_facts.hpp"
 
@@ -17,7 +17,7 @@ namespace {
 
 using ElfHandle = std::unique_ptr<Elf, int (*)(Elf*)>;
 
-// A name out of a section of strings, or nullptr.
+// Looks up a name in a string section; may return nullptr.
 using Names = std::function<const char*(size_t offset)>;
 
 bool is_exported(const GElf_Sym& symbol) {
@@ -57,7 +57,7 @@ bool read_dynamic(Elf_Data* data, size_t count, const Names& name_at, ElfFacts& 
   return true;
 }
 
-// Both tables by their sections; false when one is missing or damaged.
+// Reads both tables from their sections. Returns false if one is missing or damaged.
 bool read_sections(Elf* elf, ElfFacts& facts) {
   bool symbols = false;
   bool dynamic = false;

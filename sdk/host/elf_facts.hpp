@@ -1,9 +1,9 @@
-// What a shared object offers the world and asks of it, read from the file without running it.
+// A shared object's exports and dependencies, read from the file without running it.
 //
-// The loader needs none of this: it is for people and for the conformance kit, who want to know why
-// two plugins would get in each other's way. An author who exports more than skep_plugin_query
-// forgot the SDK's version script; a unique symbol (STB_GNU_UNIQUE) is shared by all libraries of
-// the process and keeps its own from ever being unloaded.
+// The loader needs none of this. It shows users and the conformance kit why two plugins would
+// conflict. A library that exports more than skep_plugin_query was built without the SDK's version
+// script. A unique symbol (STB_GNU_UNIQUE) is shared by all libraries in the process and prevents
+// its library from being unloaded.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +22,8 @@ struct ElfFacts {
   bool writable_code = false;         // a segment that is both writable and executable
 };
 
-// `descriptor` is only read and stays open; `path` is for messages. Errors are sentences of
-// note.hpp's form, code word not_elf.
+// `descriptor` is only read and stays open; `path` is for messages. Errors use the format of
+// note.hpp, with the code word not_elf.
 Result<ElfFacts> read_elf_facts(int descriptor, const std::string& path);
 
 }  // namespace skep::host

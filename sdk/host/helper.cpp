@@ -1,11 +1,10 @@
 // The host's end of a helper process.
 //
-// One epoll descriptor stands for all there is to wait for: the socket, the pipe with what the
-// process prints, the process itself, and an alarm. The surprises are in how a process ends. Its
-// death is not always the end of its socket: a child that it forked may hold that open; so the
-// process descriptor decides, and what lies in the socket by then is read first. And the end of its
-// socket is not always its death: a driver may have closed it; so it gets a moment to die of its
-// own accord, which keeps the true reason, and is killed then.
+// One epoll descriptor covers the socket, the output pipe, the process and a timer. Process exit is
+// the subtle part. Death doesn't always close the socket, because a forked child may hold it open.
+// So the pidfd decides, and data already in the socket is read first. Conversely, a closed socket
+// doesn't always mean death, because the driver may have closed it. The process then gets a moment
+// to exit on its own, which preserves the real cause, before it is killed.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/helper.hpp"
 
@@ -37,14 +36,14 @@ namespace {
 constexpr size_t turn_max = size_t{1} << 20;          // bytes read from a socket in one turn
 constexpr size_t printed_turn_max = 64u << 10;        // bytes read from a pipe in one turn
 constexpr size_t last_words_max = size_t{128} << 20;  // bytes read from a dead process
-constexpr uint32_t taken_every = 64;                  // items, before the helper is told
-constexpr int64_t closed_patience_ns = 200'000'000;   // between end of socket and end of process
+constexpr uint32_t taken_every = 64;                  // items per acknowledgement
+constexpr int64_t closed_patience_ns = 200'000'000;   // from socket EOF to process exit
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));
 }
 
-// A descriptor with an owner.
+// Owns a descriptor.
 class Descriptor {
  public:
   explicit Descriptor(int number = -1) : number_(number) {}
@@ -86,11 +85,11 @@ struct Helper::Parts {
   void send(FrameHead head, std::string_view first = {}, std::string_view second = {},
             std::string_view rest = {});
   void kill() const { pidfd_send_signal(process.get(), SIGKILL, nullptr, 0); }
-  // Ends a helper that can't be talked to; `why` becomes part of lost().
+  // Kills a helper after a communication failure. lost() includes `why`.
   void give_up(std::string why);
 
   bool done = false;
-  std::unordered_map<uint64_t, uint32_t> in_flight;  // number -> items not told as read
+  std::unordered_map<uint64_t, uint32_t> in_flight;  // number -> unacknowledged items
   Descriptor all;                                    // epoll
   Descriptor socket;
   Descriptor printed;
@@ -101,11 +100,11 @@ struct Helper::Parts {
   void want_to_write(bool wanted);
   void write_more();
   void forget_sent();
-  // False when the socket has ended.
+  // Returns false when the socket is closed.
   bool read_socket(size_t bytes_max);
   void read_printed(size_t bytes_max);
   void handle(const Frame& frame);
-  // These are false when the frame is none that a helper of ours sends.
+  // These return false for a frame that a correct helper never sends.
   bool handle_reply(const Frame& frame);
   bool handle_first_word(const Frame& frame);
   bool handle_item(const Frame& frame);
@@ -118,10 +117,10 @@ struct Helper::Parts {
   PrintedLines lines;
   FrameReader reader{Side::helper};
   std::string unsent;       // what the socket did not take
-  size_t unsent_begin = 0;  // of it, sent meanwhile
-  bool writing = false;     // epoll looks for room in the socket
-  bool introduced = false;  // it has said that it is ready, or why not
-  std::string killed_for;   // why this side gave it up; empty while it has not
+  size_t unsent_begin = 0;  // bytes already sent
+  bool writing = false;     // epoll waits for writability
+  bool introduced = false;  // it has sent ready or refused
+  std::string killed_for;   // why the host killed it; empty if it hasn't
 };
 
 Helper::Parts::~Parts() {
@@ -160,14 +159,15 @@ void Helper::Parts::send(FrameHead head, std::string_view first, std::string_vie
                          std::string_view rest) {
   if (!socket) return;
   FramePieces pieces(head, first, second, rest);
-  // A helper that is gone is found by its end, not here.
+  // A dead helper is detected by its exit, not here.
   if (unsent.empty() && pieces.send_some(socket.get()) != FramePieces::Sent::part) return;
   forget_sent();
   unsent += pieces.left();
   want_to_write(true);
 }
 
-// What was sent may have held secrets; and a socket that is never empty must not make this grow.
+// Wipes sent data, which may hold secrets. This also bounds the buffer if it never drains
+// completely.
 void Helper::Parts::forget_sent() {
   if (unsent_begin <= unsent.size() / 2) return;
   std::string rest = unsent.substr(unsent_begin);
@@ -222,8 +222,7 @@ void Helper::Parts::read_printed(size_t bytes_max) {
   }
 }
 
-// A driver shares its memory and its socket with the helper that speaks for it, so what a helper
-// has checked is checked again.
+// The driver shares the helper's memory and socket, so the host repeats the helper's checks.
 void Helper::Parts::handle(const Frame& frame) {
   const FrameHead& head = frame.head;
   bool sound = false;
@@ -274,7 +273,7 @@ bool Helper::Parts::handle_item(const Frame& frame) {
   const uint64_t number = frame.head.number;
   const auto found = in_flight.find(number);
   if (found == in_flight.end()) {
-    // One thread of the driver emits while another completes: its fault, but not a broken helper.
+    // One driver thread emitted while another completed. That is a driver bug, not a broken helper.
     events.logged(number, SKEP_LOG_ERROR,
                   "plugin misbehaving: operation " + std::to_string(number) +
                       " has ended, and yet an item came for it");
@@ -295,11 +294,11 @@ bool Helper::Parts::handle_item(const Frame& frame) {
 
 void Helper::Parts::give_up(std::string why) {
   killed_for = std::move(why);
-  kill();  // before it could see the end of the socket and leave in peace
+  kill();  // before it can see socket EOF and exit cleanly
   socket.reset();
 }
 
-// The socket has ended; the process should have, or will in a moment.
+// The socket is closed. The process should have exited, or be about to.
 void Helper::Parts::await_end() {
   socket.reset();
   itimerspec when{};
@@ -342,7 +341,7 @@ void Helper::Parts::finish() {
       info.si_pid == 0) {
     return;
   }
-  // Its last words. The process is dead, but a child of its own may go on talking.
+  // Read the remaining output, up to a limit: a child of the dead process may keep writing.
   if (socket) read_socket(last_words_max);
   if (printed) read_printed(last_words_max);
   lines.end();
@@ -411,7 +410,8 @@ void Helper::turn() {
 void Helper::call(const Operation& operation, uint64_t number, std::string_view key,
                   int64_t deadline_ms, std::string_view request) {
   if (parts_->done) return;
-  // One byte over the limit is refused like many, and this way the frame keeps to its own.
+  // One byte over the limit is enough to be rejected, and truncating keeps the frame within its own
+  // limit.
   const std::string_view bounded = request.substr(0, size_t{SKEP_REQUEST_MAX} + 1);
   const bool ordered = operation.effect == Effect::changes;
   parts_->in_flight.emplace(number, 0);

@@ -1,14 +1,14 @@
-// A driver in a process of its own, seen from the host: spawned, spoken to over a socketpair,
-// watched, ended.
+// The host's side of a driver in its own process: spawns the process, talks to it over a
+// socketpair, monitors it, and stops it.
 //
-// No thread and no loop of its own: the owner waits until `descriptor()` is readable and calls
-// `turn()`; everything the driver said since comes as a call of HelperEvents from there. So the
-// daemon puts it on its Asio loop, and the conformance kit polls it. All calls on one thread, but
-// spawn(). No event comes from anywhere but turn().
+// A Helper has no thread or event loop. The owner calls `turn()` when `descriptor()` is readable,
+// and turn() delivers the driver's pending output to HelperEvents. The daemon does this on its Asio
+// loop; the conformance kit polls. All calls except spawn() must come from one thread. Events come
+// only from turn().
 //
-// The helper dies with its host: by the death signal, by the end of the socket, whichever comes
-// first. A helper that died is found by the end of its socket, at once; `lost` then says how
-// (signal or exit code), and nothing more comes from this object.
+// The helper dies with its host, on the death signal or on socket EOF, whichever comes first. The
+// host detects a helper's death immediately, through its pidfd. `lost` then reports the signal or
+// exit code, and no more events follow.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,37 +38,37 @@ struct HelperOptions {
   HostShape shape;     // for tests of older hosts
 };
 
-// What comes from the helper. Texts are borrowed for the call. The events of one operation come in
+// Events from the helper. Strings are borrowed for the call. Each operation's events arrive in
 // order.
 class HelperEvents {
  public:
   virtual ~HelperEvents() = default;
-  // The library is mapped and an instance stands; calls may be made. `present` are the operations
-  // of the catalog that the driver has.
+  // The library is mapped and an instance is ready for calls. `present` lists the catalog
+  // operations that the driver implements.
   virtual void ready(const std::vector<const Operation*>& present, std::string_view config_schema,
                      std::string_view options_schema, uint32_t flags) = 0;
-  // The library was refused (a sentence of note.hpp's form); the helper ends by itself, lost()
-  // follows.
+  // The library was refused, with a message in the format of note.hpp. The helper exits on its own,
+  // and lost() follows.
   virtual void refused(Error reason) = 0;
   virtual void completed(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) = 0;
   virtual void emitted(uint64_t number, std::string_view item) = 0;
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
-  // One line of its standard output or error, made readable. At most 1000 come in a second, then
-  // one that says how many did not.
+  // One sanitized line of its standard output or error. Limited to 1000 per second, followed by a
+  // line that says how many were dropped.
   virtual void printed(std::string_view line) = 0;
   virtual void metric(std::string_view name, int64_t value, bool set) = 0;
-  // The process has ended, or broke the protocol and was killed; `how` is for a person: "killed by
-  // signal 11 (Segmentation fault)", "exited with code 0". Last of all events; calls in flight are
-  // the owner's to end.
+  // The process has exited, or violated the protocol and was killed. `how` is human-readable:
+  // "killed by signal 11 (Segmentation fault)", "exited with code 0". This is the last event. The
+  // owner must fail the calls still in flight.
   virtual void lost(std::string_view how) = 0;
 };
 
 class Helper {
  public:
-  // Starts the process from the one permanent thread that spawns (the death signal is tied to the
-  // thread) and hands the file over; returns before the library is mapped. [any thread] `events`
-  // outlives the object.
+  // Starts the process from the permanent spawner thread (the death signal is tied to the thread)
+  // and passes it the file. Returns before the library is mapped. `events` must outlive the object.
+  // [any thread]
   static Result<std::unique_ptr<Helper>> spawn(const CheckedFile& file,
                                                const PluginIdentity& identity,
                                                const HelperOptions& options, HelperEvents& events);
@@ -78,24 +78,25 @@ class Helper {
   Helper& operator=(const Helper&) = delete;
 
   pid_t pid() const;
-  int descriptor() const;  // to poll; readable: call turn(). Never to be read or written by others
-  // Reads and writes what can be without blocking, and calls HelperEvents. One turn takes a bounded
-  // amount, so that a driver that talks without end starves nobody; the descriptor then stays
-  // readable. An event may call any function of this object but the destructor.
+  int descriptor() const;  // poll it and call turn() when readable; never read or write it
+  // Does all I/O that is possible without blocking, and calls HelperEvents. Each turn reads a
+  // bounded amount, so that a noisy driver can't starve other work; the descriptor then stays
+  // readable. An event handler may call any method of this object except the destructor.
   void turn();
 
-  // Begins an operation; before ready() it waits there. `number` (1 to 2^63 - 1) is the caller's,
-  // never reused. `key`, of at most SKEP_ID_MAX bytes, orders calls of effect `changes` in the
-  // helper (empty: may overlap everything). `deadline_ms` is CLOCK_MONOTONIC, no_deadline for none;
-  // the driver is told, the owner keeps it. Its end comes as completed(), or as lost() for all of
-  // them; both come for numbers in flight alone. A request over SKEP_REQUEST_MAX ends with
-  // SKEP_E_INVALID. Never blocks; what the socket does not take is kept.
+  // Starts an operation; before ready() it is queued. The caller chooses `number` (1 to 2^63 - 1)
+  // and never reuses it. `key` (at most SKEP_ID_MAX bytes) orders calls with effect `changes` in
+  // the helper; a call with an empty key may overlap everything. `deadline_ms` is CLOCK_MONOTONIC,
+  // or no_deadline. It is passed to the driver, but the owner enforces it. The call ends with
+  // completed(), or with a lost() that covers all calls; both apply only to numbers in flight. A
+  // request over SKEP_REQUEST_MAX fails with SKEP_E_INVALID. Never blocks: data that the socket
+  // doesn't accept is buffered.
   void call(const Operation& operation, uint64_t number, std::string_view key, int64_t deadline_ms,
             std::string_view request);
   void cancel(uint64_t number);
   void set_log_level(int32_t level);
-  // Asks it to destroy the instance and exit; lost("exited with code 0") follows. The owner sets
-  // the patience and calls kill() when it is over.
+  // Asks the helper to destroy the instance and exit; lost("exited with code 0") follows. The owner
+  // chooses a timeout and calls kill() when it expires.
   void end();
   void kill();  // SIGKILL; lost() follows from turn()
 

@@ -1,11 +1,11 @@
-// Loading a library, calling it, and the functions it calls back into.
+// Loads a library, calls it, and implements its callbacks.
 //
-// Everything a driver hands over passes here once, in both modes: sizes, UTF-8, status codes and
-// log lines are brought within the contract before the Listener sees them. A driver that breaks it
-// is told of in its own log, as "plugin misbehaving: ...".
+// All driver output passes through here once, in both modes. Sizes, UTF-8, status codes and log
+// lines are made to conform to the contract before the Listener sees them. Violations are reported
+// in the driver's own log as "plugin misbehaving: ...".
 //
-// dlopen's own words are taken apart into the two cases an operator can act on (a missing library,
-// a missing symbol); Boost.DLL wraps them in an unrelated errno, so its text is not used.
+// dlopen's error message is parsed for the two cases that an operator can fix: a missing library
+// and a missing symbol. Boost.DLL's message isn't used, because it adds an unrelated errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/instance.hpp"
 
@@ -44,7 +44,8 @@ skep_op* op_of(uint64_t number) {
   return reinterpret_cast<skep_op*>(static_cast<uintptr_t>(number));
 }
 
-// What `function` threw, as the end of a sentence about the driver; empty when it threw nothing.
+// Describes what `function` threw, as a fragment of a message about the driver. Empty if it didn't
+// throw.
 template <class Function>
 std::string thrown_by(const Function& function) {
   try {
@@ -57,15 +58,15 @@ std::string thrown_by(const Function& function) {
   }
 }
 
-// The library and the file it came from, kept mapped and open for ever: leaked on purpose, because
-// neither Boost.DLL nor the C++ run time can promise a safe dlclose.
+// The library and its file stay mapped and open forever. They are leaked on purpose, because
+// neither Boost.DLL nor the C++ runtime guarantees a safe dlclose.
 struct LoadedForEver {
   CheckedFile file;
   boost::dll::shared_library library;
 };
 
-// Whatever a driver may still use after its instance was destroyed. Nothing is ever taken out, and
-// the list itself outlives the process's own destructors. [any thread]
+// Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
+// removed, and the list outlives static destructors. [any thread]
 template <class T>
 T& keep_for_ever(std::unique_ptr<T> thing) {
   static std::mutex mutex;
@@ -74,10 +75,10 @@ T& keep_for_ever(std::unique_ptr<T> thing) {
   return *kept->emplace_back(std::move(thing));
 }
 
-// The names of one driver's figures. [any thread]
+// One driver's metric names. [any thread]
 class MetricNames {
  public:
-  // Whether figures of this name are taken.
+  // Whether a metric with this name is accepted.
   bool accept(std::string_view name) {
     const auto good = [](char c) {
       return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '.';
@@ -94,13 +95,13 @@ class MetricNames {
 
  private:
   static constexpr size_t name_max = 64;   // bytes, as in the ABI
-  static constexpr size_t names_max = 64;  // of one driver, as in the ABI
+  static constexpr size_t names_max = 64;  // per driver, as in the ABI
 
   std::mutex mutex_;
   std::set<std::string, std::less<>> names_;
 };
 
-// What a driver calls, with all that these functions need. Never freed.
+// The callbacks for a driver, and their state. Never freed.
 class HostSide {
  public:
   HostSide(std::string plugin_id, Listener& listener, HostShape shape);
@@ -118,7 +119,8 @@ class HostSide {
   MetricNames metric_names;
 
  private:
-  // In words, so that it is aligned; longer or shorter than skep_host when another host is played.
+  // Stored as words for alignment. Longer or shorter than skep_host when simulating another host
+  // version.
   std::vector<uint64_t> table_;
 };
 
@@ -159,7 +161,7 @@ int32_t log_level(const skep_host* host) {
   return side(host).listener.log_level();
 }
 
-// Why a reply document can't be passed on, or nothing.
+// Why a reply document can't be passed on; empty if it can.
 std::string fault_of(std::string_view what, std::string_view document, size_t bytes_max) {
   if (document.size() > bytes_max) {
     return std::string(what) + " of " + std::to_string(document.size()) +
@@ -215,8 +217,7 @@ HostSide::HostSide(std::string id, Listener& heard_by, HostShape shape)
   skep_host full = {shape.table_size, SKEP_ABI_MAJOR, shape.abi_minor, 0,         this,
                     &get_extension,   &log,           &log_level,      &complete, &emit,
                     &cancelled,       &deadline_ms};
-  // What lies beyond the table is no function of any host: a driver that goes there crashes at
-  // once.
+  // Poison the memory beyond the table, so that a driver that uses it crashes immediately.
   const size_t bytes = std::max<size_t>(shape.table_size, sizeof full);
   table_.assign((bytes + sizeof(uint64_t) - 1) / sizeof(uint64_t), 0x5a5a5a5a5a5a5a5a);
   std::memcpy(table_.data(), &full, std::min<size_t>(shape.table_size, sizeof full));
@@ -258,7 +259,7 @@ std::string version_text(uint32_t major, uint32_t minor) {
   return std::to_string(major) + "." + std::to_string(minor);
 }
 
-// Descriptor and note must tell the same, or the file is not what was checked.
+// The descriptor must match the note, or this isn't the file that was checked.
 Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
                const std::string& path) {
   const auto differs = [&](const std::string& what, std::string_view in_note,
@@ -268,7 +269,7 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
                                         std::string(in_descriptor) +
                                         "\" in its descriptor; its author makes them agree");
   };
-  // Fields after `create` came to the struct one by one; a driver may be older than they are.
+  // The fields after `create` were appended over time. An older driver may lack them.
   constexpr size_t size_min = offsetof(skep_plugin, create) + sizeof(descriptor.create);
   if (descriptor.struct_size < size_min) {
     return differs("size", "at least " + std::to_string(size_min),
@@ -293,7 +294,7 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
   return {};
 }
 
-// Maps the file, and asks it who it is.
+// Maps the file and queries its descriptor.
 Result<const skep_plugin*> query(CheckedFile file) {
   auto loaded = std::make_unique<LoadedForEver>(LoadedForEver{std::move(file), {}});
   const std::string path = loaded->file.path();
@@ -365,7 +366,7 @@ struct Instance::Parts {
   const skep_plugin* descriptor = nullptr;
   const skep_instance* instance = nullptr;  // ours until destroy()
   HostSide* host = nullptr;                 // never freed
-  std::vector<Table> tables;                // of the base and of all that the note names
+  std::vector<Table> tables;                // base, and every interface in the note
 };
 
 Instance::Instance(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -418,8 +419,8 @@ bool Instance::has(const Operation& operation) const {
 
 namespace {
 
-// Why a driver that returned this without having completed the call broke its word; empty: it did
-// not.
+// The contract violation in returning this status without completing the call. Empty if there is
+// none.
 std::string broken_word(skep_status returned) {
   if (returned == SKEP_OK) return "said that the call is done, but gave no reply";
   if (returned > SKEP_PENDING || returned <= SKEP_E_PLUGIN_LOST) {

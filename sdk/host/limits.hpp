@@ -1,7 +1,7 @@
-// How far the process of a driver is bounded, and how tight that can be.
+// Resource limits for a driver's process, and their minimums.
 //
-// The least is what a helper with a small C++ driver needs to come up and to answer on several
-// threads at once. Under it a driver could never start, and would be told as one that dies.
+// The minimums let a helper with a small C++ driver start and serve calls on several threads at
+// once. Below them a driver could never start, and would be reported as crashing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,7 +10,7 @@
 
 namespace skep::host {
 
-// Most of it are the stacks of its threads, 4 MiB each; it comes up with 10 MiB.
+// Mostly thread stacks, 4 MiB each. A helper needs 10 MiB to start.
 inline constexpr int64_t address_space_min = int64_t{32} << 20;  // bytes
 inline constexpr int64_t open_files_min = 16;
 

@@ -1,8 +1,8 @@
 // File checks and the ELF note.
 //
-// The reader handles 64-bit little-endian ELF, which is what every machine we build for has, and
-// walks the program headers (PT_NOTE), because section headers may be stripped. Every offset in the
-// file is checked against its size: the file is somebody else's.
+// The reader handles 64-bit little-endian ELF, which all our targets use. It walks the program
+// headers (PT_NOTE), because section headers may be stripped. The file is untrusted, so every
+// offset is checked against its size.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/note.hpp"
 
@@ -45,7 +45,7 @@ std::string errno_text(int number) {
   return std::strerror(number);
 }
 
-// Owner and mode of a file or folder; `sticky_ok` for folders.
+// Checks the owner and mode of a file or directory.
 Status check_rights(const struct stat& status, const std::string& path, bool folder) {
   if (status.st_uid != 0 && status.st_uid != geteuid()) {
     return fail(ErrorKind::denied, fmt::format("bad_owner: {} belongs to user {}; chown it to root",
@@ -75,7 +75,7 @@ Result<Place> judged(const std::string& path, bool folder) {
                .verdict = check_rights(status, path, folder)};
 }
 
-// From the one that holds `path` up to the root, with symbolic links followed.
+// The parent directories of `path` up to the root, with symbolic links resolved.
 Result<std::vector<Place>> folders_of(const std::string& path) {
   std::error_code error;
   const std::filesystem::path real = std::filesystem::canonical(path, error);
@@ -98,7 +98,7 @@ Status check_folders(const std::string& path) {
   return {};
 }
 
-// All of `length` bytes at `offset`, or false.
+// Reads exactly `length` bytes at `offset`, or returns false.
 bool read_at(int descriptor, void* buffer, size_t length, uint64_t offset) {
   auto* target = static_cast<char*>(buffer);
   while (length > 0) {
@@ -132,9 +132,8 @@ Result<int> sealed_copy(int source, const std::string& path) {
     }
     offset += static_cast<uint64_t>(count);
   }
-  // Not F_SEAL_WRITE, which also waits for whoever holds one of the pages at this moment (the
-  // kernel itself does, on a busy machine) and fails after a while; nobody has mapped this file
-  // yet.
+  // F_SEAL_WRITE would also wait for pinned pages and eventually fail, and on a busy machine the
+  // kernel itself pins them. This seal is enough, because the file isn't mapped yet.
   const int seals = F_SEAL_FUTURE_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL;
   if (fcntl(copy, F_ADD_SEALS, seals) != 0) {
     const std::string reason = errno_text(errno);
@@ -177,7 +176,7 @@ Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::strin
   }
   const auto size = static_cast<uint64_t>(status.st_size);
   for (const Elf64_Phdr& segment : headers) {
-    // The dynamic linker maps without looking; a missing page would end the daemon with SIGBUS.
+    // The dynamic linker maps without checking. A missing page would kill the daemon with SIGBUS.
     if (segment.p_type == PT_LOAD &&
         (segment.p_offset > size || segment.p_filesz > size - segment.p_offset)) {
       return fail(ErrorKind::invalid,
@@ -215,7 +214,7 @@ std::optional<uint32_t> number(std::string_view text) {
   return value;
 }
 
-// What the ABI allows as the id of a driver: it becomes part of names and messages.
+// Whether the ABI allows this driver id. It becomes part of names and messages.
 bool is_id(std::string_view text) {
   return !text.empty() && text.size() <= SKEP_ID_MAX &&
          std::all_of(text.begin(), text.end(), [](char c) {
@@ -223,7 +222,7 @@ bool is_id(std::string_view text) {
          });
 }
 
-// A text of somebody else's for a message.
+// Sanitizes untrusted text for a message.
 std::string shown(std::string_view text) {
   std::string line(text.substr(0, SKEP_NOTE_DESC_SIZE));
   std::replace_if(
@@ -388,7 +387,7 @@ Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) 
                     path, identity.abi_major, identity.abi_minor, SKEP_ABI_MAJOR, SKEP_ABI_MINOR,
                     identity.id, SKEP_ABI_MAJOR));
   }
-  // Minor 0 is all there is today, so the comparison is spelled to survive a bigger one.
+  // Only minor 0 exists today. The comparison is written to work for later ones too.
   if (identity.host_minor_needed > uint32_t{SKEP_ABI_MINOR}) {
     return fail(ErrorKind::precondition,
                 fmt::format("host_too_old: {} needs plugin ABI {}.{}, this host has {}.{}; update "

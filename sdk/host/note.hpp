@@ -1,11 +1,12 @@
-// Who a plugin file says it is, found out before any code of it has run.
+// Reads a plugin file's identity before any of its code runs.
 //
-// Opening a file checks what the operator could have got wrong: the kind of file, its owner and
-// mode and those of every folder above it, the pinned hash. The identity then comes from the ELF
-// note (SKEP_DECLARE_NOTE in skep/abi.h), which survives strip. Static constructors run at dlopen,
-// so nothing here ever loads the file.
+// Opening a file checks for operator mistakes: the file type, the owner and mode of the file and
+// all its parent directories, and the pinned hash. The identity comes from the ELF note
+// (SKEP_DECLARE_NOTE in skep/abi.h), which survives strip. Nothing here loads the file, because
+// dlopen runs static constructors.
 //
-// Every refusal is one sentence: a stable code word, a colon, the fact, a semicolon, the remedy.
+// Every error message has one format: a stable code word, a colon, the fact, a semicolon, the
+// remedy.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,8 +21,8 @@
 
 namespace skep::host {
 
-// The code words of every refusal of a driver, here and in the daemon. They never change: programs
-// look for them. docs/drivers/trust.md has a remedy for each.
+// The code words for refusing a driver, here and in the daemon. They never change, because programs
+// match on them. docs/drivers/trust.md has a remedy for each.
 inline constexpr std::array<std::string_view, 16> refusal_words = {
     "not_a_file",   "bad_owner",       "bad_mode",       "bad_hash",
     "not_elf",      "wrong_machine",   "no_note",        "abi_major",
@@ -46,15 +47,14 @@ class CheckedFile {
   // symbols.
   enum class LoadBy : uint8_t { descriptor, path };
 
-  // Opens `path` without following a last symbolic link, and checks owner, mode and, when given,
-  // hash. The content is copied into a sealed memory file first, which nobody can change any more;
-  // load_path() is that copy, unless `by` asks for the path. Blocks on the disk.
+  // Opens `path` without following a final symbolic link, and checks the owner, the mode and, if
+  // given, the hash. The content is first copied into a sealed (immutable) memory file. load_path()
+  // refers to that copy unless `by` selects the path. Blocks on the disk.
   static Result<CheckedFile> open(const std::string& path, const std::optional<std::string>& sha256,
                                   LoadBy by = LoadBy::descriptor);
 
-  // A file that another process has checked and handed over. Takes `descriptor` over. `path` is for
-  // messages, and what dlopen gets when the path itself is to be loaded, so that a debugger finds
-  // its symbols.
+  // Wraps a file that another process has checked. Takes ownership of `descriptor`. `path` is for
+  // messages; with LoadBy::path it is also passed to dlopen, so that a debugger finds the symbols.
   static CheckedFile adopt(std::string path, int descriptor, LoadBy by);
 
   CheckedFile(CheckedFile&& other) noexcept;
@@ -63,7 +63,7 @@ class CheckedFile {
 
   int descriptor() const { return descriptor_; }
   const std::string& path() const { return path_; }
-  // What dlopen gets. Valid while this object lives.
+  // The path to pass to dlopen. Valid while this object lives.
   std::string load_path() const;
 
  private:
@@ -74,7 +74,7 @@ class CheckedFile {
   bool by_descriptor_ = false;  // dlopen gets the descriptor's name, not the path
 };
 
-// One place on the way to a plugin: the file, or a folder above it.
+// One component of a plugin's path: the file or a parent directory.
 struct Place {
   std::string path;
   uint32_t owner = 0;  // user id
@@ -82,14 +82,14 @@ struct Place {
   Status verdict;      // whether owner and mode let a plugin be loaded from here
 };
 
-// The file, then every folder from its own up to the root. The same judgement as CheckedFile::open,
-// for a person who wants to see all of it at once.
+// The file, then each parent directory up to the root. Applies the same checks as
+// CheckedFile::open, but returns all results for display.
 Result<std::vector<Place>> places_of(const std::string& path);
 
 // Reads the note. Refuses what this host cannot load: another machine, another ABI major, a plugin
 // that needs a newer host. `file` is only read.
 Result<PluginIdentity> read_note(const CheckedFile& file);
-// The same of a file that is only looked at and never loaded. `path` is for messages.
+// Likewise for a file that is only inspected, never loaded. `path` is for messages.
 Result<PluginIdentity> read_note(int descriptor, const std::string& path);
 
 // The same for a note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for the message.

@@ -1,4 +1,4 @@
-// <sys/pidfd.h>, whose declarations in glibc 2.36 forget that C++ may read them.
+// Wraps <sys/pidfd.h>, which lacks extern "C" in glibc 2.36.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Lines out of pieces.
+// Assembles lines from chunks.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/printed_lines.hpp"
 
@@ -18,7 +18,7 @@ void PrintedLines::take(std::string_view piece) {
   while (!piece.empty()) {
     const size_t end = piece.find('\n');
     const std::string_view part = piece.substr(0, end);
-    // A longer line is cut, not kept: its rest is of no use without its beginning.
+    // A longer line is truncated: the remainder would be useless without its beginning.
     begun_.append(part.substr(0, log_line_max - std::min(begun_.size(), log_line_max)));
     if (end == std::string_view::npos) return;
     print(std::exchange(begun_, {}));

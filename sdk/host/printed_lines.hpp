@@ -1,7 +1,7 @@
-// What a process prints, cut into lines, and no more of them than a log can bear.
+// Splits a process's output into lines and rate-limits them for the log.
 //
-// Nothing here stops the process from printing: what is too much is read and counted, because a
-// driver that waits for its own standard error would hang for a reason that nobody finds.
+// The process is never blocked: excess output is read and counted. A driver that hangs on its own
+// standard error would be very hard to diagnose.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,12 +17,12 @@ class HelperEvents;
 
 class PrintedLines {
  public:
-  // `events` gets the lines, by printed().
+  // Lines are delivered to `events` through printed().
   explicit PrintedLines(HelperEvents& events) : events_(events) {}
 
-  // Takes a piece of output, which may begin and end anywhere.
+  // Consumes a chunk of output, which may begin and end mid-line.
   void take(std::string_view piece);
-  // There will be no more: the line without an end is one too.
+  // Marks the end of the output and flushes an unterminated last line.
   void end();
 
  private:
@@ -30,7 +30,7 @@ class PrintedLines {
   void tell_dropped();
 
   HelperEvents& events_;
-  std::string begun_;  // a line whose end has not come
+  std::string begun_;  // the current, incomplete line
   std::chrono::steady_clock::time_point second_begin_{};
   uint32_t in_second_ = 0;
   uint64_t dropped_ = 0;

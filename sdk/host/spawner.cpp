@@ -1,4 +1,4 @@
-// posix_spawn, which costs the same however large the host is, on a thread that never ends.
+// Calls posix_spawn, whose cost doesn't depend on the host's size, on a thread that never exits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/spawner.hpp"
 
@@ -24,8 +24,8 @@
 namespace skep::host {
 namespace {
 
-constexpr int first_unused = 5;     // descriptors of a child from here on are closed
-constexpr int out_of_the_way = 10;  // above what a child's descriptors are called
+constexpr int first_unused = 5;     // the child closes this and higher descriptors
+constexpr int out_of_the_way = 10;  // above the child's descriptor numbers
 
 tl::unexpected<Error> failed(const ChildPlan& plan, int number) {
   return fail(number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
@@ -33,7 +33,7 @@ tl::unexpected<Error> failed(const ChildPlan& plan, int number) {
                   "); install it again");
 }
 
-// What posix_spawn is told, freed at the end of the scope.
+// Owns posix_spawn's file actions and attributes.
 class SpawnPlan {
  public:
   SpawnPlan() {
@@ -102,7 +102,7 @@ class Spawner {
     std::optional<Result<Child>> child;
   };
 
-  // Tries those that do not end ten times a second.
+  // Polls dying processes ten times a second.
   [[noreturn]] void serve() {
     std::unique_lock lock(mutex_);
     for (;;) {
@@ -139,7 +139,7 @@ Spawner& the_spawner() {
 }  // namespace
 
 Result<Child> spawn_child_here(const ChildPlan& plan) {
-  // Copies out of the way of 0 to 4, so that giving one away can't overwrite another.
+  // Duplicate them to numbers above 4, so that assigning one can't overwrite another.
   const std::array<int, 3> own = {plan.socket, plan.file, plan.output};
   std::array<int, 3> copies{};
   int number = 0;

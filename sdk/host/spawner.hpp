@@ -1,12 +1,12 @@
-// The one thread that starts helper processes, and why there is one.
+// The single thread that starts all helper processes.
 //
-// A helper asks the kernel to be killed when its parent dies (PR_SET_PDEATHSIG). The kernel's idea
-// of the parent is the *thread* that made the process: a helper spawned from a worker of a pool
-// dies when that worker ends, while the host lives on. So one thread spawns them all; it is started
-// on first use and never ends. tests/unit/plugin_host shows both.
+// A helper asks the kernel to kill it when its parent dies (PR_SET_PDEATHSIG). For the kernel, the
+// parent is the *thread* that created the process: a helper spawned by a pool worker dies when that
+// worker exits, though the host is still running. So one thread spawns them all; it starts on first
+// use and never exits. tests/unit/plugin_host shows both behaviours.
 //
-// The thread is of use to the dead as well: a process that does not end at once when it is killed
-// (a disk that does not answer) is left to it, so that nobody waits.
+// The thread also reaps killed processes that don't exit immediately (on a hung disk, for example),
+// so that no caller has to wait.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,8 +20,8 @@ namespace skep::host {
 
 struct ChildPlan {
   std::string program;  // path
-  std::string name;     // argv[1], for whoever lists processes
-  // Descriptors of the caller's, which stay its own; the child gets copies.
+  std::string name;     // argv[1], shown in process listings
+  // The caller keeps these descriptors; the child gets copies.
   int socket = -1;  // becomes 3
   int file = -1;    // becomes 4
   int output = -1;  // becomes 1 and 2
@@ -29,19 +29,18 @@ struct ChildPlan {
 
 struct Child {
   pid_t pid = -1;
-  int pidfd = -1;  // the caller's to close
+  int pidfd = -1;  // the caller closes it
 };
 
-// Starts the process on the permanent thread; it has executed the program when this returns, or the
-// error says why not. Everything but the five descriptors is closed in it, its signals are at their
-// defaults, and it has a session of its own, so that Ctrl-C in a terminal is the daemon's alone.
-// Blocks for about a millisecond. [any thread]
+// Starts the process on the permanent thread. Returns after the exec, or with the reason it failed.
+// The child has only descriptors 0 to 4, default signal handling, and its own session, so that
+// Ctrl-C in a terminal reaches only the daemon. Blocks for about a millisecond. [any thread]
 Result<Child> spawn_child(const ChildPlan& plan);
 
-// The same on the thread that calls, with which the child dies. For the test that shows it.
+// Spawns on the calling thread, so the child dies with that thread. For the test that shows this.
 Result<Child> spawn_child_here(const ChildPlan& plan);
 
-// Reaps a process that was killed, at once or later; takes `pidfd` over. Never blocks. [any thread]
+// Reaps a killed process, now or later. Takes ownership of `pidfd`. Never blocks. [any thread]
 void reap_later(int pidfd);
 
 }  // namespace skep::host

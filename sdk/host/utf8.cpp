@@ -1,4 +1,4 @@
-// UTF-8, a character at a time, with a fast way past plain ASCII, which is nearly all there is.
+// Checks UTF-8 one character at a time, with a fast path for ASCII, by far the most common input.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/utf8.hpp"
 
@@ -13,7 +13,7 @@ uint8_t byte_at(std::string_view text, size_t index) {
   return static_cast<uint8_t>(text[index]);
 }
 
-// The length of the character at the front of `text`, 0 when there is none.
+// The length of the first character of `text`, or 0 if it is invalid.
 size_t character(std::string_view text) {
   const uint8_t first = byte_at(text, 0);
   if (first < 0x80) return 1;
@@ -23,7 +23,7 @@ size_t character(std::string_view text) {
                         : first < 0xf5 ? 4
                                        : 0;
   if (length == 0 || text.size() < length) return 0;
-  // The second byte's bounds keep overlong forms, surrogates and what is above U+10FFFF out.
+  // The second byte's bounds exclude overlong forms, surrogates and code points above U+10FFFF.
   const uint8_t second = byte_at(text, 1);
   const uint8_t low = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;
   const uint8_t high = first == 0xed ? 0x9f : first == 0xf4 ? 0x8f : 0xbf;
@@ -50,7 +50,7 @@ size_t ascii_run(std::string_view text) {
 bool is_utf8(std::string_view text) {
   for (;;) {
     text.remove_prefix(ascii_run(text));
-    // Up to eight bytes one by one, then another attempt at the fast way.
+    // Check up to eight characters one by one, then try the fast path again.
     for (size_t count = 0; count < sizeof(uint64_t); ++count) {
       if (text.empty()) return true;
       const size_t length = character(text);

@@ -1,4 +1,4 @@
-// What a driver says is UTF-8 by contract; here is how a host finds out, and what it does when not.
+// Validates and sanitizes a driver's output, which the contract requires to be UTF-8.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,7 +11,7 @@ namespace skep::host {
 // Whether `text` is UTF-8: no overlong form, no surrogate, nothing above U+10FFFF, nothing cut off.
 bool is_utf8(std::string_view text);
 
-// At most `bytes_max` of `text`, cut where a character begins; each byte that is no UTF-8 becomes
+// Truncates `text` to at most `bytes_max` at a character boundary. Replaces each invalid byte with
 // '?'.
 std::string readable(std::string_view text, size_t bytes_max);
 

@@ -1,4 +1,4 @@
-// Frames in and out of bytes.
+// Encodes and decodes frames.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/wire.hpp"
 
@@ -13,8 +13,9 @@ namespace skep::host {
 namespace {
 
 constexpr size_t buffer_usual = size_t{64} << 10;
-constexpr size_t buffer_kept = size_t{1} << 20;  // a larger one is given back once it is empty
-// A request over the ABI's limit must get through, so that it can be refused in a sentence.
+constexpr size_t buffer_kept = size_t{1} << 20;  // a larger buffer is freed once it is empty
+// A request over the ABI's limit must get through, so that it can be rejected with an error
+// message.
 constexpr size_t call_max = size_t{64} << 20;
 constexpr size_t schemas_max = size_t{4} << 20;
 constexpr size_t small_max = size_t{64} << 10;
@@ -52,7 +53,7 @@ bool is_known(FrameKind kind, Side sender) {
   return number == 16 || number == 17 || (number >= 20 && number <= 23);
 }
 
-// Numbers and texts, one behind the other.
+// Serializes a sequence of numbers and strings.
 class Packer {
  public:
   void number(uint64_t value) { body_.append(reinterpret_cast<const char*>(&value), sizeof value); }
@@ -66,7 +67,7 @@ class Packer {
   std::string body_;
 };
 
-// The same, backwards; once something was missing, everything is empty and good() is false.
+// The inverse of Packer. After a short read, all values are empty and good() is false.
 class Unpacker {
  public:
   explicit Unpacker(std::string_view body) : body_(body) {}
@@ -124,7 +125,7 @@ std::span<char> FrameReader::room() {
       capacity_ = buffer_usual;
     }
   }
-  // next() has found the head sound, so its size is bounded.
+  // next() has validated the head, so its size is bounded.
   const size_t needed = wanted();
   if (begin_ + needed > capacity_ || end_ == capacity_) {
     const size_t size = std::max(needed, capacity_);
@@ -152,7 +153,7 @@ FrameReader::Next FrameReader::next(Frame& frame) {
   return Next::frame;
 }
 
-// It is what lies just before begin_.
+// The body is just before begin_.
 void FrameReader::forget(const Frame& frame) {
   explicit_bzero(buffer_.get() + begin_ - frame.head.size, frame.head.size);
 }

@@ -1,10 +1,10 @@
-// What a host and a helper process say to each other: frames of a fixed head and a body of texts.
+// The protocol between a host and a helper process. A frame has a fixed head and a body of strings.
 //
-// Both ends are built from the same tree and speak the same version, told in the first frame; the
-// numbers are in the machine's own order. The head says how long the body is and where its texts
-// begin; documents travel as they are. Nothing that comes is trusted: a frame that is too long for
-// its kind, points beyond itself or may not come from this side is `broken`, and whoever sees one
-// ends the connection.
+// Both ends are built from the same tree and use the same version, which the first frame states.
+// Numbers are in native byte order. The head gives the body's length and where its strings begin;
+// documents are sent unchanged. No input is trusted. A frame is `broken` if it is too long for its
+// kind, points beyond its end, or comes from the wrong side. The receiver then closes the
+// connection.
 //
 //   host                                     helper
 //   hello   (limits, identity, ...)    ->
@@ -43,9 +43,9 @@ enum class FrameKind : uint16_t {
   taken = 4,      // number; value: items read since the last such frame
   log_level = 5,  // code
   end = 6,
-  // From here on the helper's.
+  // The helper sends the kinds from here on.
   ready = 16,
-  refused = 17,  // code: ErrorKind; rest: sentence
+  refused = 17,  // code: ErrorKind; rest: message
   reply = 20,    // number; code: status; second: reply; rest: error
   item = 21,     // number; rest: document
   log = 22,      // number; code: level; rest: message
@@ -56,14 +56,14 @@ struct FrameHead {
   uint32_t size = 0;  // of the body, bytes
   FrameKind kind = FrameKind::hello;
   uint16_t first = 0;   // length of the body's first text
-  uint32_t second = 0;  // of the one behind it; the rest of the body is the third
+  uint32_t second = 0;  // length of the second; the rest of the body is the third
   int32_t code = 0;
   uint64_t number = 0;
   int64_t value = 0;
 };
 static_assert(sizeof(FrameHead) == 32);
 
-// A frame that has come. Texts are borrowed from its reader.
+// A received frame. Its strings are borrowed from the reader.
 struct Frame {
   FrameHead head;
   std::string_view first;
@@ -77,19 +77,20 @@ enum class Side : uint8_t { host, helper };
 // Whether a frame with this head may come from `sender`.
 bool is_sound(const FrameHead& head, Side sender);
 
-// Cuts what came from a stream socket into frames.
+// Splits the bytes from a stream socket into frames.
 class FrameReader {
  public:
   explicit FrameReader(Side sender);
 
-  // Where to receive to; never empty. Frames given out before are invalid afterwards.
+  // The buffer to receive into; never empty. Invalidates frames returned earlier.
   std::span<char> room();
   void received(size_t count) { end_ += count; }
 
   enum class Next : uint8_t { frame, more, broken };
-  // `frame`: one is in `frame`, valid until room(). `more`: receive first.
+  // Returns `frame` after filling in `frame`, which is valid until room(). Returns `more` if it
+  // needs more data.
   Next next(Frame& frame);
-  // Overwrites the body of a frame that is still valid, for it may hold secrets.
+  // Wipes a frame's body, which may hold secrets. The frame must still be valid.
   void forget(const Frame& frame);
 
  private:
@@ -102,7 +103,7 @@ class FrameReader {
   size_t end_ = 0;
 };
 
-// A frame to be sent, as pieces that are borrowed; sending may stop anywhere and go on later.
+// An outgoing frame, as borrowed pieces. Sending can stop at any point and resume later.
 class FramePieces {
  public:
   // Fills in the lengths of `head`.
@@ -112,9 +113,10 @@ class FramePieces {
   FramePieces& operator=(const FramePieces&) = delete;
 
   enum class Sent : uint8_t { all, part, gone };
-  // Sends what `socket` takes at once; `gone`: it can't take any more, ever.
+  // Sends as much as `socket` accepts without blocking. `gone` means that the socket has failed
+  // permanently.
   Sent send_some(int socket);
-  // What was not sent yet.
+  // The bytes not yet sent.
   std::string left() const;
   size_t size() const { return left_; }
 
@@ -140,10 +142,10 @@ struct Hello {
   bool operator==(const Hello& other) const;
 };
 std::string to_body(const Hello& hello);
-// False when it is none, or of another version of the wire.
+// Returns false if the body is malformed or has another wire version.
 bool from_body(std::string_view body, Hello& hello);
 
-// The answer: what the driver has.
+// The reply to Hello: what the driver implements.
 struct Ready {
   uint32_t flags = 0;
   std::string config_schema;

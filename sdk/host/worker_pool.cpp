@@ -1,4 +1,4 @@
-// The pool's one loop, and how it ends.
+// The pool's worker loop and its shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/worker_pool.hpp"
 
@@ -48,7 +48,7 @@ void WorkerPool::serve() {
     ready_.pop_front();
     lock.unlock();
     job.work();
-    job.work = nullptr;  // what it captured goes before the key is free again
+    job.work = nullptr;  // destroy its captures before releasing the key
     lock.lock();
     --unfinished_;
     if (!job.key.empty()) {
@@ -56,7 +56,7 @@ void WorkerPool::serve() {
       if (found->second.empty()) {
         held_.erase(found);
       } else {
-        // This thread takes the next round anyway, so nobody needs to be woken for it.
+        // This thread loops again anyway, so there is no need to wake another.
         ready_.push_back(std::move(found->second.front()));
         found->second.pop_front();
       }

@@ -1,7 +1,7 @@
-// Threads that may block, with calls of one key in order and never at the same time.
+// A thread pool for blocking jobs. Jobs with the same key run in order, one at a time.
 //
-// A thread is added whenever a job is ready and none is idle, up to a bound; beyond it jobs queue.
-// A key that has a job running keeps its later jobs aside, so that they occupy no thread.
+// A thread is added whenever a job is ready and no thread is idle, up to a limit; beyond that, jobs
+// queue. Jobs that wait for their key are set aside and occupy no thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ namespace skep::host {
 class WorkerPool {
  public:
   explicit WorkerPool(size_t threads_max) : threads_max_(threads_max) {}
-  // Requires: close() was called and told that all is quiet.
+  // Requires: close() returned true.
   ~WorkerPool();
   WorkerPool(const WorkerPool&) = delete;
   WorkerPool& operator=(const WorkerPool&) = delete;
@@ -29,8 +29,8 @@ class WorkerPool {
   // Queues `job`; false after close(). Never blocks. [any thread]
   bool run(std::string key, std::function<void()> job);
 
-  // Takes no more jobs, and waits until those taken have ended; false when that takes longer than
-  // `patience`. Then the threads are still in use and this object must be kept for ever.
+  // Stops accepting jobs and waits for the accepted ones. Returns false if that takes longer than
+  // `patience`. The threads are then still in use, and this object must never be destroyed.
   bool close(std::chrono::milliseconds patience);
 
  private:
@@ -45,7 +45,7 @@ class WorkerPool {
   std::condition_variable ready_changed_;
   std::condition_variable quiet_;
   std::deque<Job> ready_;
-  std::unordered_map<std::string, std::deque<Job>> held_;  // a key that runs -> its jobs to come
+  std::unordered_map<std::string, std::deque<Job>> held_;  // running key -> its waiting jobs
   std::vector<std::thread> threads_;
   size_t idle_ = 0;
   size_t unfinished_ = 0;

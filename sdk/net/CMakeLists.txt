@@ -1,4 +1,4 @@
-# What the shipped network drivers share. It is linked into each of them, and is no part of the contract.
+# Code shared by the shipped network drivers. It is linked into each of them and isn't part of the contract.
 pkg_check_modules(SKEP_NL REQUIRED IMPORTED_TARGET libnl-3.0 libnl-route-3.0)
 pkg_check_modules(SKEP_NFT REQUIRED IMPORTED_TARGET libnftables)
 set(SKEP_HEADERS plugin)

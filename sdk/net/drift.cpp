@@ -76,7 +76,7 @@ int keep_message(nl_msg* message, void* messages) try {
   return -NLE_NOMEM;
 }
 
-// A list of the kernel, not parsed. An interrupted one is left to confirmed().
+// An unparsed netlink dump. confirmed() deals with interrupted dumps.
 Messages dump(nl_sock* socket, int type, int family, const char* what) {
   Messages messages;
   const std::unique_ptr<nl_cb, Freer<nl_cb_put>> reader(checked(nl_cb_alloc(NL_CB_DEFAULT)));
@@ -141,7 +141,7 @@ void LinkSnapshot::read_addresses(nl_sock* socket) {
   });
 }
 
-// libnl's own list fails as a whole on one route with an encapsulation that it doesn't know.
+// libnl's own dump fails entirely if one route has an unknown encapsulation.
 void LinkSnapshot::read_routes(nl_sock* socket) {
   for (const auto& message : dump(socket, RTM_GETROUTE, AF_INET, "the list of routes")) {
     rtnl_route* route = nullptr;
@@ -159,7 +159,7 @@ void LinkSnapshot::read_routes(nl_sock* socket) {
   }
 }
 
-// libnl 3.7 doesn't parse the switch for isolation.
+// libnl 3.7 doesn't parse the isolation flag.
 void LinkSnapshot::read_switches(nl_sock* socket) {
   for (const auto& message : dump(socket, RTM_GETLINK, AF_BRIDGE, "the list of ports")) {
     nlmsghdr* const header = nlmsg_hdr(message.get());

@@ -1,7 +1,7 @@
-// What a link should look like: compared with the kernel, and corrected.
+// Compares a link's desired state with the kernel, and corrects it.
 //
-// Both start from one description, so every difference that is reported can also be repaired.
-// Further addresses and routes are not differences. Every function throws sdk::Failure.
+// Both use the same description, so every reported difference can also be repaired. Extra addresses
+// and routes don't count as differences. Every function throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,14 +13,14 @@
 
 namespace skep::net {
 
-// A sentence for each difference.
+// One message per difference.
 using Drift = std::vector<std::string>;
 
 // The differences that two calls of `read` in a row both find. A single reading may be wrong: the
 // kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
 Drift confirmed(const std::function<void(Drift&)>& read);
 
-// A link that is up. Members that are empty may be anything.
+// A link that is up. Empty members match anything.
 struct LinkSpec {
   std::string name;
   uint32_t mtu = 0;
@@ -31,7 +31,8 @@ struct LinkSpec {
   std::map<int, bool> switches = {};  // of the port, by IFLA_BRPORT_*
 };
 
-// Makes an existing link match, and gives its index. UNAVAILABLE when it or its bridge is gone.
+// Makes an existing link match and returns its index. UNAVAILABLE if the link or its bridge is
+// gone.
 int correct_link(Netlink& netlink, const LinkSpec& spec);
 
 // The links of one namespace, read once for any number of comparisons.
@@ -39,8 +40,8 @@ class LinkSnapshot {
  public:
   explicit LinkSnapshot(Netlink& netlink);
 
-  // Adds sentences that begin with `subject`. False if the link is missing, down or off its bridge:
-  // the kernel drops routes and entries then, and only the cause is reported.
+  // Adds messages that begin with `subject`. Returns false if the link is missing, down or off its
+  // bridge. The kernel then drops its routes and entries, so only the cause is reported.
   bool compare(const LinkSpec& spec, const std::string& subject, Drift& drift) const;
   // 0 when there is no such link.
   int index_of(const std::string& name) const;

@@ -1,4 +1,5 @@
-// libnl's objects with owners, and its errors as sdk::Failure. For code that builds requests.
+// Owning wrappers for libnl's objects, and its errors as sdk::Failure. For code that builds
+// requests.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,8 +41,8 @@ using Cache = std::unique_ptr<nl_cache, Freer<nl_cache_free>>;
   throw Failure(code, what + ": " + nl_geterror(error));
 }
 
-// The sentence is put together only when it is needed: what went well can't fail for want of
-// memory.
+// The message is built only on failure, so a successful request can't fail by running out of memory
+// here.
 inline void require(int result, std::string_view what, std::string_view subject = {}) {
   if (result < 0) throw_failure(std::string(what) + std::string(subject), result);
 }

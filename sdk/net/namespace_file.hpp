@@ -1,7 +1,7 @@
-// Network namespaces that are kept by a file, and work inside them.
+// Network namespaces that are pinned by a file, and running code inside them.
 //
-// A driver's threads are its host's and must never change their namespace, so each visit has a
-// thread of its own. Every function throws sdk::Failure.
+// A driver's threads belong to its host and must never change namespace, so each entry uses a new
+// thread. Every function throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,11 +27,11 @@ class NamespaceFile {
 // Runs `work` in the namespace `netns` (a descriptor, borrowed), and throws what it throws.
 void in_namespace(int netns, const std::function<void()>& work);
 
-// False also for the bare file that a reboot or a crash leaves.
+// Also false for the plain file that a reboot or a crash leaves.
 bool is_namespace(const std::string& path);
 // Creates a namespace, runs `set_up` in it, and only then mounts it at `path`.
 void create_namespace(const std::string& path, const std::function<void()>& set_up);
-// Gone already is success.
+// Succeeds if it is already gone.
 void remove_namespace(const std::string& path);
 
 }  // namespace skep::net

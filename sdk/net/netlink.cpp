@@ -1,4 +1,4 @@
-// libnl-route behind a small face.
+// A thin wrapper around libnl-route.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/netlink.hpp"
 
@@ -106,7 +106,7 @@ int Netlink::make_bridge(const std::string& name, const std::string& mac,
     const Link bridge(checked(rtnl_link_bridge_alloc()));
     rtnl_link_set_name(bridge.get(), name.c_str());
     rtnl_link_set_group(bridge.get(), own_.number);
-    // A bridge with a MAC of its own keeps it; else it would change with each port.
+    // A bridge keeps an explicit MAC. Otherwise its MAC would change with each port.
     const Address address = parse(mac, AF_LLC);
     rtnl_link_set_addr(bridge.get(), address.get());
     require(rtnl_link_add(socket_.get(), bridge.get(), NLM_F_CREATE | NLM_F_EXCL), "the bridge ",
@@ -147,7 +147,7 @@ void Netlink::make_veth(const VethRequest& request) {
   rtnl_link_set_mtu(far.get(), request.mtu);
   const Address mac = parse(request.peer_mac, AF_LLC);
   rtnl_link_set_addr(far.get(), mac.get());
-  // Not up yet: the kernel brings the far end up before it knows its partner, and fails with
+  // Leave it down: the kernel would bring the far end up before it has a peer, and fail with
   // ENOTCONN.
   rtnl_link_set_ns_fd(far.get(), request.netns);
   require(rtnl_link_add(socket_.get(), near.get(), NLM_F_CREATE | NLM_F_EXCL), "the link ",
@@ -176,7 +176,7 @@ void Netlink::make_port(int link, int bridge) {
   require(rtnl_link_enslave_ifindex(socket_.get(), bridge, link), "making a link a bridge's port");
 }
 
-// libnl 3.7 knows only some of the switches.
+// libnl 3.7 supports only some of the port flags.
 void Netlink::set_port_switch(int link, int attribute, bool on) {
   const std::lock_guard lock(mutex_);
   std::unique_ptr<nl_msg, Freer<nlmsg_free>> message(checked(nlmsg_alloc_simple(RTM_SETLINK, 0)));

@@ -1,8 +1,8 @@
 // Links, addresses and routes of one network namespace, over one netlink socket that stays open.
 //
-// A socket belongs to the namespace in which it was opened, whoever uses it later. So work inside a
-// container needs no thread that lives there: a short-lived thread enters the namespace, opens the
-// socket and ends, and nobody else's thread ever changes its namespace.
+// A socket stays in the namespace where it was opened, whichever thread uses it. So no thread has
+// to stay inside a container: a short-lived thread enters the namespace, opens the socket and
+// exits. No other thread ever changes namespace.
 //
 // Every function throws sdk::Failure. Thread-safe: one request at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -28,23 +28,23 @@ struct LinkInfo {
   int master = 0;    // index of the bridge it is a port of, 0: none
   bool up = false;
   uint32_t mtu = 0;
-  bool ours = false;    // made by this Netlink's maker
-  bool others = false;  // made by another one
-  std::string alias;    // a text of its maker's
+  bool ours = false;    // in this Netlink's LinkGroup
+  bool others = false;  // has another owner
+  std::string alias;    // set by its owner
 };
 
-// A maker's mark on the links it made, which the kernel sets together with making them, so that a
-// crash can't come between. It is made of the maker's name: two on one node never take each other's
-// links for their own.
+// Marks a link with its owner. The kernel sets the group when it creates the link, so a crash can't
+// leave a link unmarked. The group is derived from the owner's name, so two owners on one node
+// never mistake each other's links for their own.
 struct LinkGroup {
   uint32_t number = 0;  // 0: makes no links
 };
 LinkGroup link_group(const std::string& maker);
-// What all makers' groups begin with ("s"); the rest tells them apart.
+// The prefix of all owners' groups ("s"). The remaining bits identify the owner.
 inline constexpr uint32_t group_family = 0x73000000;
 inline constexpr uint32_t group_family_mask = 0xff000000;
 
-// Both ends of a pair; the far one is made inside the namespace `netns`.
+// Both ends of a pair. The far end is created inside the namespace `netns`.
 struct VethRequest {
   std::string name;
   int bridge = 0;  // index
@@ -67,24 +67,25 @@ class Netlink {
   std::optional<LinkInfo> link(const std::string& name);
   std::vector<LinkInfo> links();
   std::vector<LinkInfo> ports(int bridge);
-  // Bridges that make_bridge() made for this maker, in whichever process.
+  // The bridges that make_bridge() created for this owner, in any process.
   std::vector<LinkInfo> own_bridges();
 
-  // An up bridge with a fixed MAC; takes over one that exists, and refuses another kind of link
-  // (EXISTS) and another maker's bridge (PRECONDITION). One that it makes is marked as ours, and
-  // gets the alias. Set its MTU afterwards: one given at creation would be lost with the last port.
+  // Creates a bridge that is up and has a fixed MAC, or adopts an existing one. Fails for another
+  // kind of link (EXISTS) or another owner's bridge (PRECONDITION). A new bridge is marked as ours
+  // and gets the alias. Set its MTU afterwards: an MTU given at creation would be lost with the
+  // last port.
   int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
   // The near end is up and marked as ours at once, the far one is not. EXISTS when `name` or
   // `peer_name` is taken.
   void make_veth(const VethRequest& request);
-  // Gone already is success.
+  // Succeeds if it is already gone.
   void remove_link(const std::string& name);
   void set_up(int index);
-  // Makes a link a port of a bridge, also when it is one of another.
+  // Attaches a link to a bridge, even if it is attached to another.
   void make_port(int link, int bridge);
   // `attribute` is one of the kernel's IFLA_BRPORT_*.
   void set_port_switch(int link, int attribute, bool on);
-  // Present already is success.
+  // These succeed if it already exists.
   void add_address(int index, const std::string& cidr);
   void add_default_route(int index, const std::string& gateway);
 

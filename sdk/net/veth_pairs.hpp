@@ -18,12 +18,12 @@ struct VethPair {
   LinkSpec interface = {};  // the end in `netns`
 };
 
-// Creates the pair or corrects it, and gives the port's index. `outside` is where the bridge is.
-// A failure removes a new pair, and leaves one that existed.
+// Creates or corrects the pair, and returns the port's index. `outside` is the bridge's namespace.
+// On failure a new pair is removed and an existing one is kept.
 int connect_pair(Netlink& outside, const VethPair& pair);
 
-// Adds the differences of both ends, and returns whether the port is up and on its bridge. A task
-// whose namespace is gone has ended: that is no difference.
+// Adds the differences at both ends, and returns whether the port is up and on its bridge. A
+// missing namespace means that the task has exited, which isn't drift.
 bool compare_pair(const LinkSnapshot& outside, const VethPair& pair, Drift& drift);
 
 // Thread-safe.

@@ -1,4 +1,4 @@
-# The published schemas (*.json), and the two libraries that carry and apply them in C++.
+# The published schemas (*.json), and the two C++ libraries that embed and apply them.
 set(schema_files base.json runtime.json runtime-exec.json runtime-images.json network.json
   lb.json volume.json)
 list(TRANSFORM schema_files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
@@ -9,18 +9,18 @@ add_custom_command(OUTPUT ${embedded}
     -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
   DEPENDS ${schema_files} embed.cmake VERBATIM)
 
-# The texts alone.
+# Only the schema texts.
 skep_library(skep_schemas SOURCES schemas.cpp ${embedded})
 
-# JSON Schema applied, and each operation's documents against them.
+# JSON Schema validation, in general and for each operation's documents.
 find_package(nlohmann_json REQUIRED)
 set(SKEP_HEADERS json)
 skep_library(skep_json_schema SOURCES json_schema.cpp documents.cpp harmless.cpp
   LINK skep_schemas skep_model nlohmann_json::nlohmann_json)
-# Without it valijson ends the program where it can't read a schema.
+# Without this, valijson aborts on a schema that it can't read.
 target_compile_definitions(skep_json_schema PRIVATE VALIJSON_USE_EXCEPTIONS=1)
 
-# docs/drivers/operations.md; tests/unit/schema holds it against this.
+# Generates docs/drivers/operations.md. tests/unit/schema checks that the page is up to date.
 add_executable(operations_table operations_table.cpp)
 target_link_libraries(operations_table PRIVATE skep_schemas skep_plugin_host_lib
   nlohmann_json::nlohmann_json)

@@ -1,5 +1,5 @@
-// Each part becomes a schema of its own, with the file's definitions beside it, so that references
-// lead somewhere.
+// Each part is compiled as a separate schema, together with the file's definitions so that
+// references resolve.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/documents.hpp"
 

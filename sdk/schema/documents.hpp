@@ -1,8 +1,8 @@
-// Every operation's documents against the published schemas.
+// Validates every operation's documents against the published schemas.
 //
-// For whoever stands between host and driver and wants to know that both keep to what is published:
-// the conformance kit, and the tests of the daemon and of the shipped drivers. Compiles all schemas
-// once; constant afterwards, checking is [any-thread].
+// The conformance kit and the tests of the daemon and the shipped drivers use this to check both
+// host and driver. All schemas are compiled once and are immutable afterwards; checking is
+// [any-thread].
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@ enum class Part : uint8_t {
   request,
   reply,   // of an operation that ended with SKEP_OK
   item,    // of a stream
-  detail,  // of an error, where one is told
+  detail,  // of an error, if it has one
 };
 std::string_view name_of(Part part);
 
@@ -32,14 +32,14 @@ class Documents {
   Documents& operator=(Documents&&) noexcept;
   ~Documents();
 
-  // Whether `text` is what the operation's part may be. ErrorKind::invalid: it is not, and the
-  // sentence names operation, part and member: "skep.volume/1 publish reply: /path: ...".
-  // ErrorKind::not_found: there is no such operation, or it has no such part.
+  // Validates `text` as this part of the operation. On a mismatch returns ErrorKind::invalid with a
+  // message that names the operation, part and member: "skep.volume/1 publish reply: /path: ...".
+  // Returns ErrorKind::not_found if there is no such operation or part.
   Status check(std::string_view interface, std::string_view operation, Part part,
                std::string_view text) const;
 
-  // The reply of skep.base/1 capabilities against what the kind's interface ("skep.volume/1") says
-  // of it. Success for a kind that says nothing.
+  // Validates the reply of skep.base/1 capabilities against the schema in the kind's interface
+  // ("skep.volume/1"). Succeeds if the kind defines none.
   Status check_capabilities(std::string_view interface, std::string_view text) const;
 
   // In the order of the file; empty when there is no such interface.

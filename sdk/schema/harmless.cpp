@@ -1,4 +1,5 @@
-// Three looks at a schema: its depth, what one value leads to in place, and its patterns.
+// Three checks on a schema: its depth, the subschemas that apply to a single value, and its
+// patterns.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/harmless.hpp"
 
@@ -14,7 +15,8 @@ namespace {
 
 using nlohmann::json;
 
-// Calls `look` for every value; false when one lies too deep or `look` said false.
+// Calls `look` for every value. Returns false if a value is nested too deeply or `look` returns
+// false.
 template <class Look>
 bool walk(const json& value, const Look& look, size_t depth = 0) {
   if (depth > depth_max || !look(value)) return false;
@@ -30,7 +32,8 @@ class InPlace {
  public:
   explicit InPlace(const json& root) : root_(root) {}
 
-  // How many schemas a value meets when it meets `schema`; an error when that has no end.
+  // How many schemas are applied to a value that is checked against `schema`. Fails if that is
+  // unbounded.
   Result<size_t> steps(const json& schema, size_t led_on = 0) {
     if (led_on > depth_max) {
       return fail(ErrorKind::invalid, "one value would be led on more than " +
@@ -80,7 +83,8 @@ class InPlace {
     return all;
   }
 
-  // Where "$ref" leads within this schema; nullptr when nowhere, which valijson refuses itself.
+  // Resolves "$ref" within this schema. Returns nullptr for a dangling reference, which valijson
+  // rejects itself.
   const json* referred(const json& schema) const {
     const auto found = schema.find("$ref");
     if (found == schema.end() || !found->is_string()) return nullptr;
@@ -90,7 +94,7 @@ class InPlace {
       const json::json_pointer place(text.substr(1));
       return root_.contains(place) ? &root_.at(place) : nullptr;
     } catch (const json::exception&) {
-      return nullptr;  // no JSON pointer
+      return nullptr;  // invalid pointer
     }
   }
 
@@ -98,7 +102,7 @@ class InPlace {
   std::map<const json*, size_t> steps_;
 };
 
-// What a pattern does to a backtracking matcher.
+// A pattern's cost for a backtracking matcher.
 enum class Cost { bounded, unbounded, explosive };
 
 bool repeats_without_bound(std::string_view rest) {
@@ -110,12 +114,12 @@ bool repeats_without_bound(std::string_view rest) {
 
 Cost cost_of(std::string_view pattern) {
   Cost cost = Cost::bounded;
-  std::vector<bool> risky = {false};  // of each open group: repeats or chooses within
+  std::vector<bool> risky = {false};  // per open group: has repetition or alternation
   bool in_set = false;
   for (size_t i = 0; i < pattern.size(); ++i) {
     const char c = pattern[i];
     if (c == '\\') {
-      ++i;  // a back reference is as good as a repetition
+      ++i;  // a back reference counts as a repetition
       if (i < pattern.size() && pattern[i] >= '1' && pattern[i] <= '9') risky.back() = true;
     } else if (in_set) {
       in_set = c != ']';

@@ -1,7 +1,7 @@
-// valijson's visitor, and its errors told as one sentence.
+// Runs valijson's visitor and reduces its errors to one message.
 //
-// valijson reports from the inside out: the first error is the deepest, the ones after it only say
-// that a child did not fit. So the first is told, unless a later one is deeper.
+// valijson reports from the inside out: the first error is the deepest, and the following ones only
+// say that a child didn't match. So the first is reported, unless a later one is deeper.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/json_schema.hpp"
 

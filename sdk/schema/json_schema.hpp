@@ -1,7 +1,7 @@
-// JSON Schema (draft-07, what libvalijson knows of it), applied to a document.
+// Validates a document against a JSON Schema (draft-07, as far as libvalijson supports it).
 //
-// A compiled schema is constant; checking is [any-thread]. The schema may be somebody else's, and
-// the document anything: what would end or hang whoever applies it is refused (harmless.hpp).
+// A compiled schema is immutable; checking is [any-thread]. Both schema and document may be
+// untrusted: input that would crash or hang the validator is rejected (harmless.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,7 +15,7 @@ namespace skep::schema {
 
 class JsonSchema {
  public:
-  // ErrorKind::invalid when the text is no JSON or no schema.
+  // ErrorKind::invalid if the text isn't JSON or isn't a schema.
   static Result<JsonSchema> compile_text(std::string_view text);
   static Result<JsonSchema> compile(const nlohmann::json& schema);
 
@@ -23,10 +23,10 @@ class JsonSchema {
   JsonSchema& operator=(JsonSchema&&) noexcept;
   ~JsonSchema();
 
-  // ErrorKind::invalid when the document does not fit; the sentence begins with the JSON pointer of
-  // the member: "/ports/0/protocol: ...", or with "the document" for the whole.
+  // ErrorKind::invalid if the document doesn't match. The message begins with the member's JSON
+  // pointer ("/ports/0/protocol: ..."), or with "the document" for the root.
   Status check(const nlohmann::json& document) const;
-  // The same for a text; also when that is no JSON.
+  // Like check(), but also fails if the text isn't JSON.
   Status check_text(std::string_view text) const;
 
  private:

@@ -1,5 +1,5 @@
-// docs/drivers/operations.md: every operation of every kind in a table, made from the catalog (what
-// a host knows) and the schemas (what the documents hold).
+// Generates docs/drivers/operations.md, a table of all operations of all kinds, from the host's
+// catalog and the document schemas.
 //
 //     operations_table > docs/drivers/operations.md    writes it
 //     operations_table --check FILE                    0 when FILE is what would be written
@@ -42,7 +42,7 @@ const json& resolved(const json& file, const json& schema) {
   return file.at("definitions").at(target.substr(target.rfind('/') + 1));
 }
 
-// "`volume` `options?`", or what else the document is.
+// Lists the members ("`volume` `options?`"), or describes a document that has none.
 std::string members(const json& file, const json& schema) {
   const json& document = resolved(file, schema);
   if (!document.contains("properties")) {

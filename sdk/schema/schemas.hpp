@@ -1,13 +1,13 @@
-// The published JSON Schemas of every operation's documents, carried inside a program.
+// The published JSON Schemas for every operation's documents, embedded in the program.
 //
-// One file for each interface stands beside this one; the build puts their texts in here, so that a
-// conformance kit or a command needs no installed file. Each is a JSON object:
+// This directory has one file per interface. The build embeds them, so that the conformance kit and
+// commands need no installed files. Each is a JSON object:
 //     {"interface": "skep.volume/1", "definitions": {..., "capabilities"?: SCHEMA},
 //      "operations": {"publish": {"summary", "errors"?: {CODE: WHEN}, "request": SCHEMA,
 //                     "reply": SCHEMA, "item"?: SCHEMA (of a stream), "detail"?: SCHEMA (of an
 //                     error)}}}
-// A SCHEMA is JSON Schema draft-07; its references lead into the file's own definitions.
-// To apply them: documents.hpp.
+// A SCHEMA is JSON Schema draft-07; its references point to the file's own definitions. See
+// documents.hpp for validation.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ struct Schema {
   std::string_view text;       // the whole file
 };
 
-// All of them, for the life of the process. [any thread]
+// All schemas. Valid for the life of the process. [any thread]
 std::span<const Schema> schemas();
 
 // The text for "skep.volume/1"; empty when there is none. [any thread]

@@ -1,4 +1,4 @@
-// The operations every driver has: probe, restore, drain, and whatever bytes come as a request.
+// Cases for the operations every driver has (probe, restore, drain), and for malformed requests.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -27,7 +27,7 @@ Status probe_is_cheap(Run& run) {
   return {};
 }
 
-// Before configure there is nothing to be ready with; answering so, or with an error, is both fine.
+// A driver can't be ready before configure. It may report that or return an error.
 Status probe_before_configure(Run& run) {
   Driver& driver = run.driver();
   SKEP_TRY(driver.load());
@@ -41,8 +41,8 @@ Status probe_before_configure(Run& run) {
   return driver.until_ready();
 }
 
-// The profile's "unready": {"config": {..}, "names": WORD}: a configuration whose dependency is
-// away.
+// The profile's "unready": {"config": {..}, "names": WORD} is a configuration whose dependency is
+// unavailable.
 Status missing_dependency_is_named(Run& run) {
   const json unready = run.fact("unready");
   if (!unready.is_object()) {
@@ -74,7 +74,7 @@ Status capabilities_and_dump(Run& run) {
                   described(dumped), dumped);
 }
 
-// drain, shutdown, end: in good order, and the driver starts again on its folders.
+// After drain, shutdown and a graceful stop, the driver starts again on the same directories.
 Status orderly_end(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   for (const std::string_view name : {"drain", "shutdown"}) {
@@ -94,8 +94,8 @@ Status base_requests(Run& run, Mutation mutation) {
                            {"data_dir", driver.data_dir()},
                            {"plugin_dir", "/"},
                            {"node", "conformance"}};
-  // Not yet configured: whatever comes, it answers. It is configured once, so no call of it is
-  // repeated.
+  // An unconfigured driver must answer any request. A driver is configured only once, so the call
+  // isn't repeated.
   if (mutation == Mutation::unknown_member) {
     json more = configuration;
     more["kit_unknown"] = json::array({1});
@@ -118,7 +118,7 @@ Status base_requests(Run& run, Mutation mutation) {
   return driver.until_ready();
 }
 
-// Straight into the functions, so that what comes out of them is seen and not the host's rescue.
+// Calls the functions directly, so that the host can't catch what they throw.
 Status nothing_is_thrown(Run& run) {
   SKEP_TRY_ASSIGN(const skep_plugin* const plugin, open_raw(run.plugin()));
   if ((plugin->flags & SKEP_PLUGIN_PROCESS_ONLY) != 0) {
@@ -151,7 +151,7 @@ Status nothing_is_thrown(Run& run) {
         SKEP_TRY(run.that(
             thrown.empty(), "no exception",
             fmt::format("{} with {} threw {}", operation.name, shortened(request), thrown)));
-        // Nor are all the others waited for after one that never ends.
+        // Stop at the first operation that never completes instead of waiting for all the others.
         SKEP_TRY(run.that(answered, "an end of each operation",
                           fmt::format("{} with {} had none within {} ms", operation.name,
                                       shortened(request), host->patience().count())));

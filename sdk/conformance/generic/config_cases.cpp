@@ -1,4 +1,5 @@
-// The configuration and its schema: good ones are taken, others refused by the member's name.
+// The configuration and its schema. Valid ones are accepted; errors for invalid ones name the
+// member.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -13,7 +14,7 @@ json parsed(const std::string& schema) {
   return document.is_object() ? document : json::object();
 }
 
-// A value that no schema with this type takes.
+// A value that no schema of this type accepts.
 json misfit(const json& property) {
   const json type = property.value("type", json("string"));
   return type == "array" || (type.is_array() && !type.empty()) ? json(3.5) : json::array({3.5});
@@ -42,7 +43,7 @@ Status good_is_taken(Run& run) {
   return driver.until_ready();
 }
 
-// Refused with the member's name, and the process lives on.
+// The error must name the member, and the process must survive.
 Status refused(Run& run, const json& config, const std::string& member) {
   Driver& driver = run.driver("refused-" + member);
   SKEP_TRY(driver.load());
@@ -79,7 +80,7 @@ Status wrong_type_is_refused(Run& run) {
   return tried > 0 ? Status() : run.skip("no member of the configuration has a type");
 }
 
-// Refusing by the schema is the host's; a driver ignores the member or refuses it by name.
+// Schema validation is the host's job. A driver either ignores the member or rejects it by name.
 Status unknown_member(Run& run) {
   Driver& driver = run.driver();
   SKEP_TRY(driver.load());

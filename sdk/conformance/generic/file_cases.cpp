@@ -1,4 +1,4 @@
-// What can be told of a driver's file without running it, and the watches.
+// Static checks of a driver's file, and the watches.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -43,7 +43,7 @@ Status no_writable_code(Run& run) {
                   "the library has one");
 }
 
-// The host loads with everything bound at once and compares note and descriptor.
+// The host binds all symbols at load time and compares the note with the descriptor.
 Status loads(Run& run) {
   return run.driver().load();
 }

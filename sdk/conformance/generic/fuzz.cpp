@@ -1,4 +1,4 @@
-// The mutations. An operation that takes no member may take anything.
+// The mutations. An operation without request members may accept anything.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/generic/fuzz.hpp"
 
@@ -17,7 +17,7 @@ bool ends_by_itself(const host::Operation& operation) {
   return operation.effect == host::Effect::reads || operation.effect == host::Effect::changes;
 }
 
-// The outcome; a wait or a stream is cancelled, as it may go on for ever.
+// Returns the outcome. Cancels a wait or a stream, which might never end.
 Outcome answer(Driver& driver, const host::Operation& operation, std::string_view request) {
   const uint64_t number = driver.begin_text(operation, request);
   if (!ends_by_itself(operation)) {
@@ -35,7 +35,7 @@ Status alive(Run& run, Driver& driver, const Outcome& after) {
                   described(probed), after);
 }
 
-// Neither a crash nor an error of the driver itself: the request is wrong, or was good enough.
+// The driver must reject or accept the request, without a crash or an internal error.
 Status refused_or_ignored(Run& run, Driver& driver, const host::Operation& operation,
                           std::string_view request) {
   const Outcome outcome = answer(driver, operation, request);
@@ -64,7 +64,7 @@ Status not_json(Run& run, Driver& driver, const host::Operation& operation, cons
   for (const std::string& text : texts) {
     const Outcome outcome = answer(driver, operation, text);
     SKEP_TRY(alive(run, driver, outcome));
-    // What needs nothing from its request may not look at it.
+    // An operation that needs nothing from its request doesn't have to parse it.
     const bool may_ignore = good.empty();
     if (may_ignore && !(outcome.status == SKEP_E_INTERNAL)) continue;
     SKEP_TRY(run.fails(outcome, {SKEP_E_INVALID}));

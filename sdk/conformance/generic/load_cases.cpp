@@ -1,8 +1,7 @@
 // What loading a driver changes in a process, and what its instances leave behind.
 //
-// A library with a run time of its own (Go, ...) changes signals and threads as it is loaded and
-// can't help it; it says so with SKEP_PLUGIN_PROCESS_ONLY, lives in a helper always, and is
-// excused.
+// A library with its own runtime (Go, ...) unavoidably changes signals and threads when it is
+// loaded. It declares SKEP_PLUGIN_PROCESS_ONLY, always runs in a helper, and is exempt.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <signal.h>
@@ -28,7 +27,7 @@ constexpr int configured_to_warm_up = 10;
 #else
 #define SKEP_HAS_FEATURE(name) 0
 #endif
-// A sanitizer keeps freed memory for a while, and a description of it.
+// A sanitizer keeps freed memory and its metadata for a while.
 #if defined(__SANITIZE_ADDRESS__) || SKEP_HAS_FEATURE(address_sanitizer) || \
     SKEP_HAS_FEATURE(thread_sanitizer)
 constexpr int64_t memory_max_bytes = 5 << 19;
@@ -36,7 +35,7 @@ constexpr int64_t memory_max_bytes = 5 << 19;
 constexpr int64_t memory_max_bytes = 1 << 20;
 #endif
 
-// Everything of a process that others in it rely on, as name -> value.
+// The process-wide state that other code relies on, as name -> value.
 using Snapshot = std::map<std::string, std::string>;
 
 size_t count_in(const char* folder) {
@@ -110,7 +109,7 @@ struct Use {
   int64_t memory = resident_bytes();
 };
 
-// A leak for each of `count` instances, told apart from a pool that is filled once.
+// Detects a per-instance leak over `count` instances, but tolerates a pool that is filled once.
 Status grew(Run& run, const Use& before, const Use& after, int count, int64_t memory_max) {
   const size_t each = static_cast<size_t>(count) / 2;
   SKEP_TRY(run.that(after.files < before.files + each,

@@ -1,8 +1,8 @@
-// A driver's library and its functions called directly, without the host that protects itself.
+// Calls a driver's library directly, without the host's safeguards.
 //
-// For what a host hides: what loading changes in a process, what a thousand instances leave behind,
-// whether an exception comes out of a call. Lives in the case's own process, which ends soon after;
-// nothing is ever unloaded.
+// This exposes what a host hides: side effects of loading, leaks over a thousand instances, and
+// exceptions that escape a call. It runs in the case's own short-lived process and never unloads
+// anything.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,14 +21,14 @@
 
 namespace skep::conformance {
 
-// dlopen with everything bound at once, and the query. The descriptor is static.
+// Calls dlopen with immediate binding, then the query function. The descriptor is static.
 Result<const skep_plugin*> open_raw(const Plugin& plugin);
 
-// The plainest host there is: no extensions, hears the ends of operations. Lives as long as the
-// process. [any thread]
+// A minimal host: it has no extensions and records completions. Lives as long as the process. [any
+// thread]
 class RawHost {
  public:
-  // As patient as the user of the kit, and no more than 10 s.
+  // Uses the user's timeout, capped at 10 s.
   explicit RawHost(const Plugin& plugin);
   RawHost(const RawHost&) = delete;
   RawHost& operator=(const RawHost&) = delete;
@@ -41,7 +41,7 @@ class RawHost {
     std::string error;
     int count = 0;
   };
-  // Waits until the operation has ended; nothing when the patience is over.
+  // Waits for the operation to complete. Returns nullopt on timeout.
   std::optional<End> wait(skep_op* op);
 
   std::chrono::milliseconds patience() const { return patience_; }
@@ -55,7 +55,7 @@ class RawHost {
   uint64_t last_ = 0;
 };
 
-// Calls a function of the driver's base table and waits for its end; a driver without it has
+// Calls a function in the driver's base table and waits for completion. A missing function gives
 // UNIMPLEMENTED.
 RawHost::End call_raw(RawHost& host, const skep_instance& instance,
                       const host::Operation& operation, std::string_view request);

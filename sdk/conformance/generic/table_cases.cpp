@@ -1,4 +1,4 @@
-// Tables: what a kind must have, and hosts of other ages.
+// Function tables: the entries a kind requires, and compatibility with older and newer hosts.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -21,7 +21,8 @@ bool names(const Run& run, std::string_view id) {
          run.plugin().identity.interfaces.end();
 }
 
-// A driver's name for what it has is the note: skep.base/1 and every interface there is whole.
+// The note declares what a driver implements. skep.base/1 and every interface in it must be
+// complete.
 Status required_functions(Run& run) {
   Driver& driver = run.driver();
   SKEP_TRY(driver.load());

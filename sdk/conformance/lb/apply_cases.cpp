@@ -45,12 +45,12 @@ Status full_then_changes(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   SKEP_TRY(told(run, balancer.apply(0, 1, services(0, 3)), 1));
   SKEP_TRY(balancer.check_in_force(1, services(0, 3)));
-  // One more, one changed, one gone.
+  // One service added, one changed, one removed.
   json change = json::array({lb_service(3, 1), lb_service(1, 5)});
   SKEP_TRY(told(run, balancer.apply(1, 2, change, json::array({"service-0"})), 2));
   SKEP_TRY(balancer.check_in_force(
       2, json::array({lb_service(1, 5), lb_service(2, 2), lb_service(3, 1)})));
-  // Removing what isn't there has done its work.
+  // Removing an unknown service succeeds.
   SKEP_TRY(told(run, balancer.apply(2, 3, json::array(), json::array({"service-77"})), 3));
   return told(run, balancer.apply(3, 9, json::array()), 9);
 }
@@ -64,7 +64,7 @@ Status full_replaces(Run& run) {
   return balancer.check_in_force(5, json::array());
 }
 
-// The early pages repeat what is in force, as a driver may apply their entries at once.
+// The early pages repeat the current state, since a driver may apply their entries immediately.
 Status full_in_pages(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   const auto page = [&](int64_t generation, const json& upsert) {
@@ -119,15 +119,15 @@ Status other_base_is_refused(Run& run) {
   return balancer.check_in_force(8, services(7, 9));
 }
 
-// A service that can't be: no port has that number. Its neighbours are in force all the same, or
-// the whole request was refused as wrong and nothing is.
+// One service has an invalid port number. Either the other services take effect anyway, or the
+// whole request is rejected as invalid and none does.
 Status partial_failure(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   SKEP_TRY(run.ok(balancer.apply(0, 1, services(0, 1))));
   SKEP_TRY_ASSIGN(json bad, [&]() -> Result<json> {
     const Outcome told = balancer.driver().call(base("capabilities"), json::object());
     SKEP_TRY(run.ok(told));
-    // Over the driver's own limit, if it has one; else an address that is none.
+    // Exceed the driver's limit if it has one. Otherwise use an invalid address.
     const int most = told.reply.value("max_backends", 0);
     json service = lb_service(8, 1);
     if (most <= 0 || most > 2'000) {
@@ -154,8 +154,8 @@ Status partial_failure(Run& run) {
       1, json::array({lb_service(0, 2), lb_service(7, 1), lb_service(9, 1)}));
 }
 
-// While a state is replaced by another on the same addresses, each address has a service at every
-// moment: a reader looks all the time.
+// While one state replaces another on the same addresses, every address must always have a service.
+// A reader polls throughout.
 Status no_hole(Run& run) {
   constexpr int count = 200;
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));

@@ -1,4 +1,4 @@
-// One scope in the hands of a case, and services compared as the contract means them.
+// Drives one scope for a case, and compares services by their meaning under the contract.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,11 +9,11 @@
 
 namespace skep::conformance {
 
-// Service number `number` with that many backends: an address and a port of its own.
+// Service `number`, with its own address and port and that many backends.
 json lb_service(int number, int backends);
 
-// Where two lists of services differ, with every default of lb.h filled in and in any order; empty
-// when they mean the same.
+// Describes how two service lists differ, ignoring order and with lb.h's defaults filled in. Empty
+// if they are equivalent.
 std::string lb_difference(const json& wanted, const json& found);
 
 class Balancer {
@@ -25,7 +25,7 @@ class Balancer {
   Outcome apply(int64_t base, int64_t generation, const json& upsert,
                 const json& remove = json::array());
   Outcome dump();
-  // The dump has these services, and this generation.
+  // Checks that the dump has these services and this generation.
   Status check_in_force(int64_t generation, const json& services);
 
  private:

@@ -1,7 +1,7 @@
-// A scope's life: an endpoint, a full state, reads, and everything taken away.
+// A scope's lifecycle: attach an endpoint, apply a full state, read, and remove everything.
 //
-// Kernel state may or may not outlive the driver; either way the host sends the full state after a
-// restart, so that is what these lives do.
+// Kernel state may or may not outlive the driver. Either way the host sends the full state after a
+// restart, so these cases do too.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/lb/lb_kind.hpp"
 
@@ -14,7 +14,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int scopes_max = 40;  // objects of one case
+constexpr int scopes_max = 40;  // objects per case
 
 class LbKind : public Kind {
  public:

@@ -80,7 +80,8 @@ Status no_drift(Run& run) {
                   described(counted), counted);
 }
 
-// Whether the kernel kept it or not, the full state is taken, and a change upon it then.
+// Whether or not the kernel kept the state, the driver accepts the full state and then a delta on
+// top of it.
 Status adopted(Run& run, bool kill) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   SKEP_TRY(run.ok(balancer.apply(0, 5, two())));

@@ -20,7 +20,7 @@ namespace {
 // The tolerance is six standard deviations for a driver that chooses at random.
 constexpr int spread_flows = 300;
 constexpr int spread_tolerance = 50;
-// So many flows miss one of three backends once in ten million times.
+// This many flows miss one of three backends once in ten million runs.
 constexpr int sample_flows = 40;
 // These cases don't measure speed. The first apply may load kernel modules, on an emulated CPU.
 constexpr int64_t traffic_apply_ms = 30'000;
@@ -84,7 +84,7 @@ class TrafficRun {
     return check_held_flows();
   }
 
-  // As a host does it: the backend is removed first.
+  // Like a host, removes the backend first.
   Status cut() {
     SKEP_TRY(hold_flows());
     run_.when("the first backend was removed and cut");
@@ -145,7 +145,8 @@ class TrafficRun {
  private:
   json& backends() { return bed_.service["backends"]; }
 
-  // Takes it out of the service and its flows out of `held_`. Returns one flow of each protocol.
+  // Removes the first backend from the service and its flows from `held_`. Returns one flow per
+  // protocol.
   std::map<std::string, Conversation> take_first_backend() {
     backends().erase(0);
     std::map<std::string, Conversation> taken;

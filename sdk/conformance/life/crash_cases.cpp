@@ -1,9 +1,9 @@
-// The driver's process is killed around every step of an object's life, and the host's memory and
-// the driver's differ in every way they can.
+// Kills the driver's process around every lifecycle step, and covers every way in which the host's
+// and the driver's state can differ.
 //
-// The host of these cases does what a host does: it knows an object from before its first step
-// until its last one came through, restores what it knows, and repeats the step whose answer it
-// lost. Then the object is there once and whole, its life goes on to the end, and nothing is left.
+// These cases act like a real host. They record an object from before its first step until its last
+// step succeeds, restore the recorded objects, and retry the step whose reply was lost. The object
+// must then exist exactly once and be intact, finish its lifecycle, and leave nothing behind.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -16,14 +16,14 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int limit_s = 300;  // a runtime's lives take their time
+constexpr int limit_s = 300;  // runtime lifecycles are slow
 constexpr std::array<int64_t, 3> kill_after_ms{0, 1, 5};
 
 constexpr const char* told_again = "the host tells drivers of this kind everything again";
 
 enum class Moment { before, during, after };
 
-// One life in which the process dies around step `step`.
+// One lifecycle in which the process dies around step `step`.
 Status life_with_a_crash(Run& run, const std::string& folder, size_t step, int number,
                          Moment moment, int64_t delay_ms) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started(folder));
@@ -54,7 +54,7 @@ Status life_with_a_crash(Run& run, const std::string& folder, size_t step, int n
       break;
   }
   SKEP_TRY(walk.restart(*driver));
-  // Of a step that was interrupted nobody knows how far it came, until it is asked again.
+  // An interrupted step's progress is unknown until it is retried.
   if (moment != Moment::during && walk.exists()) SKEP_TRY(walk.check_there(*driver));
   const Outcome again = driver->call(operation, request);
   if (moment == Moment::after) {
@@ -87,7 +87,7 @@ size_t first_down(const Walk& walk) {
   return static_cast<size_t>(down - walk.steps().begin());
 }
 
-// Ends the process: by a kill where there is one of its own.
+// Stops the driver, by killing it if it has its own process.
 void stop(Driver& driver) {
   if (driver.mode() == Mode::process) {
     driver.kill();
@@ -96,7 +96,7 @@ void stop(Driver& driver) {
   }
 }
 
-// The host's store is older than reality: it has never heard of the object.
+// The host's store is out of date: it has no record of the object.
 Status host_forgot(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -110,15 +110,15 @@ Status host_forgot(Run& run) {
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run.kind().existing(run, *driver));
   SKEP_TRY(run.that(std::ranges::count(ids, walk.object().id) <= 1,
                     "the forgotten object at most once", "it is listed more than once"));
-  // Whether the driver deleted it or kept it, its id can be made again, and taken away. What was in
-  // use is not: nobody was told to hold it.
+  // Whether the driver deleted or kept the object, its id can be created again and removed. It is
+  // no longer in use: no holder was restored.
   Object& object = walk.object();
   object.handle = nullptr;
   SKEP_TRY(run.ok(walk.take(*driver, 0)));
   return walk.finish(*driver, 1);
 }
 
-// The host's store is newer than reality: it names an object that the driver never made.
+// The host's store is ahead: it lists an object that the driver never created.
 Status driver_forgot(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   if (run.kind().told_again()) return run.skip(told_again);
@@ -143,7 +143,7 @@ Status driver_forgot(Run& run) {
   return walk.finish(later, first_down(walk));
 }
 
-// NOTFOUND, but for a kind whose host says everything again.
+// Expects NOTFOUND, except for a kind whose host replays all steps.
 Status never_made(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   Driver& driver = run.driver();
@@ -152,13 +152,14 @@ Status never_made(Run& run) {
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, driver, 0));
   const Outcome restored = driver.restore(walk.restore_request());
   if (!run.kind().told_again() || !restored.ok()) SKEP_TRY(run.fails(restored, {SKEP_E_NOTFOUND}));
-  // The host names it all the same: it is in its store.
+  // The host lists it anyway, because it is in the host's store.
   SKEP_TRY(run.ok(driver.restore_done({walk.object().id})));
   SKEP_TRY(driver.until_ready());
   return walk.check_gone(driver);
 }
 
-// Two objects, one restored and one only named at the end: both are there before and after.
+// One object is restored and the other is only listed in restore_done. Both must exist before and
+// after.
 Status nothing_goes_before_restore_done(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   if (run.kind().told_again()) return run.skip(told_again);
@@ -186,7 +187,7 @@ Status nothing_goes_before_restore_done(Run& run) {
   return one.check_gone(*driver);
 }
 
-// In good order, twice, with the object in use.
+// Two graceful restarts while the object is in use.
 Status orderly_restart(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

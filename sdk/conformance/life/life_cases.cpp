@@ -1,4 +1,4 @@
-// The list of all cases over a kind's life.
+// The list of all lifecycle cases.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/life/life_cases.hpp"
 

@@ -1,4 +1,4 @@
-// The cases over any kind's life, by file.
+// The lifecycle cases for any kind, by file.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -16,7 +16,7 @@ void replace_all(std::string& text, const std::string& what, const std::string& 
   }
 }
 
-// An answer without what differs by place: the folder.
+// A reply without the driver's directory, which differs between instances.
 std::string neutral(const Driver& driver, const Step& step, const Outcome& outcome) {
   json reply = outcome.reply;
   if (reply.is_object()) {
@@ -61,7 +61,7 @@ Status same_in_both(Run& run) {
   return {};
 }
 
-// The first goes on as if the second had never been, and hears the ends of its own operations.
+// The first instance is unaffected by the second, and its completions reach its own host.
 Status two_instances(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   Driver& one = run.driver("one", Mode::in_process);
@@ -77,7 +77,7 @@ Status two_instances(Run& run) {
 
   run.when("a second instance was made");
   Driver& two = run.driver("two", Mode::in_process);
-  // Where both see the same objects, a host that names none would have the second delete them.
+  // If both share their objects, an empty restore would make the second delete them.
   const bool separate = run.kind().separate(run, one);
   SKEP_TRY(separate ? two.start() : walk.restart(two));
   SKEP_TRY(run.ok(one.call(base("capabilities"), json::object())));

@@ -1,4 +1,4 @@
-// Many at once: distinct objects, one object, cancelled operations.
+// Concurrent calls: on distinct objects, on one object, and with cancellation.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -13,7 +13,7 @@ namespace {
 constexpr int at_once = 16;
 constexpr int64_t cancel_answer_ms = 1'000;
 
-// Sixteen objects, every step of all of them begun together.
+// Starts each step for sixteen objects at once.
 Status distinct_objects(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -41,7 +41,8 @@ Status distinct_objects(Run& run) {
   return walks.front().check_gone(*driver);
 }
 
-// Every changing step sixteen times at once for one object: one effect, one answer.
+// Runs each mutating step sixteen times at once on one object. Expects one effect and identical
+// replies.
 Status one_object(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -60,7 +61,7 @@ Status one_object(Run& run) {
   return walk.check_gone(*driver);
 }
 
-// Reads of one object's whole life while others come and go.
+// Reads one object while others are created and removed.
 Status reads_meanwhile(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -88,7 +89,8 @@ Status reads_meanwhile(Run& run) {
   return still.finish(*driver, static_cast<size_t>(down - still.steps().begin()));
 }
 
-// Waits and streams answer soon; what changes something may finish instead; the state is readable.
+// Cancelled waits and streams complete promptly. Mutating calls may finish instead. The state stays
+// readable.
 Status cancelled(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -111,7 +113,7 @@ Status cancelled(Run& run) {
     if (outcome.ok() || endless) {
       walk.remember(i, outcome);
     } else {
-      SKEP_TRY(run.ok(walk.take(*driver, i)));  // the host asks again
+      SKEP_TRY(run.ok(walk.take(*driver, i)));  // the host retries
     }
   }
   run.when("");

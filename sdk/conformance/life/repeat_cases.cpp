@@ -1,4 +1,5 @@
-// One object: whole lives, repeated calls, other arguments, bad requests, ends in good order.
+// Single-object cases: full lifecycles, repeated calls, conflicting arguments, bad requests,
+// graceful stops.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -27,7 +28,7 @@ Status repeated(Run& run) {
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, 0));
   for (size_t i = 0; i < walk.steps().size(); ++i) {
     const Step& step = walk.steps()[i];
-    // As it was the first time: a host that lost the answer has no handle of it yet.
+    // Reuse the first request: a host that lost the reply has no handle yet.
     const json request = walk.request(i);
     const Outcome first = walk.take(*driver, i);
     SKEP_TRY(run.ok(first));
@@ -48,7 +49,7 @@ Status other_arguments(Run& run) {
   if (other.is_null()) return run.skip("this kind's first operation has no other arguments");
   SKEP_TRY(run.ok(walk.take(*driver, 0)));
   const Outcome refused = driver->call(*walk.steps()[0].operation, other);
-  // The arguments may also be beyond what the driver does at all.
+  // The driver may also not support these arguments at all.
   SKEP_TRY(
       run.fails(refused, {SKEP_E_EXISTS, SKEP_E_INVALID, SKEP_E_UNIMPLEMENTED, SKEP_E_EXHAUSTED}));
   SKEP_TRY(run.ok(driver->call(*walk.steps()[0].operation, walk.request(0))));
@@ -65,7 +66,7 @@ Status id_over_the_limit(Run& run) {
   return run.fails(driver->call(*walk.steps()[0].operation, request), {SKEP_E_INVALID});
 }
 
-// Each operation at its place in the life, with what its request must not be.
+// Sends malformed requests to each operation at its point in the lifecycle.
 Status bad_requests(Run& run, Mutation mutation) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -77,7 +78,7 @@ Status bad_requests(Run& run, Mutation mutation) {
   return {};
 }
 
-// After drain a driver takes no new objects.
+// After drain, a driver accepts no new objects.
 Status drained(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -88,8 +89,8 @@ Status drained(Run& run) {
   return run.fails(driver->call(*walk.steps()[0].operation, walk.request(0)), {SKEP_E_UNAVAILABLE});
 }
 
-// A life in this process, the instance's end, and then silence. Late calls of a driver are heard,
-// which a helper that has exited would hide.
+// Runs a lifecycle in-process, destroys the instance, and expects no more calls from it. A helper
+// would exit and hide late calls.
 Status silent_after_the_end(Run& run) {
   constexpr int64_t listen_ms = 300;
   SKEP_TRY(run.kind().prepare(run));

@@ -1,7 +1,7 @@
-// An object's way through its life, step by step, as a host would lead it and remember it.
+// Steps an object through its lifecycle and tracks it as a host would.
 //
-// The host writes down that it wants an object before its first step (the intent), so after a crash
-// it restores the object whether or not that step came through; known() is exactly that memory.
+// The host persists its intent before the first step. After a crash it therefore restores the
+// object whether or not that step succeeded. known() models that record.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,43 +14,43 @@ namespace skep::conformance {
 
 class Walk {
  public:
-  // Makes object `number` of the run's kind. Requires a loaded driver.
+  // Creates object `number` of the run's kind. Requires a loaded driver.
   static Result<Walk> begin(Run& run, Driver& driver, int number);
 
-  // The steps of this life: ups, reads, downs.
+  // The lifecycle's steps: up, read, down.
   const std::vector<Step>& steps() const { return steps_; }
-  // Indices of the steps that change something, in order.
+  // Indices of the mutating steps, in order.
   std::vector<size_t> changes() const;
   Object& object() { return object_; }
   const std::vector<std::string>& done() const { return done_; }
 
   json request(size_t step) const { return steps_[step].request(object_); }
-  // Calls the step and, when it succeeds, remembers it.
+  // Runs the step and records it if it succeeds.
   Outcome take(Driver& driver, size_t step);
   uint64_t begin_step(Driver& driver, size_t step);
   void remember(size_t step, const Outcome& outcome);
-  // Takes the changing steps from `from` (that are not done yet) up to but without `to`.
+  // Runs the mutating steps in [`from`, `to`) that aren't done yet.
   Status take_changes(Driver& driver, size_t from, size_t to);
-  // All that is left, to the end.
+  // Runs all remaining steps.
   Status finish(Driver& driver, size_t from);
 
   // Whether the driver must list it now.
   bool exists() const { return run_->kind().exists_after(done_); }
-  // The host forgets the object: as if its store were older than its first step.
+  // Makes the host forget the object, as if its store predated the first step.
   void forget() {
     known_ = false;
     done_.clear();
   }
 
-  // The host's memory for a restart: whether it would restore the object now, and how.
+  // Whether the host would restore the object after a restart, and with which request.
   bool known() const { return known_; }
   json restore_request() const;
 
-  // The driver, started again on the same folders: load, configure, restore of this object when the
-  // host knows it, restore_done, ready.
+  // Restarts the driver on the same directories: load, configure, restore (if the host knows this
+  // object), restore_done, ready.
   Status restart(Driver& driver);
-  // Whether existing() and the outside are as they must be after the changing steps so far: the
-  // object once, or not at all, and nothing wrong with it.
+  // Check that existing() and the external state match the mutating steps so far: the object exists
+  // once and is intact, or doesn't exist.
   Status check_there(Driver& driver);
   Status check_gone(Driver& driver);
 

@@ -1,4 +1,4 @@
-// Networks and endpoints: made once, refused otherwise, and gone when they are gone.
+// Networks and endpoints: creation is idempotent, conflicts are rejected, and removal is complete.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -34,7 +34,7 @@ Status other_endpoint_arguments(Run& run) {
   return take_away(run, *driver, net, {one});
 }
 
-// A namespace that never had anything gets an interface that is up, with address and route.
+// An empty namespace gets an interface that is up and has its address and route.
 Status joins(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

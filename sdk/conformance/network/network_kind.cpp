@@ -1,4 +1,4 @@
-// A network's life, and the tools of the network's cases.
+// A network's lifecycle, and helpers for the network cases.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/network_kind.hpp"
 
@@ -116,7 +116,7 @@ class NetworkKind : public Kind {
     return steps;
   }
 
-  // First the network, then its endpoint, as far as the host has asked for them.
+  // The network first, then its endpoint, if the host has requested them.
   std::vector<json> restore_requests(const Object& object,
                                      const std::vector<std::string>& done) const override {
     std::vector<json> all{{{"id", object.id}, {"handle", handle_of(object, "create")}}};
@@ -178,7 +178,7 @@ class NetworkKind : public Kind {
     return wrong;
   }
 
-  // A restored network is made again where the kernel has it no more, after a reboot for one.
+  // A restored network is recreated if the kernel no longer has it, for example after a reboot.
   bool told_again() const override { return true; }
   bool separate(Run&, Driver&) const override { return false; }
 

@@ -1,10 +1,10 @@
-// Networks as the generic cases see them: a network with one endpoint that joins a namespace; and
-// what the cases of network.h share.
+// Networks as the generic cases see them: one network with one endpoint that joins a namespace.
+// Also the helpers shared by the network.h cases.
 //
-// A driver works in the network namespace of the process it lives in, which the kit makes for each
-// case (sdk/conformance/namespaces.hpp). The profile's "network" member may have
-// {"subnets": "10.213", "create": {..}}: the first two bytes of the subnets that the cases ask for,
-// and further members of create.
+// A driver works in its process's network namespace, which the kit creates for each case
+// (sdk/conformance/namespaces.hpp). The profile's "network" member may have {"subnets": "10.213",
+// "create": {..}}: the first two bytes of the subnets that the cases request, and extra members for
+// create.
 //
 // A global driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its endpoints'
 // addresses. Only global_cases.cpp has a second node.
@@ -36,14 +36,14 @@ Status network_possible(Run& run);
 // Whether it has the operations that only global drivers have.
 bool is_global(const Driver& driver);
 
-// A network of a case, with what its host would remember.
+// A case's network, as the host would record it.
 struct Net {
   std::string id;
   json create;  // the request
   json handle;
 };
 
-// What a host remembers of an endpoint.
+// An endpoint, as the host would record it.
 struct Endpoint {
   std::string id;
   json create;  // the request
@@ -51,7 +51,7 @@ struct Endpoint {
   std::string address;  // without prefix
   std::string mac;
   std::string gateway;
-  std::string netns;  // path; made
+  std::string netns;  // its path
 };
 
 // The request for network number `number`, on a subnet of its own: 10.213.NUMBER.0/PREFIX.
@@ -67,7 +67,7 @@ json endpoint_request(const Driver& driver, const Net& net, const std::string& n
 // addresses from number `first_host` on.
 Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name,
                                size_t first_host = 2);
-// The same, a namespace, and join.
+// Creates an endpoint and a namespace, then calls join.
 Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::string& name,
                         size_t first_host = 2);
 json join_request(const Net& net, const Endpoint& endpoint);
@@ -75,12 +75,12 @@ json named(const Net& net, const Endpoint& endpoint);
 // leave and endpoint_remove for each, then remove.
 Status take_away(Run& run, Driver& driver, const Net& net, const std::vector<Endpoint>& endpoints);
 
-// SIGKILL, and the driver again, with a host that knows these.
+// Kills the driver with SIGKILL, restarts it, and restores these objects.
 Status restart(Run& run, Driver& driver, const std::vector<Net>& nets,
                const std::vector<Endpoint>& endpoints);
 
-// What is wrong with the interface in the endpoint's namespace; empty: it is up, has the address
-// and MAC, and the default route leads to the gateway.
+// Problems with the interface in the endpoint's namespace. Empty if it is up, has its address and
+// MAC, and the default route points to the gateway.
 std::vector<std::string> interface_faults(const Endpoint& endpoint);
 // The names of all interfaces in this process's namespace.
 std::vector<std::string> interfaces_here();

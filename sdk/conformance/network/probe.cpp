@@ -1,5 +1,5 @@
-// Sockets belong to the namespace in which they were made, whoever uses them later: so each is made
-// by a thread that is inside, and used from outside.
+// A socket stays in the namespace where it was created, whichever thread uses it. So each socket is
+// created by a thread inside the namespace and used from outside.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/probe.hpp"
 
@@ -28,7 +28,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int quiet_ms = 300;  // nothing for so long: nothing is under way any more
+constexpr int quiet_ms = 300;  // after this much silence, nothing is in flight
 constexpr auto send_interval = std::chrono::milliseconds(5);
 
 std::string mac_text(const sockaddr_ll& link) {
@@ -39,7 +39,7 @@ std::string mac_text(const sockaddr_ll& link) {
   return text;
 }
 
-// Adds the table that a message of the kernel's list tells of. False when it was the last message.
+// Adds the table described by one message of the kernel's dump. Returns false for the last message.
 bool add_table(const nlmsghdr& message, std::vector<std::string>& found) {
   if (message.nlmsg_type == NLMSG_DONE) return false;
   if (message.nlmsg_type == NLMSG_ERROR) {
@@ -50,7 +50,7 @@ bool add_table(const nlmsghdr& message, std::vector<std::string>& found) {
   }
   const auto* const attribute = reinterpret_cast<const nlattr*>(
       static_cast<const char*>(NLMSG_DATA(&message)) + NLMSG_ALIGN(sizeof(nfgenmsg)));
-  // The name is the first attribute, and ends with a zero.
+  // The name is the first attribute and is NUL-terminated.
   found.push_back(
       fmt::format("the nftables table {}", reinterpret_cast<const char*>(attribute) + NLA_HDRLEN));
   return true;
@@ -146,7 +146,7 @@ Result<std::unique_ptr<Flow>> Flow::begin(const std::string& from_netns,
 Flow::Flow(int sender, int receiver) : sender_(sender), receiver_(receiver) {
   sending_ = std::thread([this] {
     while (!ending_) {
-      // One that finds no way out is as lost as one that is dropped on it.
+      // A datagram that can't be sent counts as lost.
       static_cast<void>(send(sender_, "x", 1, MSG_NOSIGNAL));
       ++sent_;
       std::this_thread::sleep_for(send_interval);

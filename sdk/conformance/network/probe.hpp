@@ -1,5 +1,5 @@
-// What a case sees of the kernel's side of an endpoint: interfaces, addresses, routes and whether
-// bytes get across. Everything is asked from inside the namespace, over plain sockets and /proc.
+// Inspects an endpoint's kernel state: interfaces, addresses, routes and connectivity. All queries
+// run inside the namespace and use plain sockets and /proc.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,10 +20,10 @@ struct InterfaceSeen {
   std::vector<std::string> addresses;  // IPv4
 };
 
-// Of the calling thread's namespace.
+// The interfaces in the calling thread's namespace.
 std::vector<InterfaceSeen> interfaces_seen();
-// What a driver has made in the calling thread's namespace and not taken away, a line each:
-// interfaces and tables of nftables. Routes and addresses go with their interface.
+// The interfaces and nftables tables that a driver left in the calling thread's namespace, one per
+// line. Routes and addresses disappear with their interface.
 std::vector<std::string> made_here();
 // The gateway of the default route through `interface`; empty when there is none.
 std::string default_gateway(const std::string& interface);
@@ -42,7 +42,7 @@ class Flow {
     int sent = 0;
     int arrived = 0;
   };
-  // Ends the sending, waits for what is under way, and tells.
+  // Stops sending, waits for datagrams in flight, and returns the counts.
   Count end();
 
  private:

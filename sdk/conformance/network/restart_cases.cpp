@@ -1,4 +1,4 @@
-// Traffic, addresses and leavings over the death of a driver.
+// Traffic, addresses and leftovers across a driver crash.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -35,7 +35,7 @@ Status flows_on(Run& run) {
   return take_away(run, *driver, net, {one, two});
 }
 
-// A restored address is nobody else's, and the endpoint's again.
+// A restored address stays with its endpoint and isn't given to another.
 Status keeps_addresses(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -52,7 +52,7 @@ Status keeps_addresses(Run& run) {
   return take_away(run, *driver, net, {one, two});
 }
 
-// An endpoint that the host does not name is there as a whole or gone; the others keep theirs.
+// An endpoint that the host doesn't list is either intact or removed. The others are unaffected.
 Status forgotten_endpoint(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -72,7 +72,7 @@ Status forgotten_endpoint(Run& run) {
   return take_away(run, *driver, net, {one, two});
 }
 
-// A network that the host does not name is listed, or its links are gone.
+// The driver either lists a network that the host forgot, or removes its links.
 Status forgotten_network(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -97,7 +97,7 @@ Status forgotten_network(Run& run) {
   return take_away(run, *driver, kept, {one});
 }
 
-// The handles were lost with the answers: the host knows that it asked, and no more.
+// The handles were lost with the replies: the host knows only that it made the requests.
 Status removes_unrestored(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

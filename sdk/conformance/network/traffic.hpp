@@ -4,7 +4,7 @@
 // from which address, and it waits only when a packet is lost. A socket belongs to the namespace
 // in which it was created, whichever thread uses it later.
 //
-// Errors: `unavailable` when the other side refused or reset, `deadline` when nothing came.
+// Errors: `unavailable` on a refusal or a reset, `deadline` if nothing arrived.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,9 +21,10 @@ namespace skep::conformance {
 
 enum class Transport : uint8_t { tcp, udp };
 
-// How long to wait for a packet that must come; ARP and TCP try again after a second.
+// How long to wait for an expected packet. ARP and TCP retry after a second.
 inline constexpr std::chrono::milliseconds packet_patience{3'000};
-// How long to wait for one that must not. A busy machine can't fail a correct driver by this.
+// How long to wait for a packet that must not arrive. A busy machine can't make a correct driver
+// fail this.
 inline constexpr std::chrono::milliseconds packet_silence{200};
 
 // An IPv4 address and the path of the namespace that has it.

@@ -1,5 +1,5 @@
-// Bytes between namespaces, and what check says when the kernel's state was changed behind the
-// driver's back.
+// Traffic between namespaces, and what check reports after the kernel's state was changed behind
+// the driver's back.
 // SPDX-License-Identifier: Apache-2.0
 #include <net/if.h>
 #include <sys/ioctl.h>
@@ -27,7 +27,7 @@ Status two_namespaces(Run& run) {
   return take_away(run, *driver, net, {one, two});
 }
 
-// Sets the interfaces down that are here now and were not before.
+// Brings down the interfaces that aren't in `before`.
 void set_new_ones_down(const std::vector<std::string>& before) {
   const int any = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   for (const std::string& name : interfaces_here()) {

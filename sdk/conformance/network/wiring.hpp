@@ -1,7 +1,8 @@
 // Links that the kit itself sets up around a driver: between two nodes, or from a node to its tasks.
 //
-// They are made by `ip` of iproute2. So the kit shares no netlink code with the drivers it judges,
-// and an author can repeat a case's network by hand. All of it ends with the case's namespaces.
+// They are created with iproute2's `ip`, so the kit shares no netlink code with the drivers it
+// tests, and an author can rebuild a case's network by hand. They disappear with the case's
+// namespaces.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,12 +19,13 @@ inline constexpr const char* node_netns = "/proc/thread-self/ns/net";
 inline constexpr const char* node_address = "192.0.2.1";
 inline constexpr const char* neighbour_address = "192.0.2.2";
 
-// Skips the case unless it has a network of its own, `ip` and `nsenter`. All below requires that.
+// Skips the case unless it has its own network, `ip` and `nsenter`. All functions below require
+// these.
 Status wiring_possible(Run& run);
 
 // Creates a namespace in the case's scratch folder, and returns its path.
 Result<std::string> scratch_netns(const Run& run, const std::string& name);
-// Runs commands of `ip`, one on each line, in a namespace.
+// Runs `ip` commands, one per line, in a namespace.
 Status run_ip(const std::string& netns, const std::string& commands);
 // Writes /proc/sys/net/NAME of a namespace, if the kernel has that setting.
 Status set_net_switch(const std::string& netns, const std::string& name, int value);

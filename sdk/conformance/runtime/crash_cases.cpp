@@ -1,12 +1,11 @@
-// The crash matrix of containers: each operation that changes something is cut off by SIGKILL of
-// the driver, at once, at several moments spread over the time it takes, and right after its
-// answer.
+// The container crash matrix. Each mutating operation is interrupted by a SIGKILL of the driver:
+// immediately, at several points during the operation, and right after its reply.
 //
-// Then the driver is started again on its folders, with a host that knows the container or has
-// forgotten it, and the operation is repeated. Afterwards the container is there exactly as often,
-// and with exactly as many processes, as if nothing had happened; another one, which runs all the
-// while, still has its process; and what is removed leaves nothing. The moments come from a seed,
-// which a finding names and the profile may fix: {"seed": N, "crash_trials": N}.
+// The driver is then restarted on the same directories, with a host that either knows the container
+// or has forgotten it, and the operation is retried. The number of containers and processes must be
+// the same as without the crash. A bystander container must keep its process, and removal must
+// leave nothing behind. The kill times come from a seed, which findings report and the profile may
+// set: {"seed": N, "crash_trials": N}.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -35,18 +34,17 @@ struct Place {
   int number = 0;
   std::string id;
   json create;
-  json memory;  // a subject's own
+  json memory;  // subject's state
 };
 
-// One operation under test: how to get to it, how to ask for it, and what must hold once it has
-// been asked for again and succeeded.
+// One operation under test: its setup, its request, and what must hold after a successful retry.
 struct Subject {
   const host::Operation* operation = nullptr;
   std::function<Status(Place&)> prepare;
   std::function<json(const Place&)> request;
   std::function<Status(Place&)> check;
-  bool of_container = true;  // false: the host's memory of containers has no part in it
-  bool may_be_done = false;  // repeated, it may find nothing left to do
+  bool of_container = true;  // false: the host's container records are irrelevant
+  bool may_be_done = false;  // a retry may find nothing left to do
 };
 
 class Matrix {
@@ -98,7 +96,7 @@ class Matrix {
     return place;
   }
 
-  // How long the operation takes when nobody is killed.
+  // How long the operation takes without a kill.
   Result<Microseconds> measure() {
     SKEP_TRY_ASSIGN(Place place, fresh());
     SKEP_TRY(subject_.prepare(place));
@@ -130,7 +128,7 @@ class Matrix {
     SKEP_TRY(restart(place, known || !subject_.of_container));
     SKEP_TRY(run_.that(processes_of(run_, bystander_) == bystander_pids_,
                        "the other container runs on", "it does not"));
-    // A driver may take away what the host does not name; then there is nothing to go on with.
+    // A driver may remove containers that the host doesn't list. Then there is nothing to retry.
     const bool gone = !known && subject_.of_container && !is_listed(place.id);
     if (!gone || *subject_.operation == runtime("create")) {
       const Outcome again = asked(place);
@@ -195,7 +193,7 @@ Status listed_once(Place& place) {
   return place.run.that(count == 1, "the container is listed once", fmt::format("{} times", count));
 }
 
-// As many processes as `expected`, the first of which inspect names.
+// Checks that there are `expected` processes and that inspect reports the first.
 Status runs(Place& place, size_t expected) {
   SKEP_TRY(listed_once(place));
   SKEP_TRY_ASSIGN(const json seen, inspected(place.run, place.driver, place.id));
@@ -303,7 +301,7 @@ Subject pull_subject() {
           false};
 }
 
-// None of the image's names is left over, under which it would keep its room on the disk.
+// None of the image's names may remain, or it would still use disk space.
 Subject image_remove_subject() {
   return {&runtime_images("remove"),
           with_image,

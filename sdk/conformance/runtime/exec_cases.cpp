@@ -1,4 +1,4 @@
-// Further processes in a running container.
+// Additional processes in a running container.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -12,7 +12,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int first_exec = 1000;  // numbers of exec ids, apart from those of containers
+constexpr int first_exec = 1000;  // keeps exec ids distinct from container ids
 constexpr int64_t output_patience_ms = 10'000;
 
 // The reading end of a FIFO that the driver writes to.
@@ -27,7 +27,7 @@ class Fifo {
   Fifo& operator=(const Fifo&) = delete;
   const std::string& path() const { return path_; }
 
-  // What came until the writers were gone, or the patience was over.
+  // Reads until all writers have closed or the timeout expires.
   std::string read_all() const {
     std::string text;
     const int64_t until = monotonic_ms() + output_patience_ms;
@@ -70,7 +70,7 @@ Outcome exec_wait(Driver& driver, const json& name) {
 
 struct Ready {
   Driver* driver = nullptr;
-  std::string id;  // of a container that runs
+  std::string id;  // of a running container
 };
 
 Result<Ready> ready(Run& run) {
@@ -137,7 +137,7 @@ Status not_running(Run& run) {
   return remove_container(run, *made.driver, made.id);
 }
 
-// Each call may have been answered to a host that never heard it.
+// The reply to any call may get lost, so the host may repeat it.
 Status exec_repeated(Run& run) {
   SKEP_TRY_ASSIGN(const Ready made, ready(run));
   Driver& driver = *made.driver;
@@ -162,7 +162,7 @@ Status exec_repeated(Run& run) {
   return remove_container(run, driver, made.id);
 }
 
-// The host asks again with a driver that has no memory of the first calls.
+// The host retries on a restarted driver that doesn't remember the first calls.
 Status repeated_after_restart(Run& run) {
   SKEP_TRY_ASSIGN(const Ready made, ready(run));
   Driver& driver = *made.driver;

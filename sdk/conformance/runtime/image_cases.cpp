@@ -1,5 +1,5 @@
-// The images of the node. The profile's "pull_image" can be fetched and isn't there at first; a
-// case takes away again what it pulled.
+// The node's images. The profile's "pull_image" can be pulled and is initially absent. Each case
+// removes what it pulled.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -59,7 +59,7 @@ Status pull_missing(Run& run) {
                           "no-such-image");
 }
 
-// A container of the image keeps it.
+// An image that a container uses can't be removed.
 Status remove_used(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -68,7 +68,7 @@ Status remove_used(Run& run) {
   SKEP_TRY(run.ok(driver->call(runtime("create"), request)));
   const json image{{"image", request.at("image")}, {"force", false}};
   SKEP_TRY_ASSIGN(const std::vector<std::string> all, run.kind().existing(run, *driver));
-  // It may be another container's that is there beside ours.
+  // If there are other containers, the error may name one of them.
   const std::string user = all.size() == 1 ? all.front() : "container";
   SKEP_TRY(run.fails_naming(driver->call(runtime_images("remove"), image), {SKEP_E_BUSY}, user));
   return remove_container(run, *driver, request.at("id"));

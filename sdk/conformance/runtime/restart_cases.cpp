@@ -1,4 +1,4 @@
-// What a driver that was killed and started again knows, and what it leaves alone.
+// What a driver knows after a kill and restart, and what it leaves alone.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -9,7 +9,8 @@
 namespace skep::conformance {
 namespace {
 
-// SIGKILL, and the driver again on the same folders, with a host that knows these containers.
+// Kills the driver with SIGKILL, restarts it on the same directories, and restores these
+// containers.
 Status restart(Run& run, Driver& driver, const std::vector<std::string>& known) {
   driver.kill();
   SKEP_TRY(driver.load());
@@ -59,7 +60,7 @@ Status wait_after(Run& run) {
   return {};
 }
 
-// One that ended, and one that was never started, stay so.
+// An exited container and one that never started keep their states.
 Status never_restarts(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -85,7 +86,7 @@ Status never_restarts(Run& run) {
   return remove_container(run, *driver, ended);
 }
 
-// What the host forgot is in the list, running on, or else is gone altogether.
+// A container that the host forgot is either listed and still running, or completely removed.
 Status older_host(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -107,7 +108,7 @@ Status older_host(Run& run) {
   return remove_container(run, *driver, known);
 }
 
-// The host names one that was removed just before the crash.
+// The host lists a container that was removed just before the crash.
 Status restart_on_newer_host(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -136,7 +137,7 @@ Status stats_after(Run& run) {
   return remove_container(run, *driver, id);
 }
 
-// A program goes on writing while its driver is dead, and stops for nobody.
+// A program keeps writing, without blocking, while its driver is dead.
 Status writes_on(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

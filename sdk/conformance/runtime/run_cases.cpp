@@ -1,4 +1,4 @@
-// Making, starting and what can go wrong on the way.
+// Creating and starting containers, and the ways that can fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -59,7 +59,7 @@ Status null_members(Run& run) {
   return remove_container(run, *driver, id);
 }
 
-// More waits than a host has threads, and all of them ended by it.
+// More waits than the host has threads. The host ends all of them.
 Status many_waits(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -92,7 +92,7 @@ Status missing_image(Run& run) {
   return nothing_left(run, *driver, request.at("id"));
 }
 
-// Refused by create or by start; with the reason, and what was refused can be taken away.
+// Either create or start fails and gives the reason. The container can then be removed.
 Status no_program(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -109,7 +109,8 @@ Status no_program(Run& run) {
   return nothing_left(run, *driver, id);
 }
 
-// The answer to the first start may have been lost with the driver, and the program been quick.
+// The reply to the first start may be lost in a driver crash, and the program may exit before the
+// retry.
 Status start_after_the_end(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

@@ -1,4 +1,4 @@
-// A container's life: create, start, look, stop, remove; and the tools of the runtime's cases.
+// A container's lifecycle (create, start, read, stop, remove), and helpers for the runtime cases.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/runtime/runtime_kind.hpp"
 
@@ -24,9 +24,9 @@ using namespace std::chrono_literals;
 constexpr int64_t mark_patience_ms = 15'000;
 constexpr auto look_interval = 10ms;
 constexpr int64_t cgroup_patience_ms =
-    5'000;  // the kernel takes a dead process out of it in its own time
+    5'000;  // the kernel takes a while to remove a dead process from it
 constexpr int killed = 137;
-constexpr int objects_max = 64;  // of one case of the generic ones
+constexpr int objects_max = 64;  // per generic case
 constexpr int64_t log_bytes = int64_t{1} << 20;
 
 const host::Operation& operation(std::string_view interface, std::string_view name) {
@@ -120,8 +120,8 @@ class RuntimeKind : public Kind {
     return found;
   }
 
-  // A container that a failed case left keeps its cgroup and its processes, and is in the next
-  // cases' lists.
+  // A container left by a failed case keeps its cgroup and processes, and shows up in later cases'
+  // lists.
   Status take_leavings_away(Run& run) const override {
     SKEP_TRY(runtime_possible(run));
     SKEP_TRY_ASSIGN(Driver* const driver, run.started("leavings"));
@@ -135,8 +135,8 @@ class RuntimeKind : public Kind {
     return {};
   }
 
-  // One that was started and not stopped has its one process, which inspect names. A stop that was
-  // cut off may have come through.
+  // A container that was started and not stopped has one process, which inspect reports. An
+  // interrupted stop may have taken effect.
   std::vector<std::string> wrong_with(Run& run, Driver& driver, const Object& object,
                                       const std::vector<std::string>& done) const override {
     if (std::ranges::find(done, "start") == done.end()) return {};

@@ -1,9 +1,10 @@
-// Containers as the generic cases see them, and what the cases of runtime.h share.
+// Containers as the generic cases see them, and the helpers shared by the runtime.h cases.
 //
-// The profile's "runtime" member tells what the kit can't know: {"image": REF, there already, with
-// sh, sleep, cat, head and true; "pull_image": REF that a pull can fetch and that isn't there yet;
-// "cgroup_parent": "/somewhere"; "parallel": N containers to make at once}. Everything else is the
-// contract's: the namespace is the kit's own, and processes are counted in the container's cgroup.
+// The profile's "runtime" member supplies what the kit can't know: {"image": REF that is already
+// present and has sh, sleep, cat, head and true; "pull_image": REF that can be pulled and isn't
+// present yet; "cgroup_parent": "/somewhere"; "parallel": N containers to create at once}. The
+// contract defines the rest: the kit creates the namespace, and counts processes in the container's
+// cgroup.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,28 +36,28 @@ const host::Operation& runtime_images(std::string_view name);
 
 // Skips the case unless it runs as root and the profile names an image.
 Status runtime_possible(Run& run);
-// 64 hex digits, the same for the same number of a run.
+// 64 hex digits, stable for a given run and number.
 std::string container_id(const Run& run, int number);
-// A create request for `sh -c SCRIPT`, in a namespace and with a log folder of its own, both made
-// here. The folder marks(run, number) is /marks in the container.
+// A create request for `sh -c SCRIPT`. Also creates the container's namespace and log directory.
+// The directory marks(run, number) is mounted at /marks in the container.
 Result<json> container_request(Run& run, int number, const std::string& script);
 std::string marks(const Run& run, int number);
-// Waits until the container has made the file /marks/NAME.
+// Waits until the container has created the file /marks/NAME.
 Status await_mark(Run& run, int number, const std::string& name);
 
-// create and start of container_request; the id.
+// Creates and starts a container from container_request. Returns its id.
 Result<std::string> run_container(Run& run, Driver& driver, int number, const std::string& script);
-// What inspect says; an error when it fails.
+// The reply to inspect, or an error if it fails.
 Result<json> inspected(Run& run, Driver& driver, const std::string& id);
-// wait, with a patience.
+// Calls wait with a timeout.
 Outcome waited(Driver& driver, const std::string& id, int64_t patience_ms = 20'000);
-// remove by force, and nothing is left of it: neither in list nor in its cgroup.
+// Force-removes the container and checks that nothing is left in list or in its cgroup.
 Status remove_container(Run& run, Driver& driver, const std::string& id);
 Status nothing_left(Run& run, Driver& driver, const std::string& id);
 
-// The processes in the container's cgroup, in whichever hierarchies there are; ascending.
+// The processes in the container's cgroup, across all hierarchies, in ascending order.
 std::vector<pid_t> processes_of(const Run& run, const std::string& id);
-// Its cgroup folders that exist.
+// The container's existing cgroup directories.
 std::vector<std::string> cgroups_of(const Run& run, const std::string& id);
 
 }  // namespace skep::conformance

@@ -8,7 +8,7 @@ namespace skep::conformance {
 namespace {
 
 constexpr int64_t grace_ms = 500;
-constexpr int64_t long_grace_ms = 3'600'000'000;  // 1000 hours, which 32 bits don't hold
+constexpr int64_t long_grace_ms = 3'600'000'000;  // 1000 hours, which overflows 32 bits
 constexpr int exit_killed = 137;
 
 std::string heeds(const std::string& signal, int code) {
@@ -75,7 +75,7 @@ Status of_an_ended_one(Run& run) {
   return run.ok(driver->call(runtime("stop"), stop));
 }
 
-// `kill` must get through while a stop with a long grace is under way.
+// `kill` must get through while a stop with a long grace period is in progress.
 Status signal_beside_stop(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());

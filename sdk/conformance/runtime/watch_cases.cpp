@@ -1,4 +1,4 @@
-// Events and stats: what a host sees of containers without asking each.
+// Events and stats: how a host observes containers without polling each one.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -17,7 +17,7 @@ constexpr int watched_at_once = 10;
 constexpr int64_t item_patience_ms = 10'000;
 constexpr std::array<std::string_view, 4> life_order{"create", "start", "exit", "delete"};
 
-// Opens the stream and waits for the gap that says that it stands.
+// Opens the stream and waits for the gap item that confirms the subscription.
 Result<uint64_t> watching(Run& run, Driver& driver) {
   const uint64_t events = driver.begin(runtime("events"), json::object());
   const std::optional<json> first = driver.item(events, item_patience_ms);
@@ -32,7 +32,7 @@ Status ended(Run& run, Driver& driver, uint64_t stream) {
   return run.fails(driver.wait(stream, item_patience_ms), {SKEP_E_CANCELLED});
 }
 
-// The life of `at_once` containers numbered from `from`, each step for all of them together.
+// Runs the lifecycles of `at_once` containers, numbered from `from`, in lockstep.
 Status fast_lives(Run& run, Driver& driver, int from) {
   std::vector<json> requests;
   for (int i = 0; i < watched_at_once; ++i) {
@@ -58,7 +58,7 @@ Status order(Run& run) {
   for (int from = 0; from < fast_tasks; from += watched_at_once) {
     SKEP_TRY(fast_lives(run, *driver, from));
   }
-  std::map<std::string, size_t> reached;  // how many of life_order each id has shown
+  std::map<std::string, size_t> reached;  // each id's progress through life_order
   for (int i = 0; i < fast_tasks; ++i) reached[container_id(run, i)] = 0;
   size_t whole = 0;
   int64_t seq = -1;
@@ -73,7 +73,7 @@ Status order(Run& run) {
     const auto place = std::ranges::find(life_order, item->at("type").get<std::string>());
     if (known == reached.end() || place == life_order.end() || item->contains("exec_id")) continue;
     const size_t step = static_cast<size_t>(place - life_order.begin());
-    if (step < known->second) continue;  // at least once: a repetition
+    if (step < known->second) continue;  // duplicates are allowed
     SKEP_TRY(run.that(step == known->second, fmt::format("{} next", life_order[known->second]),
                       shortened(item->dump())));
     if (++known->second == life_order.size()) ++whole;

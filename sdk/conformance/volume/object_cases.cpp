@@ -1,4 +1,4 @@
-// Volumes as objects: removed, listed, validated, refused, and made on a full disk.
+// Volumes as objects: removal, listing, validation, rejected requests, and creation on a full disk.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <sched.h>
@@ -71,7 +71,7 @@ Status get_and_list_agree(Run& run) {
                   found->dump(), listed);
 }
 
-// A walk in pages of three, during which volumes come and go.
+// Lists in pages of three while volumes are created and removed.
 Status pages(Run& run) {
   constexpr int stay = 7;
   constexpr int most = 3;
@@ -95,7 +95,7 @@ Status pages(Run& run) {
     for (const json& one : volumes) ++seen[one.at("volume").get<std::string>()];
     if (listed.text("next").empty()) break;
     request["token"] = listed.text("next");
-    // Names come before and behind where the walk stands, and then more go than came.
+    // Add names before and after the current position, then remove more than were added.
     if (page % 2 == 0) {
       SKEP_TRY(make(name("a-come", page)));
       SKEP_TRY(make(name("z-come", page)));
@@ -161,7 +161,8 @@ bool holds(const std::filesystem::path& file, const std::string& word) {
   return text.find(word) != std::string::npos;
 }
 
-// Good calls and refused ones, with the log wide open; then every place a secret may have gone to.
+// Makes valid and rejected calls with verbose logging, then searches everywhere a secret could have
+// leaked.
 Status secrets_are_kept(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const std::string secret = "kit-secret-" + run.unique() + run.unique();
@@ -204,7 +205,7 @@ Status secrets_are_kept(Run& run) {
   return {};
 }
 
-// A name is the user's: it never leads out of the driver's folders.
+// Names are user input and must never escape the driver's directories.
 Status names_stay_inside(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const std::string word = "kit-" + run.unique() + "-out";
@@ -255,7 +256,7 @@ Status detach_wants_fencing(Run& run) {
   return run.fails(use.driver().call(volume("detach"), request), {SKEP_E_PRECONDITION});
 }
 
-// In a mount namespace of this process: a small file system that holds the driver's folders.
+// Mounts a small file system for the driver's directories, in this process's own mount namespace.
 Status small_disk(Run& run, const Driver& driver) {
   const std::string& folder = driver.folder();
   if (geteuid() != 0) return run.skip("a small file system can be mounted by root alone");
@@ -271,7 +272,7 @@ Status small_disk(Run& run, const Driver& driver) {
       fmt::format("no small file system can be mounted here ({})", std::strerror(errno)));
 }
 
-// All its bytes and all its names are used up.
+// Uses up all space and all inodes.
 std::vector<std::string> fill(const std::string& folder) {
   std::vector<std::string> files;
   for (int i = 0;; ++i) {

@@ -1,5 +1,5 @@
-// Publish and unpublish, every cell of the table: same holder, another holder, an unknown volume,
-// the last one gone, and what the volume's sharing forbids.
+// Publish and unpublish in every situation: the same holder, another holder, an unknown volume, the
+// last holder leaving, and holders that the sharing mode forbids.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -35,7 +35,7 @@ Status same_again(Run& run) {
                   fmt::format("it is mounted {} times", count), again);
 }
 
-// The host's, and writable: where the kit writes, the container will.
+// The directory must be visible to the host and writable. The kit writes where the container would.
 Status a_folder_of_the_host(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome published = use.publish("c1", {});
@@ -71,7 +71,7 @@ Status second_holder(Run& run) {
   return use.check_data(first.text("path"), "of c2");
 }
 
-// The copy-command case: somebody holds it for a moment beside the one who works with it.
+// As with a copy command: a second holder briefly joins the one that is using the volume.
 Status short_second_holder(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome first = use.publish("c1", {});
@@ -88,7 +88,7 @@ Status short_second_holder(Run& run) {
   return use.check_unmounted();
 }
 
-// The list is the truth, whatever a driver may have counted.
+// The host's list of holders is authoritative, whatever the driver has counted.
 Status holders_are_the_hosts(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));
@@ -142,7 +142,7 @@ Status read_only_and_writer(Run& run) {
   return use.write(writer.text("path"), "a");
 }
 
-// What the capabilities promise is kept, and what they don't is refused.
+// Sharing modes listed in the capabilities are honored; others are rejected.
 Status sharing(Run& run, const std::string& word) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const Outcome told = driver->call(base("capabilities"), json::object());
@@ -157,7 +157,7 @@ Status sharing(Run& run, const std::string& word) {
   VolumeUse use(run, *driver, request.at("volume"), made.member("handle"));
   const bool readers_only = word == "readonly";
   SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));
-  SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));  // the same again
+  SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));  // a retry
   const Outcome writer = use.publish("c2", {"c1"});
   SKEP_TRY(run.fails(writer, {SKEP_E_PRECONDITION}));
   if (!readers_only) SKEP_TRY(run.fails_naming(writer, {SKEP_E_PRECONDITION}, "c1"));

@@ -1,4 +1,4 @@
-// Volumes in use while the driver's process ends and starts again.
+// Volumes that are in use across a driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -39,7 +39,7 @@ Status data_outlives(Run& run, bool kill) {
   return run.ok(use.remove());
 }
 
-// Unmounted, mounted again, read; and gone with the volume.
+// Data survives an unmount and remount, and is deleted with the volume.
 Status data_stays_until_removed(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome first = use.publish("c1", {});
@@ -60,7 +60,7 @@ Status data_stays_until_removed(Run& run) {
                   "it has the data of the one that was removed", empty);
 }
 
-// A held volume is not removed, also when only restore told that it is held.
+// A held volume isn't removed, even if the driver knows the holder only from restore.
 Status restored_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));
@@ -71,7 +71,7 @@ Status restored_holders(Run& run) {
   return run.ok(use.remove());
 }
 
-// And a volume that nobody holds any more is free, whatever the driver remembers.
+// A volume restored without holders is free, whatever the driver remembers.
 Status restored_without_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

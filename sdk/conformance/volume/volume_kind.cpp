@@ -1,7 +1,8 @@
-// A volume's life: create, publish to one holder, look, unpublish, remove.
+// A volume's lifecycle: create, publish to one holder, read, unpublish, remove.
 //
-// The profile's "volume" member tells what create needs: {"create": {"options": {..}, ..}} and, for
-// the cases that want a refusal, {"other_create": {..}, "bad_option": {"name": .., "value": ..}}.
+// The profile's "volume" member supplies the arguments for create: {"create": {"options": {..},
+// ..}}. Cases that expect a rejection use {"other_create": {..}, "bad_option": {"name": ..,
+// "value": ..}}.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/volume/volume_kind.hpp"
 
@@ -26,8 +27,8 @@ std::string record_of(const Run& run, const Object& object) {
   return run.scratch() + "/written-" + object.id;
 }
 
-// What bears a name with `ours` in it. What vanishes while it is looked at makes the list one that
-// must be made again.
+// The files whose name contains `ours`. If a file vanishes during the scan, the result makes the
+// caller scan again.
 std::vector<std::string> on_disk(const std::string& folder, const std::string& ours) {
   std::vector<std::string> found;
   std::error_code error;
@@ -126,7 +127,7 @@ class VolumeKind : public Kind {
     const Result<std::vector<std::string>> seen = mounts_below(driver.folder());
     if (!seen) return {seen.error().message};
     for (const std::string& mount : *seen) found.push_back("mounted: " + mount);
-    // A driver may delete in the background what it has removed, but it must get there.
+    // A driver may delete a removed volume's files in the background, but it must finish.
     const auto until = std::chrono::steady_clock::now() + deletion_patience;
     std::vector<std::string> files = on_disk(driver.folder(), ours);
     while (!files.empty() && std::chrono::steady_clock::now() < until) {
@@ -137,7 +138,8 @@ class VolumeKind : public Kind {
     return found;
   }
 
-  // A volume that is published has its folder, mounted at most once, with what was written into it.
+  // A published volume's directory exists, is mounted at most once, and holds the data written to
+  // it.
   std::vector<std::string> wrong_with(Run& run, Driver&, const Object& object,
                                       const std::vector<std::string>& done) const override {
     if (std::ranges::find(done, "publish") == done.end()) return {};

@@ -1,4 +1,4 @@
-// One volume in the hands of a case: short words for what holders do with it.
+// Drives one volume for a case, with shorthands for what holders do.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,7 +11,7 @@ namespace skep::conformance {
 
 class VolumeUse {
  public:
-  // A started driver and a fresh volume of it.
+  // Starts a driver and creates a volume.
   static Result<VolumeUse> create(Run& run, const std::string& suffix = "0");
   VolumeUse(Run& run, Driver& driver, std::string name, json handle)
       : run_(&run), driver_(&driver), name_(std::move(name)), handle_(std::move(handle)) {}
@@ -25,17 +25,17 @@ class VolumeUse {
   Outcome unpublish(const std::string& holder, const std::vector<std::string>& remaining);
   Outcome remove(const json& more = json::object());
 
-  // The driver's process ends (killed when `kill`), starts again on its folders and is told of the
+  // Stops the driver (kills it if `kill`), restarts it on the same directories, and restores the
   // volume with these holders.
   Status restart(bool kill, const std::vector<std::string>& holders);
 
-  // publish went well, and its path is a folder that is there.
+  // Checks that publish succeeded and that its path is an existing directory.
   Status check_folder(const Outcome& published);
   Status write(const std::string& path, const std::string& text);
   Status check_data(const std::string& path, const std::string& text);
   // Nothing is mounted below the driver's folders.
   Status check_unmounted();
-  // Whether mounts tells of the volume at this path.
+  // Checks whether the mounts operation lists the volume at this path.
   Status check_told_mounted(const std::string& path, bool mounted);
 
  private:

@@ -1,4 +1,4 @@
-// The process's last words, if any.
+// Prints a final message, if needed, and exits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/leave.hpp"
 

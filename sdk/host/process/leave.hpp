@@ -1,11 +1,11 @@
-// How the helper ends when its socket does.
+// How the helper exits when its socket closes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 namespace skep::host {
 
-// Ends the process at once, whatever its threads do. `error` is the errno of the socket, or 0 at
-// its end. A socket that was closed from inside is the driver's fault, and is told on standard
+// Exits immediately, regardless of other threads. `error` is the socket's errno, or 0 at EOF. If
+// the socket was closed within this process, that is the driver's fault and is reported on standard
 // error.
 [[noreturn]] void leave(int error);
 

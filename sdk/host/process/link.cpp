@@ -1,4 +1,4 @@
-// The map of numbers, and frames made of what the driver says.
+// Tracks operation numbers and turns the driver's output into frames.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/link.hpp"
 
@@ -7,7 +7,7 @@
 namespace skep::host {
 namespace {
 
-constexpr int64_t items_unread_max = 256;  // of one stream, before its driver is asked to pause
+constexpr int64_t items_unread_max = 256;  // per stream, before the driver is asked to pause
 
 std::string misbehaving(uint64_t number, const char* what) {
   return "plugin misbehaving: operation " + std::to_string(number) + " " + what;

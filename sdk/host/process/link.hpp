@@ -1,8 +1,7 @@
-// The helper's memory of what its host asked for, and the driver's voice to it.
+// Tracks the host's calls in the helper and forwards the driver's output to the host.
 //
-// Every number the host gave is kept here until the driver has completed it. So a driver that
-// completes twice, too late, or a number that nobody gave, is found out in its own process, and the
-// host hears of it as a line of the log.
+// Every operation number is kept until the driver completes it. So a duplicate, late or unknown
+// completion is caught in the driver's own process, and reaches the host as a log line.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,20 +23,20 @@ class HostLink : public Listener {
  public:
   HostLink(Output& output, int32_t level) : output_(output), log_level_(level) {}
 
-  // The host has asked for `number`.
+  // Registers the host's call `number`.
   void begin(uint64_t number, int64_t deadline_ms);
-  // The driver is about to be called with it; false when the host has cancelled it meanwhile.
+  // Marks the call as passed to the driver. Returns false if the host has already cancelled it.
   bool start(uint64_t number);
-  // The host no longer wants it; true when the driver has it and should be told.
+  // Cancels the call. Returns true if the driver has it and should be notified.
   bool cancel(uint64_t number);
-  // The same for all; those that the driver has.
+  // Cancels all calls. Returns those that the driver has.
   std::vector<uint64_t> cancel_all();
-  // Ends one that the driver never had; nothing when it has ended already.
+  // Completes a call that never reached the driver. Does nothing if it has already completed.
   void refuse(uint64_t number);
-  // The host has read so many items of it.
+  // The host has read `count` items of this stream.
   void taken(uint64_t number, int64_t count);
   void set_log_level(int32_t level) { log_level_ = level; }
-  // Until nothing is in flight and every end is on its way to the host.
+  // Blocks until nothing is in flight and every completion has been sent.
   void wait_until_idle();
 
   void completed(uint64_t number, skep_status status, std::string_view reply,
@@ -50,7 +49,7 @@ class HostLink : public Listener {
   void metric(std::string_view name, int64_t value, bool set) override;
 
  private:
-  // False when there is none such (any more).
+  // Returns false if the call isn't in flight.
   bool end(uint64_t number, skep_status status, std::string_view reply, std::string_view error);
 
   struct InFlight {
@@ -65,7 +64,7 @@ class HostLink : public Listener {
   std::mutex mutex_;
   std::condition_variable idle_;
   std::unordered_map<uint64_t, InFlight> in_flight_;
-  size_t leaving_ = 0;  // ends that are being sent
+  size_t leaving_ = 0;  // completions being sent
 };
 
 }  // namespace skep::host

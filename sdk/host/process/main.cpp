@@ -1,9 +1,9 @@
-// skep-plugin-host: one driver in a process of its own, so that what it breaks is its own.
+// skep-plugin-host runs one driver in its own process, to isolate its failures.
 //
-// Started by a host alone, with a socket as descriptor 3 and the driver's file as descriptor 4;
-// standard output and error are a pipe that the host reads line by line. It dies with its host: by
-// the death signal (of the thread that started it, see spawner.hpp), and by the end of the socket.
-// Everything of the limits is in force before the library is mapped, because constructors run then.
+// Only a host starts it, with a socket as descriptor 3 and the driver's file as descriptor 4.
+// Standard output and error are a pipe that the host reads line by line. It dies with its host, on
+// the death signal (tied to the spawning thread, see spawner.hpp) or on socket EOF. All limits are
+// applied before the library is mapped, because that runs constructors.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <malloc.h>
@@ -33,7 +33,7 @@ using namespace skep::host;
 
 constexpr int host_socket = 3;
 constexpr int driver_file = 4;
-constexpr int arenas_max = 2;  // of malloc, each of which reserves 64 MiB of addresses
+constexpr int arenas_max = 2;  // each malloc arena reserves 64 MiB of address space
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, "init_failed: the helper process could not " + what + " (" +
@@ -65,7 +65,7 @@ Status apply_limits(const Hello& hello) {
   if (!hello.cgroup.empty()) SKEP_TRY(enter_cgroup(hello.cgroup));
   if (!hello.core_dump) SKEP_TRY(limit(RLIMIT_CORE, "core dumps", 0));
   if (hello.open_files > 0) SKEP_TRY(limit(RLIMIT_NOFILE, "open files", hello.open_files));
-#ifndef SKEP_SANITIZED  // whose run time reserves terabytes
+#ifndef SKEP_SANITIZED  // sanitizers reserve terabytes
   if (hello.address_space_bytes > 0) {
     SKEP_TRY(limit(RLIMIT_AS, "address space", hello.address_space_bytes));
   }
@@ -110,14 +110,14 @@ void tell_ready(Output& output, const Instance& instance) {
   output.send(head, {}, to_body(ready));
 }
 
-// What is set before the host's first word: how this process dies, and how it prints.
+// Sets up signals and output before the host's first frame.
 bool settle() {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
   mallopt(M_ARENA_MAX, arenas_max);
-  // The pipe would make it wait for 4 KiB, and a crash would take them along.
+  // On a pipe, stdout would buffer 4 KiB, which a crash would lose.
   static_cast<void>(std::setvbuf(stdout, nullptr, _IOLBF, 0));
-  // Programs that the driver starts get neither.
+  // Programs that the driver starts inherit neither descriptor.
   return fcntl(host_socket, F_SETFD, FD_CLOEXEC) == 0 &&
          fcntl(driver_file, F_SETFD, FD_CLOEXEC) == 0;
 }
@@ -138,7 +138,7 @@ int main() {
     return 2;
   }
   prctl(PR_SET_NAME, ("skep:" + hello.name).c_str());
-  // Both as long as the process: the driver's threads may still use them while it ends.
+  // Both are leaked: the driver's threads may still use them while the process exits.
   Output& output = *new Output(host_socket);
   HostLink& link = *new HostLink(output, hello.log_level);
   Result<std::unique_ptr<Instance>> instance = load(hello, link);

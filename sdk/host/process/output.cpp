@@ -1,4 +1,4 @@
-// Who writes when. The lock is never held while waiting for the socket: `writing_` is.
+// Coordinates writers. A thread that waits for the socket holds `writing_`, never the lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/output.hpp"
 
@@ -33,7 +33,7 @@ void send_bytes(int socket, std::string_view bytes) {
 
 }  // namespace
 
-// Waits without the lock. Requires that nobody else writes.
+// Releases the lock while waiting. Requires that no other thread is writing.
 void Output::write_out(Lock& lock, FramePieces& pieces) {
   writing_ = true;
   lock.unlock();
@@ -52,7 +52,7 @@ void Output::write_out(Lock& lock, FramePieces& pieces) {
 void Output::send(const FrameHead& head, std::string_view second, std::string_view rest) {
   FramePieces pieces(head, {}, second, rest);
   Lock lock(mutex_);
-  // Behind what was said before, but not behind a flood of others' lines.
+  // Wait for earlier output, but not for lines that other threads queue later.
   const uint64_t mine = queued_;
   const auto my_turn = [this, mine] { return !writing_ && !torn_ && flushed_ >= mine; };
   if (!my_turn()) {
@@ -79,7 +79,7 @@ void Output::offer(Lock&, const FrameHead& head, std::string_view rest) {
     return;
   }
   if (!need_thread()) {
-    if (torn_) _exit(1);  // nobody could ever mend it
+    if (torn_) _exit(1);  // the frame can't be finished
     ++dropped_;
     return;
   }
@@ -100,7 +100,7 @@ void Output::log(uint64_t number, int32_t level, std::string_view message) {
 void Output::figure(std::string_view name, int64_t value, bool set) {
   const Lock lock(mutex_);
   int64_t& figure = figures_[{std::string(name), set}];
-  // Wraps around like any counter, instead of what a signed overflow does.
+  // Wrap around like any counter, avoiding signed overflow.
   figure = set ? value
                : static_cast<int64_t>(static_cast<uint64_t>(figure) + static_cast<uint64_t>(value));
   if (need_thread() && figures_.size() == 1) work_.notify_one();
@@ -136,7 +136,7 @@ void Output::write_out(Lock& lock, std::string bytes) {
   free_.notify_all();
 }
 
-// A torn frame has to be ended before anything else is said.
+// A partly sent frame must be finished before anything else is sent.
 bool Output::is_next_a_sender() const {
   return !torn_ && !senders_.empty() && *senders_.begin() <= flushed_;
 }

@@ -1,10 +1,10 @@
-// The way out of the helper: one socket, written to by every thread of the driver.
+// The helper's output: one socket that all of the driver's threads write to.
 //
-// Replies and items wait until the socket takes them: that is the back-pressure that keeps memory
-// bounded. Log lines and figures never make a driver wait: what the socket doesn't take at once
-// goes to a backlog of bounded size, which a thread made on first need sends on; beyond it lines
-// are dropped and counted, and figures are added up. What one thread says keeps its order. Whoever
-// waits is let in between two turns of the backlog, or a flood of lines would hold up all replies.
+// Replies and items block until the socket accepts them; this back-pressure bounds memory. Log
+// lines and metrics never block the driver. If the socket is full, they go to a bounded backlog,
+// which a lazily started thread drains. When the backlog is full, lines are dropped and counted,
+// and metrics are accumulated. Each thread's output stays in order. Blocked senders get a turn
+// between backlog writes, so that a flood of lines can't hold up replies.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace skep::host {
 
-// [any thread] Lives as long as the process. When the host is gone, the process ends from here.
+// [any thread] Lives as long as the process. Exits the process when the host is gone.
 class Output {
  public:
   explicit Output(int socket) : socket_(socket) {}
@@ -31,12 +31,12 @@ class Output {
 
   // Sends the frame, and waits as long as it takes.
   void send(const FrameHead& head, std::string_view second, std::string_view rest);
-  // One line of the log. Never waits for the host.
+  // Sends one log line. Never waits for the host.
   void log(uint64_t number, int32_t level, std::string_view message);
-  // One figure, sent within a tenth of a second. Never waits for the host. `name` is one of a
+  // Sends one metric within a tenth of a second. Never waits for the host. `name` comes from a
   // bounded set.
   void figure(std::string_view name, int64_t value, bool set);
-  // Waits until everything said so far has left.
+  // Waits until all output so far has been sent.
   void flush();
 
  private:
@@ -51,16 +51,16 @@ class Output {
 
   const int socket_;
   std::mutex mutex_;
-  std::condition_variable free_;  // a writer has ended, or the backlog got shorter
+  std::condition_variable free_;  // a writer finished, or the backlog shrank
   std::condition_variable work_;  // for the backlog's thread
   bool writing_ = false;          // a thread is in the middle of a frame, without the lock
   bool torn_ = false;             // the backlog begins in the middle of a frame
-  bool served_ = false;           // the backlog's thread is there
+  bool served_ = false;           // the backlog's thread exists
   std::string backlog_;
-  uint64_t queued_ = 0;              // bytes that ever went to the backlog
-  uint64_t flushed_ = 0;             // of them, sent
-  std::multiset<uint64_t> senders_;  // those who wait: how much must be flushed before each
-  uint64_t dropped_ = 0;             // log lines since the last that told of them
+  uint64_t queued_ = 0;              // total bytes added to the backlog
+  uint64_t flushed_ = 0;             // those sent
+  std::multiset<uint64_t> senders_;  // the flushed_ value that each blocked sender waits for
+  uint64_t dropped_ = 0;             // log lines dropped since the last report
   std::map<std::pair<std::string, bool>, int64_t, std::less<>> figures_;  // not sent yet
   std::chrono::steady_clock::time_point figures_next_{};
 };

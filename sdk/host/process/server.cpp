@@ -50,7 +50,7 @@ Server::Server(int socket, FrameReader reader, std::unique_ptr<Instance> instanc
 
 void Server::run() {
   {
-    // From the start, so that the reader's place never depends on the memory a driver leaves.
+    // Start a second thread now, so that there is a reader even if the driver uses up the memory.
     const std::lock_guard lock(mutex_);
     if (start_thread([this] { serve(); })) ++threads_;
   }
@@ -60,7 +60,7 @@ void Server::run() {
 void Server::serve() {
   Lock lock(mutex_);
   for (;;) {
-    // Whoever takes a job makes sure first that somebody reads.
+    // Before taking a job, make sure that another thread reads.
     const bool job_ready = !ready_.empty() && running_ < running_max;
     Follower follower = Follower::none;
     if (job_ready && (reading_ || (follower = find_follower()) != Follower::none)) {
@@ -77,7 +77,7 @@ void Server::serve() {
   }
 }
 
-// Who reads on when this thread does something else.
+// Finds a thread to take over reading.
 Server::Follower Server::find_follower() {
   if (idle_ > 0) return Follower::sleeps;
   if (threads_ >= threads_max || !start_thread([this] { serve(); })) return Follower::none;
@@ -85,7 +85,7 @@ Server::Follower Server::find_follower() {
   return Follower::comes;
 }
 
-// Lets go of the lock, and then wakes the follower: the other way round it would wake to wait.
+// Unlocks before waking the follower, which would otherwise block on the lock.
 void Server::step_down(Lock& lock, Follower follower) {
   lock.unlock();
   if (follower == Follower::sleeps) wake_.notify_one();
@@ -109,7 +109,7 @@ void Server::read_one(Lock& lock) {
     case FrameKind::log_level:
       return link_.set_log_level(frame.head.code);
     case FrameKind::end:
-      if (ending_) return;  // asked for twice; the first is under way
+      if (ending_) return;  // a duplicate; the first is in progress
       end(lock);
     case FrameKind::hello:
     case FrameKind::ready:
@@ -151,7 +151,7 @@ void Server::run_job(Lock& lock, Job job, Follower follower) {
   } else {
     link_.refuse(job.number);
   }
-  // Whoever is called forgets the secrets of a request, and so does who calls.
+  // Both the callee and the caller must wipe a request's secrets.
   explicit_bzero(job.request.data(), job.request.size());
   lock.lock();
   --running_;
@@ -168,16 +168,18 @@ void Server::run_job(Lock& lock, Job job, Follower follower) {
 }
 
 void Server::cancel(Lock& lock, uint64_t number) {
-  // Once the end waits for the last of them, all are cancelled, and no hook may begin.
+  // During shutdown all calls are already cancelled, and no new hook may start.
   if (ending_) return;
   const bool begun = link_.cancel(number);
   ++cancelling_;
-  // The driver's hook must not block; should it, somebody else reads on, if there is anybody.
+  // The driver's hook must not block. In case it does, another thread takes over reading, if one is
+  // available.
   step_down(lock, find_follower());
   if (begun) {
     instance_->cancel(number);
   } else {
-    // Not when its turn comes: the host would take a driver that is busy for one that hangs.
+    // Reply now, not when the call's turn comes. Otherwise the host would mistake a busy driver for
+    // a hung one.
     link_.refuse(number);
   }
   lock.lock();
@@ -187,7 +189,7 @@ void Server::cancel(Lock& lock, uint64_t number) {
 
 void Server::end(Lock& lock) {
   ending_ = true;
-  step_down(lock, find_follower());  // who sees the end of a host that loses its patience
+  step_down(lock, find_follower());  // the follower notices if the host gives up
   for (const uint64_t number : link_.cancel_all()) instance_->cancel(number);
   link_.wait_until_idle();
   lock.lock();

@@ -1,13 +1,12 @@
-// The threads of a helper, and who of them does what.
+// The helper's threading model.
 //
-// Leader and followers: at each moment at most one thread reads from the host. The one that has
-// read a call steps down, wakes a follower to read on, and runs the call itself. So a call costs
-// the host and the helper one wake-up each, and no hand-over in between; and however many calls
-// hang in the driver, there is a reader: the thread that would have been the last runs nothing, its
-// calls queue. So `cancel`, `end` and the end of the host are always seen.
+// Leader/followers: at most one thread reads from the host at a time. After reading a call it steps
+// down, wakes a follower to continue reading, and runs the call itself. So a call costs the host
+// and the helper one wake-up each, with no hand-off. There is always a reader, however many calls
+// hang in the driver: the last free thread queues calls instead of running them. So `cancel`, `end`
+// and the host's exit are always noticed.
 //
-// Calls of one key come one after the other: while one runs, those behind it are set aside and
-// occupy no thread.
+// Calls with the same key are serialized. Waiting calls are set aside and occupy no thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,7 +33,7 @@ class Server {
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
-  // Serves until the host is gone or has asked for the end; the process ends from here.
+  // Serves until the host is gone or sends `end`, then exits the process.
   [[noreturn]] void run();
 
  private:
@@ -58,16 +57,16 @@ class Server {
   [[noreturn]] void end(Lock& lock);
 
   const int socket_;
-  FrameReader reader_;  // of the thread that reads
+  FrameReader reader_;  // for the reading thread
   std::unique_ptr<Instance> instance_;
   Output& output_;
   HostLink& link_;
 
   std::mutex mutex_;
-  std::condition_variable wake_;   // the reader's place is free, or a job is ready
+  std::condition_variable wake_;   // a reader is needed, or a job is ready
   std::condition_variable quiet_;  // a job has ended
   std::deque<Job> ready_;
-  std::unordered_map<std::string, std::deque<Job>> held_;  // a key that runs -> its jobs to come
+  std::unordered_map<std::string, std::deque<Job>> held_;  // running key -> its waiting jobs
   bool reading_ = false;
   bool ending_ = false;
   size_t running_ = 0;
@@ -76,7 +75,7 @@ class Server {
   size_t threads_ = 1;
 };
 
-// Receives until a frame is whole. The process ends when the host is gone or talks nonsense.
+// Receives one complete frame. Exits the process if the host is gone or violates the protocol.
 void receive_frame(int socket, FrameReader& reader, Frame& frame);
 
 }  // namespace skep::host

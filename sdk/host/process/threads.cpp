@@ -1,4 +1,4 @@
-// pthread_create, for std::thread takes no stack size.
+// Uses pthread_create, because std::thread can't set a stack size.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/threads.hpp"
 
@@ -29,7 +29,7 @@ bool start_thread(std::function<void()> body) {
   pthread_t thread{};
   const bool started = pthread_create(&thread, &attributes, &run, argument.get()) == 0;
   pthread_attr_destroy(&attributes);
-  if (started) static_cast<void>(argument.release());  // run() has it
+  if (started) static_cast<void>(argument.release());  // run() owns it
   return started;
 }
 

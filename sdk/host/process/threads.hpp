@@ -1,5 +1,5 @@
-// Threads of the helper: of a modest stack, because 33 of the usual size would take half of the
-// address space that a driver is given. They live as long as the process and are never joined.
+// The helper's threads. They have small stacks, because 33 default-sized ones would use half of a
+// driver's address space. They live as long as the process and are never joined.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -7,7 +7,7 @@
 
 namespace skep::host {
 
-// False when the system gives no thread.
+// Returns false if the thread can't be created.
 bool start_thread(std::function<void()> body);
 
 }  // namespace skep::host

@@ -1,21 +1,27 @@
 /* skep.lb/1: a driver that spreads connections to virtual IPs and published ports over backends.
  *
- * Object key: the scope: "ingress" (the node's published ports) or a network's id. The state of a scope is
- * level-triggered and numbered: apply moves it from base_generation to generation. base 0 is the full state
- * (and replaces whatever was there); any other base that is not the driver's present generation is
- * SKEP_E_PRECONDITION, and the host sends the full state; a generation that is not newer than the present
- * one changes nothing and succeeds. Within an apply, add comes before remove, unchanged entries are not
- * touched (their flows survive), and no new flow goes to a backend that is gone or draining.
- * A full state may come in pages: each has base 0 and the same generation, and all but the last say "more".
- * Nothing is removed, and the generation is not in force, before the last; another generation drops the pages.
- * The reply to a page with "more" is {"generation": 0}.
+ * Object key: the scope, either "ingress" (the node's published ports) or a network's id. A
+ * scope's state is level-triggered and numbered: apply moves it from base_generation to
+ * generation.
+ * - Base 0 means the full state, which replaces the previous one.
+ * - Any other base that isn't the driver's current generation is SKEP_E_PRECONDITION, and the
+ *   host then sends the full state.
+ * - A generation that isn't newer than the current one changes nothing and succeeds.
+ * - Within an apply, additions come before removals, unchanged entries are not touched (their
+ *   flows survive), and no new flow goes to a removed or draining backend.
+ * - A full state may come in pages. Each has base 0 and the same generation, and all but the
+ *   last set "more". Until the last page, nothing is removed and the generation is not in force.
+ *   A different generation discards the pages. The reply to a page with "more" is {"generation":
+ *   0}.
  *
- * Kernel state outlives driver and host. After a restart the host sends the full state and the driver
- * adopts what stands; only release takes it away. probe tries the kernel's feature for real and answers
- * "broken" with the name of what is missing, so that the host takes the next driver of its list.
+ * Kernel state outlives the driver and the host; only release removes it. After a restart the
+ * host sends the full state and the driver adopts what exists. probe actually exercises the
+ * kernel feature. If something is missing, it replies "broken" and names it, so that the host
+ * uses the next driver on its list.
  *
- * Repair: check only reads. After drift the host repeats fabric_set and endpoint_attach, and sends the full state
- * with a newer generation. These calls must correct the kernel, and must not disturb what is right.
+ * Repair: check is read-only. After drift the host repeats fabric_set and endpoint_attach, and
+ * sends the full state with a newer generation. These calls must correct the kernel, and must
+ * not disturb state that is already correct.
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
@@ -39,36 +45,42 @@ typedef struct skep_lb_1 {
    * virtual IPs are balanced. The node itself is an endpoint of "ingress": without netns, with the interface and
    * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s. */
   skep_call endpoint_attach;
-  /* {"scope", "endpoint"} -> {}. Unknown endpoint, or a namespace that is gone, is success. 10 s. */
+  /* {"scope", "endpoint"} -> {}. Succeeds if the endpoint is unknown or its namespace is gone.
+   * 10 s. */
   skep_call endpoint_detach;
-  /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..], "remove"?: [SERVICE-ID..]}
-   * -> {"generation": N (the one in force now)}.
-   * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp", "published": N,
-   *  "target": N, "mode"?: "ingress"|"host"}], "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
-   *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID, "weight"?: N (1),
-   *  "state"?: "active" (default) | "draining", "node_address"?: IP, "mac"?: MAC}]}.
-   * No ports beside vips means every port. In "ingress" a backend's address is on the bridge of the node at
-   * node_address, and means something on that node only.
-   * Some entries failed: SKEP_E_INTERNAL, detail {"failed": [{"service", "reason"}]}; the others are in force,
-   * the generation is not. 2 s for 1 000 services. */
+  /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..],
+   *  "remove"?: [SERVICE-ID..]} -> {"generation": N (the one now in force)}.
+   * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp",
+   *  "published": N, "target": N, "mode"?: "ingress"|"host"}],
+   *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
+   *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
+   *  "weight"?: N (1), "state"?: "active" (default) | "draining", "node_address"?: IP,
+   *  "mac"?: MAC}]}.
+   * A service with vips and no ports covers every port. In "ingress", a backend's address is on
+   * the bridge of the node at node_address, and is meaningful only on that node.
+   * If some entries fail: SKEP_E_INTERNAL with detail {"failed": [{"service", "reason"}]}. The
+   * other entries are then in force, but the generation is not. 2 s for 1 000 services. */
   skep_call apply;
-  /* {"scope", "task": ID} -> {"cut": N}. Ends the flows to this backend at once. Unknown is success. */
+  /* {"scope", "task": ID} -> {"cut": N}. Ends the flows to this backend immediately. Succeeds if
+   * it is unknown. */
   skep_call cut;
   /* {"scope", "service", "task"?: ID} -> {"connections": N}. */
   skep_call connections;
-  /* {"scope"} -> {"generation": N, "services": [SERVICE..]}: what is in force now, read from where it acts.
-   * SKEP_E_NOTFOUND when nothing was ever applied. */
+  /* {"scope"} -> {"generation": N, "services": [SERVICE..]}: the state now in force, read from
+   * the data plane. SKEP_E_NOTFOUND if nothing was ever applied. */
   skep_call dump;
-  /* {"scope"} -> {"drift": [TEXT..]}: a sentence for each difference between what is in force and what was
-   * applied, in the scope's tables, hooks and attached endpoints. The host calls it every few seconds. */
+  /* {"scope"} -> {"drift": [TEXT..]}: one message per difference between the state in force and
+   * the applied state, in the scope's tables, hooks and attached endpoints. The host calls it
+   * every few seconds. */
   skep_call check;
   /* {"scope"} -> {"services": [{"service", "packets"?: N, "bytes"?: N, "connections"?: N}]}. */
   skep_call stats;
-  /* {"scope"} -> {}. Takes all state of the scope out of the kernel. Unknown is success. */
+  /* {"scope"} -> {}. Removes all of the scope's state from the kernel. Succeeds if the scope is
+   * unknown. */
   skep_call release;
-  /* Capability needs_fabric. {"scope", "fabric": the reply of skep.network/1 fabric} -> {}. Comes
-   * before the scope's first apply, and again when the fabric has changed. A kind that the driver can't work
-   * with: SKEP_E_PRECONDITION. */
+  /* Capability needs_fabric. {"scope", "fabric": the reply of skep.network/1 fabric} -> {}.
+   * Called before the scope's first apply, and again when the fabric changes. An unsupported
+   * fabric kind is SKEP_E_PRECONDITION. */
   skep_call fabric_set;
 } skep_lb_1;
 

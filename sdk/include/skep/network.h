@@ -1,11 +1,11 @@
 /* skep.network/1: a driver that connects containers.
  *
- * Object keys: the network id, and the endpoint id (both chosen by the host). A container's network
- * namespace is made by the host; join() puts an interface into it, leave() takes it out again. Kernel
- * state outlives host and driver; restore() adopts it.
+ * Object keys: the network id and the endpoint id, both chosen by the host. The host creates a
+ * container's network namespace; join() adds an interface to it, and leave() removes the
+ * interface. Kernel state outlives the host and the driver; restore() adopts it.
  *
- * A driver whose capabilities say {"scope": "local"} serves networks that live on one node alone and
- * gives out addresses itself; one with "global" is handed addresses. Only a global driver has the calls
+ * A driver with the capability {"scope": "local"} serves single-node networks and allocates
+ * addresses itself. A "global" driver is given its addresses. Only a global driver has the calls
  * from peers_apply on.
  *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
@@ -13,8 +13,9 @@
  * {"base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [ENTRY..], "remove"?: [KEY..]}
  * -> {"generation": N (the one in force now)}. After a restart the kernel's entries stay until a full set comes.
  *
- * Repair: check only reads. After drift the host repeats create, endpoint_create and join, and sends each set in
- * full with a newer generation. These calls must correct the kernel, and must not disturb what is right.
+ * Repair: check is read-only. After drift the host repeats create, endpoint_create and join, and
+ * sends each set in full with a newer generation. These calls must correct the kernel, and must
+ * not disturb state that is already correct.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_NETWORK_H
 #define SKEP_NETWORK_H
@@ -31,27 +32,30 @@ typedef struct skep_network_1 {
   uint32_t reserved;
   /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {},
    *  "ingress"?: BOOL, "tunnel"?: {"id": N, "port": N (UDP), "local": IP (this node's)}}
-   * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}. Same again: same answer.
-   * A global driver gets subnet, gateway and tunnel; a repetition with another "local" moves the tunnel there.
-   * The ingress network has no endpoints and the tunnel id 0: creating it creates the fabric. */
+   * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}.
+   * Repeating the request returns the same reply. A global driver is given subnet, gateway and
+   * tunnel; repeating the request with a different "local" moves the tunnel there. The ingress
+   * network has tunnel id 0 and no endpoints; creating it creates the fabric. */
   skep_call create;
-  /* {"network"} -> {}. With endpoints left: SKEP_E_PRECONDITION. Unknown is success. Nothing remains. */
+  /* {"network"} -> {}. SKEP_E_PRECONDITION if the network still has endpoints. Succeeds if it is
+   * unknown. Leaves nothing behind. */
   skep_call remove;
-  /* {"network", "endpoint": ID, "address"?: CIDR, "mac"?: MAC}
-   * -> {"handle": ANY, "address": CIDR, "mac": MAC, "gateway": IP}. Idempotent. No address left:
-   * SKEP_E_EXHAUSTED and names the subnet. */
+  /* {"network", "endpoint": ID, "address"?: CIDR, "mac"?: MAC} -> {"handle": ANY, "address":
+   * CIDR, "mac": MAC, "gateway": IP}. Idempotent. If no address is left: SKEP_E_EXHAUSTED,
+   * naming the subnet. */
   skep_call endpoint_create;
-  /* {"network", "endpoint"} -> {}. Frees the address. Unknown is success. */
+  /* {"network", "endpoint"} -> {}. Frees the address. Succeeds if the endpoint is unknown. */
   skep_call endpoint_remove;
   /* {"network", "endpoint", "netns": PATH, "interface": "eth0", "default_route"?: BOOL (true), "isolated"?: BOOL}
    * -> {"interface": NAME}. The interface is up and has its address; with default_route, that route leads to the
    * gateway. Isolated endpoints of a local network don't reach each other. Idempotent by (endpoint, netns). */
   skep_call join;
-  /* {"network", "endpoint", "netns"?: PATH} -> {}. The namespace being gone already is success. */
+  /* {"network", "endpoint", "netns"?: PATH} -> {}. Succeeds if the namespace is already gone. */
   skep_call leave;
-  /* {"network", "endpoint"?} -> {"drift": [TEXT..]}: a sentence for each difference between the kernel and what
-   * was asked for. Without an endpoint it covers the whole network: devices, peers, virtual IPs, rules and all joined
-   * endpoints. The host calls it every few seconds; an endpoint that is joining or leaving is no drift. */
+  /* {"network", "endpoint"?} -> {"drift": [TEXT..]}: one message per difference between the
+   * kernel and the requested state. Without an endpoint it covers the whole network: devices,
+   * peers, virtual IPs, rules and all joined endpoints. The host calls it every few seconds. An
+   * endpoint that is joining or leaving doesn't count as drift. */
   skep_call check;
   /* {} -> {"networks": [{"network", "subnet", "gateway", "device"}], "endpoints": [{"network", "endpoint",
    * "address", "mac"}]}. */
@@ -59,8 +63,8 @@ typedef struct skep_network_1 {
   /* With "network". The endpoints on other nodes. ENTRY = {"endpoint": ID (the key), "address": IP, "mac": MAC,
    * "node_address": IP}. An address may pass from a removed entry to an upserted one. 5 s for 1 000 entries. */
   skep_call peers_apply;
-  /* The nodes of the cluster, this one too: only they may send into the tunnels. One set for the whole driver.
-   * ENTRY = {"node": ID (the key), "address": IP}. */
+  /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
+   * the whole driver. ENTRY = {"node": ID (the key), "address": IP}. */
   skep_call nodes_apply;
   /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses the connections that
    * no balancer took. ENTRY = {"service": ID (the key), "address": IP}. */

@@ -1,9 +1,10 @@
 /* skep.runtime/1: a driver that runs containers on one node.
  *
- * Object key: the container id, chosen by the host (64 hex). The host makes the network namespace and
- * hands its path over; the driver never makes one. Containers outlive host and driver: after a restart
- * list() shows what exists, and nothing is ever restarted by the driver. The driver marks what it makes
- * with a label of its own and of the node, and touches nothing without it.
+ * Object key: the container id, chosen by the host (64 hex). The host creates the network
+ * namespace and passes its path; the driver never creates one. Containers outlive the host and
+ * the driver: after a restart list() shows what exists, and the driver never restarts anything.
+ * The driver marks everything it creates with a label for itself and the node, and touches
+ * nothing without that label.
  *
  * Times are RFC 3339 text in UTC with nanoseconds. Members marked ? may be absent.
  *
@@ -24,9 +25,9 @@ extern "C" {
 typedef struct skep_runtime_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* Stream. {} -> items {"healthy": BOOL, "reason"?: TEXT, "name": "containerd", "version": TEXT,
-   * "runtime_version"?: TEXT}. First item at once, then one on every change (e.g. the daemon behind the
-   * driver went away or came back). Ends only when cancelled. */
+  /* Stream. {} -> items {"healthy": BOOL, "reason"?: TEXT, "name": "containerd", "version":
+   * TEXT, "runtime_version"?: TEXT}. Emits one item immediately, then one on every change (e.g.
+   * the backing daemon became unavailable or recovered). Ends only when cancelled. */
   skep_call fingerprint;
   /* {"id": ID, "image": REF, "command"?: [..] (replaces the image's entrypoint and its cmd),
    *  "args"?: [..] (replaces the image's cmd), "env"?: ["K=V"..] (over the image's), "working_dir"?,
@@ -54,37 +55,42 @@ typedef struct skep_runtime_1 {
   /* {"id"} -> {"pid": N, "started_at": TIME}. Idempotent. A command that can't be executed is
    * SKEP_E_INVALID with the reason. */
   skep_call start;
-  /* Completes when the container has ended: {"id"} -> {"exit_code": N, "finished_at": TIME,
-   * "oom_killed": BOOL, "lost"?: TEXT}. At once if it already has. Several callers at a time. Does not
-   * block a host thread. SKEP_E_NOTFOUND once deleted. SKEP_E_UNAVAILABLE when the daemon behind went away.
-   * "lost" is there when nobody recorded how it ended, and says why; the exit code is made up then. */
+  /* Completes when the container exits, or immediately if it already has: {"id"} ->
+   * {"exit_code": N, "finished_at": TIME, "oom_killed": BOOL, "lost"?: TEXT}. Several callers
+   * may wait at once. Does not block a host thread. SKEP_E_NOTFOUND once deleted.
+   * SKEP_E_UNAVAILABLE if the backing daemon became unavailable. If the exit status wasn't
+   * recorded, "lost" is present and says why, and the exit code is made up. */
   skep_call wait;
-  /* {"id", "signal"?: "SIGTERM" (default: the image's StopSignal, else SIGTERM), "grace_ms": N} -> {}.
-   * Returns when it has stopped; SIGKILL after the grace. Not running or already gone is success. */
+  /* {"id", "signal"?: "SIGTERM" (default: the image's StopSignal, else SIGTERM), "grace_ms": N}
+   * -> {}. Returns when the container has stopped; sends SIGKILL after the grace period.
+   * Succeeds if it isn't running or is already gone. */
   skep_call stop;
   /* {"id", "signal": "SIGHUP"|"1"} -> {}. SKEP_E_PRECONDITION when it isn't running. */
   skep_call signal;
-  /* {"id", "force": BOOL} -> {}. Removes container, snapshot, shim and cgroup. A running one without
-   * force is SKEP_E_PRECONDITION. Already gone is success. The log folder is the host's. */
+  /* {"id", "force": BOOL} -> {}. Removes the container, snapshot, shim and cgroup.
+   * SKEP_E_PRECONDITION if it is running and force isn't set. Succeeds if it is already gone.
+   * The log directory belongs to the host. */
   skep_call remove;
   /* {"id"} -> CONTAINER = {"id", "spec": <create request>, "image": REF, "image_id",
    *  "state": "created"|"running"|"paused"|"stopped", "pid"?: N, "exit_code"?: N, "oom_killed"?: BOOL,
    *  "created_at": TIME, "started_at"?: TIME, "finished_at"?: TIME, "process": {"argv": [..], "env": [..],
    *  "working_dir", "user"}}. */
   skep_call inspect;
-  /* {} -> {"containers": [CONTAINER..]}: everything this driver owns on this node, also what the host
-   * forgot. */
+  /* {} -> {"containers": [CONTAINER..]}: every container that this driver owns on this node,
+   * including those the host forgot. */
   skep_call list;
-  /* Stream. {} -> items {"seq": N, "type": "create"|"start"|"oom"|"exit"|"delete"|"gap", "id"?: ID,
-   *  "exec_id"?: ID, "exit_code"?: N, "time": TIME}. Order per container create < start < exit < delete;
-   * at least once. A "gap" item says that events may have been lost (the daemon behind was away) and the
-   * host should list again; one comes first of all, when the subscription stands. */
+  /* Stream. {} -> items {"seq": N, "type": "create"|"start"|"oom"|"exit"|"delete"|"gap",
+   *  "id"?: ID, "exec_id"?: ID, "exit_code"?: N, "time": TIME}.
+   * The order per container is create < start < exit < delete. Delivery is at least once. A
+   * "gap" item means that events may have been lost (the backing daemon was unavailable) and the
+   * host should list again. The first item is always a gap, sent once the subscription is
+   * established. */
   skep_call events;
   /* {"ids": [ID..]} -> {"stats": [{"id", "memory_bytes", "cpu_ns", "pids"}]}. Absent ids are skipped. */
   skep_call stats;
 } skep_runtime_1;
 
-/* Further processes in a running container. Object key: exec_id (64 hex, chosen by the host). */
+/* Additional processes in a running container. Object key: exec_id (64 hex, chosen by the host). */
 #define SKEP_RUNTIME_EXEC_1 "skep.runtime.exec/1"
 typedef struct skep_runtime_exec_1 {
   uint32_t struct_size;
@@ -99,10 +105,10 @@ typedef struct skep_runtime_exec_1 {
   skep_call start;
   /* {"id", "exec_id", "rows", "cols"} -> {}. */
   skep_call resize;
-  /* {"id", "exec_id"} -> {"exit_code": N}. Does not block a host thread. The process is forgotten with
-   * the first answer. */
+  /* {"id", "exec_id"} -> {"exit_code": N}. Does not block a host thread. The driver forgets the
+   * process with the first reply. */
   skep_call wait;
-  /* {"id", "exec_id"} -> {}. End of the process's standard input. */
+  /* {"id", "exec_id"} -> {}. Closes the process's standard input. */
   skep_call close_stdin;
   /* {"id", "exec_id", "signal"} -> {}. */
   skep_call signal;
@@ -125,8 +131,8 @@ typedef struct skep_runtime_images_1 {
   skep_call inspect;
   /* {} -> {"images": [IMAGE..]}. */
   skep_call list;
-  /* {"image": REF or ID, "force": BOOL} -> {"untagged": [REF..], "deleted": [ID..]}. Used by a container
-   * and not forced: SKEP_E_BUSY and names the container. */
+  /* {"image": REF or ID, "force": BOOL} -> {"untagged": [REF..], "deleted": [ID..]}. If a
+   * container uses the image and force isn't set: SKEP_E_BUSY, naming the container. */
   skep_call remove;
 } skep_runtime_images_1;
 

@@ -1,4 +1,4 @@
-/* A driver in C: what every driver checks of every request, and the way from the host's calls to
+/* Helpers for drivers in C: common request validation, and dispatch from the host's calls to
  * functions.
  *
  * A driver keeps a struct that begins with skep_driver, and writes each operation as
@@ -6,13 +6,13 @@
  *     static skep_status create(struct driver *self, const cJSON *request, cJSON *reply,
  *                               skep_failure *why);
  *
- * which fills in the reply, or returns skep_fail(why, SKEP_E_..., "sentence"). SKEP_CALL(create, 1)
- * makes the table's function call_create of it; that one refuses what is no JSON object in UTF-8,
- * what comes before configure and after drain, completes exactly once, and overwrites the request's
- * secrets.
+ * which fills in the reply or returns skep_fail(why, SKEP_E_..., "message"). SKEP_CALL(create,
+ * 1) wraps it as call_create, for the table. The wrapper rejects requests that aren't UTF-8 JSON
+ * objects and calls before configure or after drain. It completes exactly once and overwrites
+ * the request's secrets.
  *
- * JSON is cJSON's (Debian: libcjson-dev), which reads numbers as double: whole numbers up to 2^53
- * are exact. Everything here is static inline, so that the library exports nothing of it.
+ * JSON is handled by cJSON (Debian: libcjson-dev), which reads numbers as double: integers up to
+ * 2^53 are exact. Everything here is static inline, so the library exports none of it.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_C_DRIVER_H
 #define SKEP_C_DRIVER_H
@@ -27,12 +27,12 @@
 
 #include "skep/abi.h"
 
-/* What went wrong, for a person. */
+/* A human-readable error message. */
 typedef struct skep_failure {
   char text[512];
 } skep_failure;
 
-/* What every driver has; the first member of its own struct. */
+/* State common to all drivers. Must be the first member of the driver's own struct. */
 typedef struct skep_driver {
   skep_instance instance;
   const skep_host* host;
@@ -43,7 +43,7 @@ typedef struct skep_driver {
 typedef skep_status skep_operation(void* self, const cJSON* request, cJSON* reply,
                                    skep_failure* why);
 
-/* Writes the sentence, and gives the code back, to be returned. */
+/* Formats the error message and returns `code`, for the caller to return. */
 __attribute__((format(printf, 3, 4))) static inline skep_status skep_fail(skep_failure* why,
                                                                           skep_status code,
                                                                           const char* format, ...) {
@@ -53,13 +53,13 @@ __attribute__((format(printf, 3, 4))) static inline skep_status skep_fail(skep_f
   va_end(values);
   size_t end = sizeof why->text - 1;
   if (length < 0 || (size_t)length <= end) return code;
-  /* It was cut: not inside a character. */
+  /* The message was truncated: cut at a character boundary. */
   while (end > 0 && ((unsigned char)why->text[end - 1] & 0xc0u) == 0x80u) --end;
   why->text[end > 0 ? end - 1 : 0] = '\0';
   return code;
 }
 
-/* The failure that errno tells; `what` is what it happened to. */
+/* Converts errno to a failure. `what` names the affected object. */
 static inline skep_status skep_fail_errno(skep_failure* why, const char* what) {
   const int number = errno;
   skep_status code = SKEP_E_INTERNAL;
@@ -85,16 +85,16 @@ static inline skep_status skep_fail_errno(skep_failure* why, const char* what) {
   return skep_fail(why, code, "%s: %s", what, strerror(number));
 }
 
-/* The operation whose function runs on this thread; one for all files of a driver, and not
+/* The operation running on this thread. Shared by all of a driver's source files, and not
  * exported. */
 __attribute__((weak, visibility("hidden"))) _Thread_local skep_op* skep_running = NULL;
 
-/* For an operation that takes long, to be called again and again: SKEP_OK while its result is
- * waited for, else the failure to end with at once. A process whose driver goes on after that is
- * killed half a second after the deadline, and takes all its other calls along. */
+/* Long-running operations should call this repeatedly. Returns SKEP_OK while the result is still
+ * wanted, otherwise the failure to return immediately. If the driver keeps running, its process
+ * is killed half a second after the deadline, which fails all its other calls too. */
 static inline skep_status skep_wanted(const skep_driver* self, skep_failure* why) {
   if (skep_running == NULL) return SKEP_OK;
-#ifdef CLOCK_MONOTONIC /* not in strict C11: there the host's cancelling alone tells */
+#ifdef CLOCK_MONOTONIC /* absent in strict C11: only cancellation is seen there */
   const int64_t deadline = self->host->deadline_ms(self->host, skep_running);
   struct timespec now = {0, 0};
   clock_gettime(CLOCK_MONOTONIC, &now);
@@ -116,10 +116,10 @@ static inline const cJSON* skep_member(const cJSON* object, const char* name) {
   return cJSON_IsNull(found) ? NULL : found;
 }
 
-/* A text that must be there. Borrowed from the request, as everything below. */
+/* A required string. Borrowed from the request, like everything below. */
 static inline skep_status skep_text(const cJSON* object, const char* name, const char** text,
                                     skep_failure* why) {
-  *text = ""; /* in any case something: a caller may look at it before the status */
+  *text = ""; /* always set: a caller may read it before checking the status */
   const cJSON* found = skep_member(object, name);
   if (found == NULL) return skep_fail(why, SKEP_E_INVALID, "\"%s\" is missing", name);
   if (!cJSON_IsString(found)) return skep_fail(why, SKEP_E_INVALID, "\"%s\" must be text", name);
@@ -137,7 +137,7 @@ static inline skep_status skep_id(const cJSON* object, const char* name, const c
   return skep_fail(why, SKEP_E_INVALID, "\"%s\" must have 1 to 128 bytes", name);
 }
 
-/* An id that may become the name of a file. */
+/* An id that is safe to use as a file name. */
 static inline skep_status skep_file_name(const cJSON* object, const char* name, const char** id,
                                          skep_failure* why) {
   static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
@@ -154,7 +154,7 @@ static inline skep_status skep_file_name(const cJSON* object, const char* name, 
       "\"%s\" must be letters, digits, '_', '.' and '-', with a letter or a digit first", name);
 }
 
-/* A whole number from `lowest` to `highest` (at most 2^53). *number is kept when the member is
+/* An integer from `lowest` to `highest` (at most 2^53). *number is unchanged if the member is
  * absent. */
 static inline skep_status skep_integer(const cJSON* object, const char* name, int64_t lowest,
                                        int64_t highest, int64_t* number, skep_failure* why) {
@@ -169,7 +169,7 @@ static inline skep_status skep_integer(const cJSON* object, const char* name, in
                    (long long)lowest, (long long)highest);
 }
 
-/* A list of texts that must be there. */
+/* A required list of strings. */
 static inline skep_status skep_texts(const cJSON* object, const char* name, const cJSON** list,
                                      skep_failure* why) {
   *list = skep_member(object, name);
@@ -184,7 +184,7 @@ static inline skep_status skep_texts(const cJSON* object, const char* name, cons
   return SKEP_OK;
 }
 
-/* ---- from the host's calls to functions ---- */
+/* ---- dispatching the host's calls ---- */
 
 static inline int skep_is_utf8(const char* text, size_t size) {
   for (size_t i = 0; i < size;) {
@@ -208,13 +208,13 @@ static inline int skep_is_utf8(const char* text, size_t size) {
   return 1;
 }
 
-/* A text of cJSON ends at its first NUL, so that "v1\u0000x" would be read as "v1": somebody else's
- * name. A document with one, as a byte or escaped, is refused as a whole. */
+/* A cJSON string ends at its first NUL, so "v1\u0000x" would be read as "v1", another object's
+ * name. A document that contains a NUL, raw or escaped, is therefore rejected. */
 static inline int skep_has_nul(const char* text, size_t size) {
   for (size_t i = 0; i < size; ++i) {
     if (text[i] == '\0') return 1;
     if (text[i] != '\\' || i + 1 >= size) continue;
-    ++i; /* the character behind it, so that \\u0000 is what it says */
+    ++i; /* skip the escaped character, so that \\u0000 is no match */
     if (text[i] == 'u' && size - i > 4 && memcmp(text + i + 1, "0000", 4) == 0) return 1;
   }
   return 0;
@@ -232,7 +232,7 @@ static inline cJSON* skep_parse(skep_str text) {
   return NULL;
 }
 
-/* Overwrites every text in the request's member "secrets". */
+/* Overwrites every string in the request's "secrets" member. */
 static inline void skep_forget_secrets(cJSON* request) {
   cJSON* secret;
   cJSON_ArrayForEach(secret, cJSON_GetObjectItemCaseSensitive(request, "secrets")) {
@@ -251,7 +251,7 @@ static inline void skep_log(const skep_driver* self, skep_op* op, int32_t level,
   self->host->log(self->host, op, level, skep_view(text));
 }
 
-/* `serves`: the operation is one for which the driver must be in service. */
+/* `serves`: the operation requires the driver to be in service. */
 static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text,
                                    skep_operation* body, int serves) {
   skep_failure why = {""};
@@ -271,7 +271,7 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
     status = body(self, request, reply, &why);
     skep_running = outer;
   }
-  /* After some failures what `reply` holds is the detail; {} is none. */
+  /* After a failure, `reply` holds the optional detail; {} means none. */
   const int told = status == SKEP_OK || (reply != NULL && reply->child != NULL);
   char* document = told ? cJSON_PrintUnformatted(reply) : NULL;
   if (status == SKEP_OK && document == NULL) {
@@ -282,10 +282,10 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
   skep_forget_secrets(request);
   cJSON_Delete(request);
   cJSON_Delete(reply);
-  return SKEP_PENDING; /* complete() has told the rest */
+  return SKEP_PENDING; /* complete() reported the result */
 }
 
-/* call_NAME, for a table, of the function NAME. */
+/* Defines call_NAME, the table entry for the function NAME. */
 #define SKEP_CALL(NAME, SERVES)                                                  \
   static skep_status body_##NAME(void* self, const cJSON* request, cJSON* reply, \
                                  skep_failure* why) {                            \
@@ -295,7 +295,7 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
     return skep_run(self, op, request, body_##NAME, SERVES);                     \
   }
 
-/* drain and shutdown for a driver that has nothing more to do for them. */
+/* Default drain and shutdown, for a driver that needs no extra work in them. */
 static inline skep_status skep_do_drain(void* self, const cJSON* request, cJSON* reply,
                                         skep_failure* why) {
   (void)request, (void)reply, (void)why;

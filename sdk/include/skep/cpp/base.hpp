@@ -1,16 +1,16 @@
-// What every driver of the upper floor has, whatever its kind: the base operations with their
-// defaults, and the macro that makes a plugin of a class.
+// The common base of typed drivers of every kind: the base operations with their defaults, and the
+// macro that turns a class into a plugin.
 //
 //     class MyVolumes final : public skep::sdk::VolumeDriver { ... };
 //     SKEP_PLUGIN(MyVolumes, "my-volumes", "1.0.0", .config_schema = schema);
 //
-// A driver class overrides what it does. An optional operation that it does not override is not in
-// its table at all, so that the host knows; which those are is found out from the class when it is
-// compiled. An operation that comes before configure is SKEP_E_PRECONDITION, one after drain
-// SKEP_E_UNAVAILABLE.
+// A driver class overrides the operations it implements. An optional operation that it doesn't
+// override is detected at compile time and left out of its table, so the host knows it is missing.
+// Operations fail with SKEP_E_PRECONDITION before configure and with SKEP_E_UNAVAILABLE after
+// drain.
 //
-// Methods run on threads of the host: several at once for different objects, one at a time for one
-// object (skep/abi.h has the exact words). What objects share needs a lock of the driver's own.
+// Methods run on the host's threads: concurrently for different objects, one at a time for the same
+// object (skep/abi.h has the exact rules). The driver must lock state that objects share.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,11 +26,11 @@
 
 namespace skep::sdk {
 
-// Where a driver lives: folders of its own, absolute and there; the folder of its file; the node's
-// name.
+// A driver's environment: its own directories (absolute and existing), the directory of its file,
+// and the node's name.
 struct Place {
-  std::string run_dir = {};   // gone at the next boot
-  std::string data_dir = {};  // stays
+  std::string run_dir = {};   // lost on reboot
+  std::string data_dir = {};  // persists
   std::string plugin_dir = {};
   std::string node = {};
 };
@@ -39,7 +39,7 @@ struct Place {
 struct Health {
   enum class State { ready, not_ready, broken };
   State state = State::ready;
-  std::string reason = {};  // a sentence, unless ready
+  std::string reason = {};  // a message, unless ready
 
   static Health not_ready(std::string reason) { return {State::not_ready, std::move(reason)}; }
   static Health broken(std::string reason) { return {State::broken, std::move(reason)}; }
@@ -47,22 +47,23 @@ struct Health {
 
 class BaseDriver : public Driver {
  public:
-  // Once, before everything else. Throw Failure(SKEP_E_INVALID) that names the member of `config`
-  // that is wrong; `config` and the host's schema for it are described in PluginOptions.
+  // Called once, before everything else. If `config` is wrong, throw Failure(SKEP_E_INVALID) and
+  // name the member. PluginOptions describes `config` and the schema that the host applies to it.
   virtual void configure(const Members& config, const Place& place) {
     (void)config;
     (void)place;
   }
-  // Cheap; every 10 s.
+  // Must be cheap; called every 10 s.
   virtual Health probe() { return {}; }
-  // After the last restore: only now may what nobody named be deleted.
+  // Called after the last restore. Only now may the driver delete objects that the host did not
+  // name.
   virtual void restore_done(const std::vector<std::string>& ids) { (void)ids; }
-  // New operations are refused from here on without the driver's doing.
+  // From here on, new operations are refused automatically.
   virtual void drain() {}
   virtual void shutdown() {}
-  // For a person who debugs. No secrets.
+  // State for debugging. Must not contain secrets.
   virtual json dump() { return json::object(); }
-  // Optional. SKEP_E_PRECONDITION when the change needs a restart; nothing has changed then.
+  // Optional. If the change needs a restart, fail with SKEP_E_PRECONDITION and change nothing.
   virtual void reconfigure(const Members& config) {
     (void)config;
     throw Failure(SKEP_E_UNIMPLEMENTED, "this driver is reconfigured by a restart");
@@ -71,12 +72,12 @@ class BaseDriver : public Driver {
   const void* interface(std::string_view) noexcept final { return nullptr; }
 
  protected:
-  // What a kind's operations begin with.
+  // A kind's operations call this first.
   void check_in_service() const {
     if (draining_) throw Failure(SKEP_E_UNAVAILABLE, "the driver is being drained");
     if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure comes before any operation");
   }
-  // Taking away what is not there has done its work.
+  // Removing something that doesn't exist succeeds.
   template <class Take>
   static void absent_is_done(Take&& take) {
     try {
@@ -89,7 +90,7 @@ class BaseDriver : public Driver {
   virtual void restore_object(const Members& object) = 0;
   virtual void restores_ended(const std::vector<std::string>& ids) { (void)ids; }
 
-  // Method if the class D has its own, not the one inherited from the base of its kind; else NULL.
+  // The wrapper if the driver class overrides the method of its kind's base class; otherwise NULL.
   template <auto Own, auto Inherited, auto Wrapper>
   static constexpr skep_call if_overridden() {
     return std::is_same_v<decltype(Own), decltype(Inherited)> ? nullptr : skep_call(op<Wrapper>);
@@ -121,7 +122,7 @@ class BaseDriver : public Driver {
                          members.text("plugin_dir", ""), members.text("node", "")};
     const Members config = members.object("config");
     const std::scoped_lock lock(configuring_);
-    // A repetition, because the first answer was lost.
+    // A retry after the first reply was lost.
     if (configured_ && request == configured_with_) return json::object();
     if (configured_) {
       throw Failure(SKEP_E_PRECONDITION, "the driver is configured; a change comes as reconfigure");
@@ -170,11 +171,11 @@ class BaseDriver : public Driver {
   std::atomic<bool> draining_ = false;
 };
 
-// What SKEP_PLUGIN may be told after the version, by name. All texts are literals.
+// The named options that SKEP_PLUGIN accepts after the version. All strings are literals.
 struct PluginOptions {
   const char* vendor = "";
-  // JSON Schema of configure's "config" and of the "options" of an object; the host refuses what
-  // does not fit before the driver sees it. The default takes no member at all.
+  // JSON Schemas for configure's "config" and for an object's "options". The host rejects a
+  // mismatch before the driver sees it. The default for "config" accepts no members.
   const char* config_schema = R"({"type": "object", "additionalProperties": false})";
   const char* options_schema = nullptr;  // any
   uint32_t flags = 0;                    // SKEP_PLUGIN_*
@@ -223,8 +224,9 @@ constexpr skep_plugin plugin_of(const char* id, const char* version, const Plugi
 
 }  // namespace skep::sdk
 
-// Makes the library a plugin: note, descriptor and the one exported function. Once in a library,
-// outside of every namespace. After the version: members of PluginOptions, as `.vendor = "me"`.
+// Makes the library a plugin: defines the note, the descriptor and the one exported function. Use
+// it once per library, outside any namespace. Members of PluginOptions may follow the version, as
+// in `.vendor = "me"`.
 #define SKEP_PLUGIN(Class, ID, VERSION, ...)                                                       \
   __attribute__((used, aligned(4), section(".note.skep"))) static constexpr skep_note skep_note_ = \
       ::skep::sdk::detail::note_of(ID, VERSION, Class::plugin_interfaces);                         \

@@ -1,29 +1,29 @@
-// A driver in C++, the ground floor: a class with a method for each operation, documents as JSON.
+// The low-level C++ driver API: a class with one method per operation, and documents as JSON.
 //
-// Whoever writes a new driver begins one floor up, where requests and replies are structs
-// (volume.hpp, lb.hpp). Here is what those stand on, and what a driver uses that needs more:
-// streams, and answers that come later from another thread.
+// New drivers should start with the typed layer, where requests and replies are structs
+// (volume.hpp, lb.hpp). That layer is built on this one. Use this one directly for streams, and for
+// replies that are sent later from another thread.
 //
-// A method has one of two shapes. The plain one takes the request and returns the reply; what it
-// throws becomes the operation's error (Failure keeps its code, bad JSON access is SKEP_E_INVALID,
-// want of memory SKEP_E_EXHAUSTED, anything else SKEP_E_INTERNAL), so no exception ever crosses the
-// boundary:
+// A method has one of two forms. The plain form takes the request and returns the reply. An
+// exception becomes the operation's error and never crosses the boundary (Failure keeps its code,
+// bad JSON access is SKEP_E_INVALID, out of memory is SKEP_E_EXHAUSTED, anything else is
+// SKEP_E_INTERNAL):
 //
 //     json create(const json& request);
 //
-// The other takes a Call, which it may keep and finish later from any thread; a Call that is
-// destroyed unfinished completes with SKEP_E_INTERNAL, so an operation can't be forgotten; what the
-// method throws while it still has the Call becomes the operation's error as above:
+// The other form takes a Call, which it may keep and finish later from any thread. A Call that is
+// destroyed unfinished completes with SKEP_E_INTERNAL, so an operation can't be forgotten. If the
+// method throws while it still has the Call, the exception becomes the operation's error as above:
 //
 //     void wait(Call call);
 //
-// A table then reads   static const skep_runtime_1 table = {sizeof table, 0, op<&Me::fingerprint>,
-// ...};
+// A table then looks like this:
+//     static const skep_runtime_1 table = {sizeof table, 0, op<&Me::fingerprint>, ...};
 //
-// A request that is too long, too deep, not UTF-8 or not an object never reaches a method. A member
-// that is null is absent: it is taken out before, at every depth, but not inside "handle",
-// "context" and "config", whose content is the driver's own. The text of its member "secrets" is
-// overwritten when the operation's Call goes. Requires nlohmann_json 3.11, C++20.
+// A request that is too long, too deep, not UTF-8 or not an object never reaches a method. Null
+// members count as absent and are removed first, at every depth, except inside "handle", "context"
+// and "config", whose content belongs to the driver. The strings in the request's "secrets" member
+// are overwritten when the operation's Call is destroyed. Requires nlohmann_json 3.11, C++20.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -53,8 +53,8 @@ inline skep_str view(std::string_view text) noexcept {
   return {text.data(), text.size()};
 }
 
-// An error with a code, thrown by a plain method or given to Call::fail. The message is a sentence
-// for a person and holds no secret; `detail`, if any, an object for whoever wants to act on it.
+// An error with a code, thrown by a plain method or passed to Call::fail. The message is
+// human-readable and must not contain secrets. The optional `detail` is a machine-readable object.
 class Failure : public std::runtime_error {
  public:
   Failure(skep_status code, const std::string& message, json detail = nullptr)
@@ -68,9 +68,9 @@ class Failure : public std::runtime_error {
 };
 
 namespace detail {
-// An operation whose Call is being destroyed because its method throws: the destructor leaves it
-// here, so that op<> can end it with the exception's own text. One per running op<>, on its stack;
-// a Call that was handed to another thread does not see it.
+// If a Call is destroyed because its method throws, the destructor leaves the operation here, so
+// that op<> can fail it with the exception's message. Each running op<> has one on its stack. A
+// Call that was handed to another thread doesn't see it.
 struct Unwound {
   skep_op* operation;
   int exceptions;  // in flight when the method was entered
@@ -79,14 +79,14 @@ struct Unwound {
 };
 inline thread_local Unwound* unwound = nullptr;
 
-// What a host is told of an operation whose Call went unfinished.
+// The error message for an operation whose Call was destroyed unfinished.
 inline constexpr std::string_view dropped = "the driver dropped the operation";
 
 // The operation whose plain method runs on this thread, and its host; nullptr when none does.
 inline thread_local skep_op* running = nullptr;
 inline thread_local const skep_host* running_host = nullptr;
 
-// Objects and arrays within each other, at most; what walks a document may recurse.
+// The maximum nesting of objects and arrays, so that code can walk a document recursively.
 inline constexpr int depth_max = 64;
 
 inline bool too_deep(std::string_view text) noexcept {
@@ -111,14 +111,14 @@ inline bool too_deep(std::string_view text) noexcept {
   return false;
 }
 
-// At most `size` bytes, and no half of a character at the end.
+// Truncates to at most `size` bytes, at a character boundary.
 inline std::string_view cut(std::string_view text, size_t size) noexcept {
   if (text.size() <= size) return text;
   while (size > 0 && (static_cast<unsigned char>(text[size]) & 0xc0u) == 0x80u) --size;
   return text.substr(0, size);
 }
 
-// Overwrites every text in `value`, in place.
+// Overwrites every string in `value`, in place.
 inline void wipe(json& value) noexcept {
   if (value.is_string()) {
     std::string& text = value.get_ref<std::string&>();
@@ -128,7 +128,7 @@ inline void wipe(json& value) noexcept {
   }
 }
 
-// The code for an errno that a library told by std::system_error.
+// The status code for an errno that a library reported through std::system_error.
 inline skep_status code_of_errno(int number) noexcept {
   switch (number) {
     case ENOSPC:
@@ -148,8 +148,8 @@ inline skep_status code_of_errno(int number) noexcept {
   }
 }
 
-// Gives code, sentence and detail of the exception that is being handled to `ended`, which must not
-// throw. Called inside a catch block.
+// Passes the current exception's code, message and detail to `ended`, which must not throw. Call it
+// inside a catch block.
 template <class Ended>
 void tell_exception(Ended&& ended) noexcept {
   const json no_detail;
@@ -173,12 +173,12 @@ void tell_exception(Ended&& ended) noexcept {
 }
 }  // namespace detail
 
-// For a plain method that takes long, to be called again and again (it costs less than a system
-// call): throws Failure once nobody waits for the method's result any more, SKEP_E_DEADLINE when
-// its time is over but for `spare_ms`, which it keeps for what must come after, else
-// SKEP_E_CANCELLED. A process whose driver goes on after that is killed half a second after the
-// deadline, and takes all its other calls along. On a thread that runs no plain method it does
-// nothing. [any-thread]
+// Long-running plain methods should call this repeatedly; it costs less than a system call. Throws
+// Failure once the result is no longer wanted: SKEP_E_DEADLINE if no more than `spare_ms` remain
+// until the deadline, otherwise SKEP_E_CANCELLED. `spare_ms` reserves time for work that must
+// follow. If the driver keeps running, its process is killed half a second after the deadline,
+// which fails all its other calls too. Does nothing on a thread that isn't running a plain method.
+// [any-thread]
 inline void end_if_unwanted(int64_t spare_ms = 0) {
   skep_op* const operation = detail::running;
   if (operation == nullptr) return;
@@ -219,15 +219,15 @@ class Call {
     abandon();
   }
 
-  // Ends the operation well. `document` may hold any text; invalid UTF-8 is replaced.
+  // Completes the operation successfully. `document` may hold any text; invalid UTF-8 is replaced.
   void reply(const json& document) {
     const std::string text = document.dump(-1, ' ', false, json::error_handler_t::replace);
     if (skep_op* op = std::exchange(op_, nullptr)) {
       host_->complete(host_, op, SKEP_OK, view(text), view(""));
     }
   }
-  // Ends the operation with an error; texts over SKEP_ERROR_MAX are cut. A detail that can't be
-  // written down is left out.
+  // Completes the operation with an error. Messages over SKEP_ERROR_MAX are truncated. A detail
+  // that can't be serialized is omitted.
   void fail(skep_status code, std::string_view message, const json& detail = nullptr) noexcept {
     if (skep_op* op = std::exchange(op_, nullptr)) {
       fail_operation(host_, op, code, message, detail);
@@ -279,10 +279,10 @@ class Call {
   skep_op* op_;
 };
 
-// Base of every driver class; gives the host and the log.
+// The base of every driver class. Provides the host and the log.
 class Driver {
  public:
-  Driver() = default;  // the host is there as soon as the instance is made, not in the constructor
+  Driver() = default;  // the host is set once the instance is created, not in the constructor
   explicit Driver(const skep_host* host) : host_(host) {}
   Driver(const Driver&) = delete;
   Driver& operator=(const Driver&) = delete;
@@ -328,7 +328,7 @@ struct MethodOf<void (D::*)(Call)> {
   static constexpr bool plain = false;
 };
 
-// Runs a plain method, and turns whatever it throws into the end of `call`.
+// Runs a plain method and fails `call` with any exception it throws.
 template <class Method>
 void run_plain(Call& call, skep_op* operation, Method&& method) noexcept {
   skep_op* const outer = std::exchange(running, operation);
@@ -336,7 +336,7 @@ void run_plain(Call& call, skep_op* operation, Method&& method) noexcept {
   try {
     const json reply = method(std::as_const(call.request));
     call.reply(reply);
-  } catch (...) {  // and tells it: nothing may cross
+  } catch (...) {  // report it: nothing may escape
     tell_exception([&call](skep_status code, std::string_view text, const json& detail) noexcept {
       call.fail(code, text, detail);
     });
@@ -345,10 +345,10 @@ void run_plain(Call& call, skep_op* operation, Method&& method) noexcept {
   running_host = outer_host;
 }
 
-// Gives `call` to `method`, which owns it from then on. What `method` throws ends the operation
-// with its text, unless the Call was finished, or is kept elsewhere, by then: in that case whoever
-// has it tells the outcome, and the text goes to the log. An exception that the Call went with may
-// also have been handled inside: then the operation was dropped like any other.
+// Passes ownership of `call` to `method`. If `method` throws, the operation fails with the
+// exception's message. But if the Call was already finished or moved elsewhere, its owner reports
+// the outcome and the message is logged. If an exception destroyed the Call but was handled inside
+// `method`, the operation counts as dropped.
 template <class Method>
 void run_owned(Call call, skep_op* operation, Method&& method) noexcept {
   const skep_host* const host = call.host();
@@ -358,7 +358,7 @@ void run_owned(Call call, skep_op* operation, Method&& method) noexcept {
     method(std::move(call));
     unwound = here.outer;
     if (here.left_open) Call::fail_operation(host, operation, SKEP_E_INTERNAL, dropped);
-  } catch (...) {  // and tells it: nothing may cross
+  } catch (...) {  // report it: nothing may escape
     unwound = here.outer;
     tell_exception([&](skep_status code, std::string_view text, const json& detail) noexcept {
       if (here.left_open) {
@@ -370,7 +370,7 @@ void run_owned(Call call, skep_op* operation, Method&& method) noexcept {
   }
 }
 
-// Takes out what is null, below `value`; the depth is bounded by too_deep().
+// Recursively removes null members from `value`. too_deep() bounds the depth.
 inline void take_out_nulls(json& value) {
   if (!value.is_structured()) return;
   for (auto member = value.begin(); member != value.end();) {
@@ -392,7 +392,7 @@ inline void take_out_absent(json& request) {
   }
 }
 
-// Why a text is no request, or nullptr. Fills in `document`.
+// Parses a request into `document`. Returns why it is invalid, or nullptr.
 inline const char* parse_request(skep_str request, json& document) {
   const std::string_view text(request.ptr == nullptr ? "" : request.ptr, request.len);
   if (text.size() > SKEP_REQUEST_MAX) return "the request is longer than 1 MiB";
@@ -433,8 +433,8 @@ skep_status op(void* self, skep_op* operation, skep_str request) noexcept {
   return SKEP_PENDING;
 }
 
-// The instance that wraps a driver class; handed out by skep_plugin::create. A class of the floor
-// above has its tables by class, others by interface().
+// The instance that wraps a driver class, as returned by skep_plugin::create. A typed driver's
+// tables are derived from its class; other drivers provide them through interface().
 template <class D>
 const skep_instance* make_instance(const skep_host* host) noexcept {
   try {
@@ -457,7 +457,7 @@ const skep_instance* make_instance(const skep_host* host) noexcept {
     };
     driver->instance_.destroy = [](void* self) { delete static_cast<Driver*>(self); };
     return &driver->instance_;
-  } catch (...) {  // of whatever kind: nothing may cross, and the host is told by the nullptr
+  } catch (...) {  // no exception may escape; nullptr reports the failure to the host
     return nullptr;
   }
 }

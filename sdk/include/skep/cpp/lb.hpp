@@ -1,11 +1,10 @@
-// A load balancer driver in C++: derive from BalancerDriver, override what it does, close with
+// A load balancer driver in C++: derive from BalancerDriver, override its operations, and end with
 // SKEP_PLUGIN.
 //
-// skep/lb.h says what each operation must do; the structs here carry the same members. What is done
-// for the driver: the requests are checked entry by entry (a port from 1 to 65535, a protocol, a
-// policy), and Apply::step() decides by the generations what an apply means, so that no driver
-// decides it otherwise. What remains its own: that entries which did not change are not touched,
-// add before remove, and that its state in the kernel is adopted after a restart.
+// skep/lb.h specifies each operation; the structs here have the same members. This layer validates
+// every entry of a request (a port from 1 to 65535, a protocol, a policy). Apply::step() interprets
+// the generations, so that all drivers treat them alike. The driver itself must leave unchanged
+// entries untouched, add before removing, and adopt its kernel state after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -43,7 +42,7 @@ struct BalancerCapabilities {
 struct LbEndpoint {
   std::string scope = {};
   std::string endpoint = {};
-  std::string netns = {};  // empty when not told, as cgroup and mac
+  std::string netns = {};  // empty if absent, like cgroup and mac
   std::string cgroup = {};
   std::optional<int64_t> ifindex = std::nullopt;
   std::vector<std::string> addresses = {};
@@ -65,11 +64,11 @@ struct LbPort {
 struct LbBackend {
   std::string task = {};
   std::string address = {};
-  std::optional<int64_t> port = std::nullopt;  // the target port when not told
+  std::optional<int64_t> port = std::nullopt;  // defaults to the target port
   std::string node = {};
   int64_t weight = 1;
   bool draining = false;
-  std::string node_address = {};  // empty when not told, as mac
+  std::string node_address = {};  // empty if absent, like mac
   std::string mac = {};
 
   bool operator==(const LbBackend&) const = default;
@@ -104,7 +103,7 @@ struct LbFailedService {
   std::string reason = {};
 };
 
-// What apply throws when some services are not in force and the others are.
+// The error that apply throws when some services failed and the others are in force.
 inline Failure some_services_failed(const std::vector<LbFailedService>& services) {
   json failed = json::array();
   for (const LbFailedService& one : services) {
@@ -130,7 +129,7 @@ struct LbServiceStats {
 struct LbConnections {
   std::string scope = {};
   std::string service = {};
-  std::string task = {};  // empty: all of the service
+  std::string task = {};  // empty: the whole service
 };
 
 class BalancerDriver : public BaseDriver {
@@ -140,21 +139,21 @@ class BalancerDriver : public BaseDriver {
   virtual BalancerCapabilities capabilities() = 0;
   virtual void endpoint_attach(const LbEndpoint& endpoint) = 0;
   virtual void endpoint_detach(const std::string& scope, const std::string& endpoint) = 0;
-  // Gives the generation in force now. See LbApply::step and some_services_failed.
+  // Returns the generation now in force. See LbApply::step and some_services_failed.
   virtual int64_t apply(const LbApply& request) = 0;
-  // How many flows to this backend were ended.
+  // Ends the flows to this backend and returns how many there were.
   virtual int64_t cut(const std::string& scope, const std::string& task) = 0;
   // Optional (capability connection_count).
   virtual int64_t connections(const LbConnections&) {
     throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not count connections");
   }
-  // What is in force, read from where it acts. SKEP_E_NOTFOUND when nothing was ever applied.
+  // The state in force, read from the data plane. SKEP_E_NOTFOUND if nothing was ever applied.
   virtual LbState in_force(const std::string& scope) = 0;
-  // Where what is in force differs from what was applied, as sentences. Only reads: the host
-  // repairs by repeating fabric_set, endpoint_attach and a full apply.
+  // One message per difference between the state in force and the applied state. Read-only: the
+  // host repairs by repeating fabric_set, endpoint_attach and a full apply.
   virtual std::vector<std::string> check(const std::string& scope) = 0;
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
-  // SKEP_E_NOTFOUND counts as done, here and in endpoint_detach.
+  // SKEP_E_NOTFOUND counts as success, here and in endpoint_detach.
   virtual void release(const std::string& scope) = 0;
   // Optional (capability needs_fabric).
   virtual void fabric_set(const std::string& /*scope*/, const LbFabric&) {
@@ -218,7 +217,7 @@ class BalancerDriver : public BaseDriver {
     }
     throw Failure(SKEP_E_INVALID, "\"" + members.path_to(name) + "\" must be one of " + known);
   }
-  // An IP address or, with_prefix, an address and the length of its network.
+  // An IP address or, if with_prefix is set, an address with a prefix length.
   static std::string checked_address(const std::string& text, const std::string& path,
                                      bool with_prefix) {
     const size_t slash = with_prefix ? text.find('/') : std::string::npos;

@@ -1,10 +1,9 @@
 // Reading a JSON object member by member, with errors that name the member.
 //
-// Every reader either gives a value of the type it says or throws Failure(SKEP_E_INVALID) with a
-// sentence like `"capacity_bytes" must be a whole number, not text`; a member inside another is
-// named by its path
-// ("backends[2].address"). Values never appear in these sentences: they may be secrets. A member
-// that is null is absent, and members nobody asks for are ignored, as the contract wants.
+// Every reader returns a value of its type or throws Failure(SKEP_E_INVALID) with a message like
+// `"capacity_bytes" must be a whole number, not text`. A nested member is named by its path
+// ("backends[2].address"). Messages never include values, which may be secrets. As the contract
+// requires, null members count as absent and unknown members are ignored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,8 +24,8 @@ namespace skep::sdk {
 // A volume's or network's driver options, and the like.
 using TextMap = std::map<std::string, std::string>;
 
-// Texts that neither side logs. Read by name; overwritten when it goes; can't be copied by
-// accident.
+// Strings that neither side logs. They are read by name, overwritten on destruction, and can't be
+// copied by accident.
 class Secrets {
  public:
   Secrets() = default;
@@ -58,8 +57,7 @@ class Secrets {
 // One JSON object, borrowed, and the path that leads to it.
 class Members {
  public:
-  // `value` is what stands at `path`; anything but an object (or null, which counts as {}) is
-  // refused.
+  // `value` is the JSON at `path`. It must be an object or null, which counts as {}.
   Members(const json& value, std::string path) : object_(value), path_(std::move(path)) {
     if (!value.is_object() && !value.is_null()) {
       throw Failure(SKEP_E_INVALID, quoted(path_) + " must be an object, not " + kind_of(value));
@@ -70,8 +68,8 @@ class Members {
   const json& document() const noexcept { return object_; }
   bool has(std::string_view name) const { return find(name) != nullptr; }
 
-  // Refuses the object when it lacks one of these; for lists and objects, whose readers take {} for
-  // absent.
+  // Throws if one of these members is missing. Use it for lists and objects, whose readers return
+  // {} when absent.
   const Members& with(std::initializer_list<std::string_view> names) const {
     for (const std::string_view name : names) (void)needed(name);
     return *this;
@@ -94,7 +92,7 @@ class Members {
     if (value == nullptr) return std::nullopt;
     return integer_of(*value, path_to(name));
   }
-  // The same, and refuses what is not from `lowest` to `highest`.
+  // Like integer(), but rejects values outside `lowest` to `highest`.
   int64_t integer_within(std::string_view name, int64_t fallback, int64_t lowest,
                          int64_t highest) const {
     return within(integer(name, fallback), name, lowest, highest);
@@ -102,7 +100,7 @@ class Members {
   int64_t integer_within(std::string_view name, int64_t lowest, int64_t highest) const {
     return within(integer(name), name, lowest, highest);
   }
-  // A number of bytes; when there it is at least 1.
+  // An optional byte count; at least 1 if present.
   std::optional<int64_t> maybe_size(std::string_view name) const {
     if (!has(name)) return std::nullopt;
     return integer_within(name, 1, std::numeric_limits<int64_t>::max());
@@ -114,7 +112,7 @@ class Members {
     return value->get<bool>();
   }
 
-  // {} when absent. The second has ids.
+  // A list of strings or of ids; {} when absent.
   std::vector<std::string> texts(std::string_view name) const {
     return list<std::string>(name, text_of);
   }
@@ -137,13 +135,13 @@ class Members {
     return result;
   }
 
-  // An object inside; empty when absent. Borrowed from this document.
+  // A nested object; empty when absent. Borrowed from this document.
   Members object(std::string_view name) const {
     static const json nothing = json::object();
     const json* value = find(name);
     return Members(value == nullptr ? nothing : *value, path_to(name));
   }
-  // The objects of a list, each as read(Members) made it; {} when absent.
+  // A list of objects, each converted by read(Members); {} when absent.
   template <class Read>
   auto objects(std::string_view name, Read&& read) const {
     using Entry = decltype(read(*this));
@@ -236,7 +234,7 @@ class Members {
   std::string path_;
 };
 
-// Refuses the first of `options` that is not among `known`, by its name.
+// Throws for the first of `options` that isn't in `known`, and names it.
 inline void only_known_options(const TextMap& options,
                                std::initializer_list<std::string_view> known) {
   for (const auto& [name, value] : options) {
@@ -246,9 +244,8 @@ inline void only_known_options(const TextMap& options,
   }
 }
 
-// Refuses what may not be the name of a file below a driver's folder: only letters, digits, '_',
-// '.' and
-// '-', a letter or digit first (as Docker's own names are).
+// Throws unless `name` is safe as a file name under a driver's directory: only letters, digits,
+// '_', '.' and '-', starting with a letter or digit (like Docker's names).
 inline void only_file_name(const std::string& name, const char* member) {
   const auto alphanumeric = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');

@@ -1,11 +1,11 @@
-// A network driver in C++: derive from NetworkDriver, override what it does, close with
+// A network driver in C++: derive from NetworkDriver, override its operations, and end with
 // SKEP_PLUGIN.
 //
-// skep/network.h says what each operation must do; the structs here carry the same members, and
-// Ipv4Subnet is the arithmetic that every driver for IPv4 needs. What remains the driver's own:
-// that create and endpoint_create with the same arguments give the same answer and with others
-// SKEP_E_EXISTS, and that its links outlive it: it finds them by names made of the host's ids, so
-// that what it no longer remembers can still be taken away.
+// skep/network.h specifies each operation; the structs here have the same members. Ipv4Subnet
+// provides the arithmetic that every IPv4 driver needs. The driver itself must ensure that create
+// and endpoint_create return the same reply for the same arguments and SKEP_E_EXISTS for different
+// ones, and that its links outlive it. It finds them by names derived from the host's ids, so it
+// can remove even links that it no longer remembers.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +28,7 @@ struct NetworkCapabilities {
   std::string scope = "local";
 };
 
-// How a global network travels between nodes.
+// The tunnel that carries a global network between nodes.
 struct Tunnel {
   int64_t id = 0;
   int64_t port = 0;        // UDP
@@ -63,7 +63,7 @@ struct Fabric {
 struct CreateNetwork {
   std::string network = {};
   std::string name = {};
-  std::string subnet = {};  // empty: the driver chooses; so with gateway
+  std::string subnet = {};  // empty: the driver chooses; gateway too
   std::string gateway = {};
   std::optional<int64_t> mtu = std::nullopt;
   TextMap options = {};
@@ -74,7 +74,7 @@ struct CreateNetwork {
 };
 
 struct CreatedNetwork {
-  json handle = json::object();  // what restore gets back; put a version number into it
+  json handle = json::object();  // passed back to restore; include a version number
   std::string subnet = {};
   std::string gateway = {};
   int64_t mtu = 0;
@@ -84,7 +84,7 @@ struct CreatedNetwork {
 struct CreateEndpoint {
   std::string network = {};
   std::string endpoint = {};
-  std::string address = {};  // with a prefix; empty: the driver chooses; so with mac
+  std::string address = {};  // with a prefix; empty: the driver chooses; mac too
   std::string mac = {};
 };
 
@@ -107,7 +107,7 @@ struct JoinEndpoint {
 struct LeaveEndpoint {
   std::string network = {};
   std::string endpoint = {};
-  std::string netns = {};  // empty: that of join
+  std::string netns = {};  // empty: as in join
 };
 
 struct ListedNetwork {
@@ -130,17 +130,17 @@ struct NetworkList {
 };
 
 struct RestoreNetworkObject {
-  std::string id = {};  // a network's or an endpoint's: the handle tells
-  json handle = {};     // null when the answer that carried it was lost
+  std::string id = {};  // a network or an endpoint; the handle says which
+  json handle = {};     // null if the reply that carried it was lost
 };
 
-// The addresses of an IPv4 subnet, as numbers in the machine's order.
+// The addresses of an IPv4 subnet, as numbers in host byte order.
 struct Ipv4Subnet {
-  uint32_t first = 0;  // the subnet's own
+  uint32_t first = 0;  // network address
   int prefix = 0;
 
-  // "10.1.2.0/24", with a prefix from 8 to 30 and nothing set behind it. Throws SKEP_E_INVALID that
-  // names `member`.
+  // Parses "10.1.2.0/24". The prefix must be 8 to 30, with no host bits set. Otherwise throws
+  // SKEP_E_INVALID, naming `member`.
   static Ipv4Subnet read(const std::string& text, const std::string& member) {
     const size_t slash = text.find('/');
     const std::string length = slash == std::string::npos ? "" : text.substr(slash + 1);
@@ -170,7 +170,7 @@ struct Ipv4Subnet {
 
   uint32_t size() const { return uint32_t{1} << (32 - prefix); }
   uint32_t last() const { return first + (size() - 1); }  // the broadcast address
-  // Whether a machine may have it.
+  // Whether it is a usable host address.
   bool is_host(uint32_t address) const { return address > first && address < last(); }
   bool overlaps(const Ipv4Subnet& other) const {
     return first <= other.last() && other.first <= last();
@@ -182,8 +182,8 @@ struct Ipv4Subnet {
   }
 };
 
-// A name for an interface, made of an object's id: at most 15 bytes, the same at every start. 300
-// ids share one with a chance of 1e-10. `mark` has three letters.
+// Derives an interface name from an object's id: at most 15 bytes, and stable across restarts. The
+// chance of a collision among 300 ids is 1e-10. `mark` has three letters.
 inline std::string interface_name(const char* mark, const std::string& id) {
   uint64_t hash = 0xcbf29ce484222325u;
   for (const char c : id) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3u;
@@ -199,15 +199,15 @@ class NetworkDriver : public BaseDriver {
 
   virtual NetworkCapabilities capabilities() { return {}; }
   virtual CreatedNetwork create(const CreateNetwork& request) = 0;
-  // SKEP_E_NOTFOUND counts as done, here, in endpoint_remove and in leave.
+  // SKEP_E_NOTFOUND counts as success, here and in endpoint_remove and leave.
   virtual void remove(const std::string& network) = 0;
   virtual CreatedEndpoint endpoint_create(const CreateEndpoint& request) = 0;
   virtual void endpoint_remove(const std::string& network, const std::string& endpoint) = 0;
   // The name of the interface in the namespace.
   virtual std::string join(const JoinEndpoint& request) = 0;
   virtual void leave(const LeaveEndpoint& request) = 0;
-  // A sentence for each difference in the kernel. An empty `endpoint` means the whole network with
-  // all its joined endpoints. Only reads: the host repairs by repeating the other calls.
+  // One message per difference in the kernel. An empty `endpoint` means the whole network with all
+  // its joined endpoints. Read-only: the host repairs by repeating the other calls.
   virtual std::vector<std::string> check(const std::string& network,
                                          const std::string& endpoint) = 0;
   virtual NetworkList list() = 0;
@@ -215,7 +215,7 @@ class NetworkDriver : public BaseDriver {
   // SKEP_E_NOTFOUND if it is gone.
   virtual void restore(const RestoreNetworkObject& request) = 0;
 
-  // Of global drivers only. Each apply gives the generation in force now; see Apply::step.
+  // For global drivers only. Each apply returns the generation now in force; see Apply::step.
   virtual int64_t peers_apply(const Apply<Peer>&) { throw not_global(); }
   virtual int64_t nodes_apply(const Apply<NamedAddress>&) { throw not_global(); }
   virtual int64_t vips_apply(const Apply<NamedAddress>&) { throw not_global(); }

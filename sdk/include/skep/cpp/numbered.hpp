@@ -24,13 +24,12 @@ struct Apply {
   std::vector<std::string> remove = {};
 
   enum class Step {
-    nothing,  // it is old, or there already
-    replace,  // what is in force and not in upsert goes
+    nothing,  // stale, or already applied
+    replace,  // remove everything that isn't in upsert
     change,   // upsert and remove, the rest stays
   };
-  // What this apply means where `present` is in force (0: nothing ever was). Throws
-  // SKEP_E_PRECONDITION when it builds on a state that is not there; the host then sends the full
-  // one.
+  // What this apply means when generation `present` is in force (0: none yet). Throws
+  // SKEP_E_PRECONDITION if it is based on another generation; the host then sends the full state.
   Step step(int64_t present) const {
     if (generation <= present) return Step::nothing;
     if (base_generation == 0) return Step::replace;
@@ -43,14 +42,14 @@ struct Apply {
 
 namespace detail {
 
-// The pages that have come so far, by scope. Thread-safe.
+// The pages received so far, by scope. Thread-safe.
 template <class Entry>
 class Pages {
  public:
-  static constexpr size_t entries_max = 1'000'000;  // of one set
+  static constexpr size_t entries_max = 1'000'000;  // per set
 
-  // Reads a request with `read` for each entry. Calls `apply` when the change is whole, and gives
-  // the reply.
+  // Parses a request, using `read` for each entry. Calls `apply` once the change is complete.
+  // Returns the reply.
   template <class Read, class Act>
   json take(const std::string& scope, const Members& members, Read read, Act apply) {
     constexpr int64_t most = std::numeric_limits<int64_t>::max();

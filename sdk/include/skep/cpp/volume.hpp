@@ -1,11 +1,11 @@
-// A volume driver in C++: derive from VolumeDriver, override what the driver does, close with
+// A volume driver in C++: derive from VolumeDriver, override its operations, and end with
 // SKEP_PLUGIN.
 //
-// skep/volume.h says what each operation must do; the structs here carry the same members. What a
-// driver can't get wrong here, because it is done for it: the holders the host last told (a volume
-// that is held is not removed: SKEP_E_BUSY, by name), a sharing it has not (SKEP_E_UNIMPLEMENTED),
-// paging of the list, and that taking away what isn't there has done its work. What remains its
-// own: that create with the same arguments gives the same answer and with others SKEP_E_EXISTS, and
+// skep/volume.h specifies each operation; the structs here have the same members. This layer tracks
+// the holders that the host last reported and refuses to remove a held volume (SKEP_E_BUSY, naming
+// a holder). It also rejects unsupported sharing modes (SKEP_E_UNIMPLEMENTED), pages the list, and
+// treats removing something that doesn't exist as success. The driver itself must ensure that
+// create returns the same reply for the same arguments and SKEP_E_EXISTS for different ones, and
 // that an error leaves nothing behind.
 //
 // Methods return the reply or throw Failure with a code; see driver.hpp for other exceptions.
@@ -51,7 +51,7 @@ struct CreateVolume {
 };
 
 struct CreatedVolume {
-  json handle = json::object();  // what the host keeps and gives back; put a version number into it
+  json handle = json::object();  // the host stores it and passes it back; include a version number
   std::optional<int64_t> capacity_bytes = std::nullopt;
 };
 
@@ -63,11 +63,11 @@ struct RemoveVolume {
 
 struct Volume {
   std::string volume = {};
-  json handle = json::object();  // as create answered it
+  json handle = json::object();  // as returned by create
   TextMap options = {};
   std::optional<int64_t> capacity_bytes = std::nullopt;
-  std::string path = {};  // as publish answers it; empty when it differs from holder to holder
-  json status = json::object();  // anything for a person
+  std::string path = {};  // as returned by publish; empty if it differs between holders
+  json status = json::object();  // free-form, for users
 };
 
 struct PublishVolume {
@@ -83,7 +83,7 @@ struct UnpublishVolume {
   std::string volume = {};
   json handle = {};
   std::string holder = {};
-  std::vector<std::string> holders = {};  // who remains
+  std::vector<std::string> holders = {};  // those left
 };
 
 struct VolumeUsage {
@@ -137,15 +137,15 @@ struct VolumeSpace {
   int64_t available_bytes = 0;
 };
 
-// What the files below `path` occupy, and what their file system still has for them. Each file
-// counts once, however many names it has; what vanishes meanwhile does not count. Throws
-// std::system_error for what can't be looked at, instead of a number that is too small, and ends as
-// end_if_unwanted() does when it is called by a driver's method that nobody waits for any more.
+// The space used by the files under `path`, and the space available on their file system. Hard
+// links count once, and files that vanish during the scan don't count. Throws std::system_error for
+// unreadable entries instead of underreporting. Also throws like end_if_unwanted() if the calling
+// method's result is no longer wanted.
 inline VolumeUsage folder_usage(const std::string& path) {
   VolumeUsage usage;
   std::set<std::pair<dev_t, ino_t>> seen;
   const auto vanished = [](int number) { return number == ENOENT || number == ENOTDIR; };
-  std::vector<std::string> folders;  // to come; one is open at a time, however deep they lie
+  std::vector<std::string> folders;  // still to visit; only one is open at a time
   const auto count = [&](const std::string& file) {
     end_if_unwanted();
     struct stat entry = {};
@@ -181,8 +181,9 @@ class VolumeDriver : public BaseDriver {
   static constexpr const char* plugin_interfaces = SKEP_BASE_1 " " SKEP_VOLUME_1;
 
   virtual VolumeCapabilities capabilities() { return {}; }
-  // Whether create would take these; changes nothing. Runs before every create too, so it is the
-  // one place that refuses an option. The default knows no option and no capacity.
+  // Checks whether create would accept these arguments; changes nothing. It also runs before every
+  // create, so it is the only place that rejects options. The default accepts no options and no
+  // capacity.
   virtual void validate(const ValidateVolume& request) {
     only_known_options(request.options, {});
     if (request.capacity_bytes) {
@@ -190,7 +191,8 @@ class VolumeDriver : public BaseDriver {
     }
   }
   virtual CreatedVolume create(const CreateVolume& request) = 0;
-  // Nobody holds it. SKEP_E_NOTFOUND counts as done, here and in unpublish.
+  // Called only for a volume without holders. SKEP_E_NOTFOUND counts as success, here and in
+  // unpublish.
   virtual void remove(const RemoveVolume& request) = 0;
   // Every volume of this driver, in any order.
   virtual std::vector<Volume> list() = 0;
@@ -201,19 +203,21 @@ class VolumeDriver : public BaseDriver {
     }
     throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
   }
-  // The folder where the volume's data is, for one more holder.
+  // Adds a holder and returns the directory with the volume's data.
   virtual std::string publish(const PublishVolume& request) = 0;
-  // One holder less. With request.holders empty it was the last.
+  // Removes a holder. If request.holders is empty, it was the last.
   virtual void unpublish(const UnpublishVolume& request) { (void)request; }
-  // The default counts the files below the path that get() gives, for as long as it is waited for.
+  // The default adds up the files under the path that get() returns, and stops if the result is no
+  // longer wanted.
   virtual VolumeUsage usage(const std::string& volume) {
     const std::string path = get(volume).path;
     if (path.empty()) throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not count usage");
     return folder_usage(path);
   }
-  // What this driver has mounted at this moment. The default is a driver that mounts nothing.
+  // This driver's current mounts. The default returns none.
   virtual std::vector<VolumeMount> mounts() { return {}; }
-  // After a start, for each volume the host knows. The default asks get() whether it is there.
+  // Called after a start, for each volume the host knows. The default checks with get() that it
+  // exists.
   virtual void restore(const RestoreVolume& request) { (void)get(request.volume); }
 
   // Optional: without an override the driver does not have them.
@@ -221,9 +225,9 @@ class VolumeDriver : public BaseDriver {
   virtual void unstage(const StageVolume&) { unimplemented(); }
   virtual VolumeNode node_info() { unimplemented(); }
   virtual json attach(const AttachVolume&) { unimplemented(); }  // the context, or null
-  // force comes with fenced: without it the operation is refused before it gets here.
+  // force requires fenced; otherwise the operation is rejected before it gets here.
   virtual void detach(const DetachVolume&) { unimplemented(); }
-  virtual int64_t expand(const ExpandVolume&) { unimplemented(); }  // the capacity from now on
+  virtual int64_t expand(const ExpandVolume&) { unimplemented(); }  // returns the new capacity
   virtual VolumeSpace capacity() { unimplemented(); }
 
   template <class D>
@@ -233,7 +237,7 @@ class VolumeDriver : public BaseDriver {
   }
 
  protected:
-  // Who holds a volume, as the host last said it. [any-thread]
+  // A volume's holders, as last reported by the host. [any-thread]
   std::vector<std::string> holders_of(const std::string& volume) const {
     const std::scoped_lock lock(holders_lock_);
     const auto found = holders_.find(volume);
@@ -342,8 +346,8 @@ class VolumeDriver : public BaseDriver {
     check_in_service();
     return document_of(get(Members(document).id("volume")));
   }
-  // By name, and the token is the last name that was told: so a volume that exists all the time is
-  // told once, whatever comes and goes around it.
+  // Sorts by name and uses the last returned name as the token. So a volume that exists throughout
+  // is listed once, even if others are created or removed.
   json call_list(const json& document) {
     check_in_service();
     const Members members(document);
