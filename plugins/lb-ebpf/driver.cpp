@@ -1,9 +1,9 @@
 // lb-ebpf: published ports and virtual IPs, balanced by eBPF programs at tc hooks.
 //
-// bpf/mesh.c and bpf/overlay.c describe the paths of packets, services.hpp the tables behind them.
-// This file decides when programs are attached: only once their scope has had a full state. After a
-// restart the earlier driver's programs serve from their own tables until then, and are replaced by
-// programs that share their flow tables. So a restart or an upgrade costs no connection.
+// bpf/mesh.c and bpf/overlay.c describe the packet paths, services.hpp the tables behind them. This
+// file decides when programs are attached: only after their scope has received a full state. After
+// a restart the previous driver's programs serve from their own tables until then. Their
+// replacements share their flow tables, so a restart or an upgrade drops no connections.
 //
 // Maps are created for the first apply and freed with the last release. One mutex orders all
 // operations except probe.
@@ -40,10 +40,10 @@ constexpr const char* config_schema = R"({
 
 struct Scope {
   std::map<std::string, sdk::LbEndpoint> endpoints;
-  std::unique_ptr<Services> services;   // since the first full state
-  std::unique_ptr<Overlay> overlay;     // of a network, since it has had services and a task
+  std::unique_ptr<Services> services;   // set by the first full state
+  std::unique_ptr<Overlay> overlay;     // for a network, once it has services and a task
   std::optional<sdk::LbFabric> fabric;  // a network works without one
-  std::unique_ptr<Mesh> mesh;           // of ingress
+  std::unique_ptr<Mesh> mesh;           // for ingress
 };
 
 // An endpoint that names no namespace has no interface to attach to; check() reports it.
@@ -139,7 +139,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
 
   int64_t apply(const sdk::LbApply& request) override {
     const std::scoped_lock lock(mutex_);
-    if (!has_services(request.scope)) request.step(0);  // Refuses a difference to nothing.
+    if (!has_services(request.scope)) request.step(0);  // Rejects a delta without a base.
     Scope& scope = scopes_[request.scope];
     if (!maps_) maps_.emplace(options_.run_dir, flows_max_);
     const int64_t port_max =
@@ -230,7 +230,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return *scope.mesh;
   }
 
-  // Skips the tasks that have ended and are not detached yet.
+  // Skips tasks that have exited but aren't detached yet.
   static void for_each_task(const Scope& scope,
                             const std::function<void(const sdk::LbEndpoint&)>& visit) {
     for (const auto& entry : scope.endpoints) {

@@ -1,7 +1,7 @@
 // The tc hooks of the devices in one network namespace.
 //
 // Our filter has a fixed priority and handle. So attaching replaces an earlier driver's program
-// atomically, detaching needs no memory, and other software's filters are left alone. Classic
+// atomically, detaching needs no saved state, and other software's filters are left alone. Classic
 // filters are used because tcx needs Linux 6.6 and was hardly faster (decisions/0019).
 //
 // An object is used on one thread, and works in that thread's namespace.
@@ -33,7 +33,7 @@ class Hooks {
   std::vector<Device> devices();
   // Idempotent. SKEP_E_NOTFOUND if the device is gone.
   void attach(uint32_t device, Direction direction, int program);
-  // Whether that hook runs this very program.
+  // Whether that hook runs exactly this program.
   bool runs(uint32_t device, Direction direction, int program);
   // Removes our filters, and the qdisc if they were its only ones.
   void detach(uint32_t device);

@@ -16,7 +16,7 @@ namespace skep::lb_ebpf {
 // The two sizes of a table. They are prime, so that every stride visits every slot.
 constexpr uint32_t small_table_slots = 997;
 constexpr uint32_t large_table_slots = 15'937;
-// Up to here the shares in a small table differ by a tenth at most.
+// Up to this many backends, the shares in a small table differ by at most a tenth.
 constexpr uint32_t small_table_backends_max = 99;
 
 // A hash that is the same on every node and in every version; flow tables store it.

@@ -15,7 +15,7 @@ static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32, "the flow tabl
 constexpr uint32_t frontends_max = 32'768;
 constexpr uint32_t pages_max = 16'384;
 constexpr uint32_t backends_max = 131'072;
-// Datagrams whose fragments are passing at one moment.
+// Fragmented datagrams in transit at one time.
 constexpr uint32_t fragments_max = 4'096;
 
 constexpr const char* open_flows_file = "open-flows.id";

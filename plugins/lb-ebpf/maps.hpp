@@ -1,4 +1,4 @@
-// The kernel's maps, typed, and the set of them that all scopes of a node share.
+// Typed wrappers for kernel maps, and the maps that all scopes on a node share.
 //
 // Nothing is pinned. A map lives as long as this driver or an attached program uses it, so the
 // programs keep serving when the driver dies, and nothing remains once they are detached. A new

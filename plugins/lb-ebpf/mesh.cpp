@@ -53,7 +53,8 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
   const uint32_t node = ipv4_address(fabric.address);
   return {.scope = scope_number(ingress_scope),
           .node = node,
-          // A cluster of one node may run on 127.0.0.1, which a container would take for itself.
+          // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
+          // address.
           .local_source = is_loopback(node) ? gateway : node,
           .bridge_address = gateway,
           .bridge_mask = htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - prefix))),
@@ -122,7 +123,7 @@ void Mesh::detach(const std::filesystem::path& run_dir) {
   std::filesystem::remove(run_dir / attached_file);
 }
 
-// The path of replies comes first.
+// The reply path comes first.
 std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices) const {
   std::vector<Placement> all = {{node_->bridge_index, Direction::ingress, "skep_bridge"},
                                 {node_->tunnel_index, Direction::ingress, "skep_tunnel"},
@@ -142,7 +143,7 @@ void Mesh::reconcile_devices() {
   wanted_bare_links_.clear();
   for (const Device& device : devices) {
     for (const uint32_t address : device.addresses) {
-      // Only the node itself may ask its loopback addresses.
+      // Only the node itself may connect to its loopback addresses.
       if (!is_loopback(address)) wanted_addresses_[address] = 1;
     }
     if (!device.ethernet) wanted_bare_links_[device.index] = 1;
@@ -153,7 +154,7 @@ void Mesh::reconcile_devices() {
     try {
       hooks.attach(one.device, one.direction, programs_.descriptor(one.program));
     } catch (const sdk::Failure& failure) {
-      if (failure.code() != SKEP_E_NOTFOUND) throw;  // A device may go at any moment.
+      if (failure.code() != SKEP_E_NOTFOUND) throw;  // Devices can vanish any time.
     }
   }
 }

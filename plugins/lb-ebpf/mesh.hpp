@@ -4,7 +4,7 @@
 // Replies to the node's own processes arrive on loopback with a local source. That needs
 // route_localnet and accept_local, which are switched on for loopback only, until detach().
 //
-// The end of this object leaves everything attached.
+// Destroying this object leaves everything attached.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,13 +31,13 @@ class Mesh {
 
   // Replaces the programs of an earlier driver, and repairs what is missing. Idempotent.
   void attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge);
-  // Undoes attach(), also that of an earlier driver. Requires: no Mesh exists.
+  // Undoes attach(), even an earlier driver's. Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);
 
   // The highest port that may be published. Without conntrack, replies to masqueraded connections
   // can't be told from requests, so the ephemeral ports are excluded.
   int64_t port_max() const;
-  // A sentence for each missing program, changed map and changed switch.
+  // One message for each missing program, changed map and changed sysctl.
   std::vector<std::string> drift();
 
  private:
@@ -59,7 +59,7 @@ class Mesh {
   Descriptor address_events_;
   Descriptor stop_;
   std::mutex mutex_;              // held while the devices are read or changed
-  std::optional<settings> node_;  // since attach()
+  std::optional<settings> node_;  // set by attach()
   std::map<uint32_t, uint8_t> wanted_addresses_;
   std::map<uint32_t, uint8_t> wanted_bare_links_;
   std::thread follower_;

@@ -10,7 +10,7 @@
 namespace skep::lb_ebpf {
 namespace {
 
-// As Device::mac; nullopt if the text is no MAC.
+// Parses a MAC into the form of Device::mac; nullopt if it is invalid.
 std::optional<uint64_t> mac_number(const std::string& text) {
   ether_addr mac = {};
   if (ether_aton_r(text.c_str(), &mac) == nullptr) return std::nullopt;
@@ -93,7 +93,7 @@ void Overlay::compare(const std::optional<sdk::LbFabric>& fabric,
     Hooks hooks;
     const auto expect = [&](uint32_t device, const char* program) {
       if (hooks.runs(device, Direction::ingress, programs_.descriptor(program))) return;
-      // A port goes with its task's namespace.
+      // A port disappears with its task's namespace.
       if (const auto name = device_name(device))
         drift.push_back("device " + *name + " lacks the program " + program);
     };

@@ -1,8 +1,8 @@
 // The programs of bpf/overlay.c on the interfaces that tasks have in one overlay.
 //
-// They are loaded once for each overlay, with its number in their settings, so a task can neither
-// use the virtual IPs of another overlay nor touch its flows. A filter ends with its interface:
-// nothing is left of a task that ended while no driver was running.
+// They are loaded once per overlay, with its number in their settings, so a task can't use another
+// overlay's virtual IPs or touch its flows. A filter disappears with its interface, so a task that
+// exits while no driver is running leaves nothing behind.
 //
 // All functions throw SKEP_E_NOTFOUND when the endpoint's namespace or interface is gone.
 // SPDX-License-Identifier: Apache-2.0
@@ -23,7 +23,7 @@ class Overlay {
   bool is_attached(const sdk::LbEndpoint& endpoint) const;
   // Also removes the programs of an earlier driver.
   static void detach(const sdk::LbEndpoint& endpoint);
-  // Resets those of the connections whose client is this endpoint.
+  // Resets the connections whose client is this endpoint.
   static void reset(const sdk::LbEndpoint& endpoint, const std::vector<Connection>& connections);
 
   // From now on frames between this attached task and other nodes skip the bridge. Idempotent.
@@ -31,12 +31,12 @@ class Overlay {
   static void detach_fabric(const sdk::LbFabric& fabric);
   // Frames to this endpoint go through the overlay's bridge again.
   void forget(const std::string& endpoint);
-  // Adds a sentence for each changed map, and for each program that is missing on the fabric or on
-  // a task's port. Attaching the tasks again repairs them.
+  // Adds a message for each changed map, and for each program that is missing on the fabric or on a
+  // task's port. Attaching the tasks again repairs them.
   void compare(const std::optional<sdk::LbFabric>& fabric, std::vector<std::string>& drift) const;
 
  private:
-  static constexpr uint32_t tasks_max = 1024;  // the ports of a Linux bridge
+  static constexpr uint32_t tasks_max = 1024;  // a Linux bridge's port limit
 
   struct Port {
     uint64_t mac;  // the task's

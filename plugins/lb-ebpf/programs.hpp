@@ -22,7 +22,7 @@ class Programs {
   // `maps` has the descriptors of those maps that aren't shared, by their names in the source.
   Programs(Object object, const SharedMaps& shared, std::map<std::string, int> maps);
 
-  // Of the program with this function name; owned by this object.
+  // The descriptor of the program with this function name; owned by this object.
   int descriptor(const char* name) const;
 
  private:

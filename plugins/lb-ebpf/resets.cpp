@@ -1,4 +1,4 @@
-// Resets are sent through a raw socket, in the name of the address that the client asked.
+// Resets are sent through a raw socket, from the address that the client connected to.
 // SPDX-License-Identifier: Apache-2.0
 #include "resets.hpp"
 

@@ -22,10 +22,10 @@ struct EndedFlows {
   std::vector<Connection> established;
 };
 
-// Takes these backends away from their flows. Reads both flow tables, unless there are no backends.
+// Detaches these backends from their flows. Reads both flow tables, unless `backends` is empty.
 EndedFlows end_flows(SharedMaps& maps, const std::vector<backend_key>& backends);
 
-// From the calling thread's namespace, once each and without blocking.
+// Sends one reset per connection from the calling thread's namespace, without blocking.
 void send_resets(const std::vector<Connection>& connections);
 
 }  // namespace skep::lb_ebpf

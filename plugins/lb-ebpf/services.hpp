@@ -21,12 +21,12 @@ namespace skep::lb_ebpf {
 
 constexpr const char* ingress_scope = "ingress";
 
-// What stands for a scope in the keys of maps.
+// The number that identifies a scope in map keys.
 uint32_t scope_number(const std::string& scope);
 
 class Services {
  public:
-  // `maps` outlives this object, whose end leaves the entries in the kernel.
+  // `maps` must outlive this object. The destructor leaves the entries in the kernel.
   Services(std::string scope, SharedMaps& maps) : scope_(std::move(scope)), maps_(maps) {}
 
   // Returns the services that failed, such as those that publish a port above `port_max`.
@@ -38,9 +38,9 @@ class Services {
   std::vector<backend_key> take_backends(const std::string& task);
 
   int64_t generation() const { return generation_; }
-  // The services whose entries the kernel has as they were applied.
+  // The services whose kernel entries match what was applied.
   std::vector<sdk::LbService> in_force() const;
-  // A sentence for each other service, and for each stray frontend. A full apply repairs both.
+  // One message for each other service, and for each stray frontend. A full apply repairs both.
   std::vector<std::string> drift() const;
 
  private:

@@ -1,4 +1,4 @@
-// System calls, with their errors turned into sentences.
+// System calls, with readable error messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "system.hpp"
 

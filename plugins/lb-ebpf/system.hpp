@@ -1,5 +1,5 @@
-// What this driver needs of the operating system besides eBPF: descriptors, errors as sdk::Failure,
-// IPv4 addresses, and work inside a task's network namespace.
+// Operating system helpers other than eBPF: descriptors, errors as sdk::Failure, IPv4 addresses,
+// and running code in a task's network namespace.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace skep::lb_ebpf {
 
-// Owns a file descriptor. A negative number is none.
+// Owns a file descriptor. A negative number means none.
 class Descriptor {
  public:
   explicit Descriptor(int number = -1) : number_(number) {}
@@ -39,8 +39,8 @@ uint32_t device_index(const std::string& name);
 // Its name, or nothing if it is gone.
 std::optional<std::string> device_name(uint32_t index);
 
-// Runs `work` on a thread of its own in that namespace, and waits for it; the host's threads never
-// change theirs. SKEP_E_NOTFOUND if the namespace is gone.
+// Runs `work` on a new thread in that namespace and waits for it, so the host's threads never
+// change namespace. SKEP_E_NOTFOUND if the namespace is gone.
 void in_namespace(const std::string& path, const std::function<void()>& work);
 
 }  // namespace skep::lb_ebpf

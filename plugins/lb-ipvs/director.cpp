@@ -18,7 +18,7 @@ namespace fs = std::filesystem;
 constexpr int loopback_index = 1;
 // As long as conntrack keeps an idle connection. IPVS's own 15 minutes cut pooled connections.
 constexpr uint32_t idle_s_max = 5 * 24 * 3600;
-// The kernel ends the flows of a removed server one tick later, and tells no one.
+// The kernel ends a removed server's flows one tick later, without notification.
 constexpr std::chrono::milliseconds cut_poll{2};
 constexpr std::chrono::seconds cut_limit{2};
 
@@ -36,7 +36,7 @@ void stop_redirects() {
     try {
       net::write_sysctls({{"ipv4/conf" / link.filename() / "send_redirects", 0}});
     } catch (const sdk::Failure&) {
-      if (fs::exists(link)) throw;  // A task's link may go at any moment.
+      if (fs::exists(link)) throw;  // A task's link can vanish any time.
     }
   }
 }

@@ -1,8 +1,8 @@
-// One scope in the kernel: a network namespace with an IPVS table, and the way of packets to it.
+// One scope in the kernel: a network namespace with an IPVS table, and the packet path to it.
 //
-// An overlay's table is in the overlay's own namespace. That of the published ports is in one that
-// the driver creates; so is that of a scope without a fabric, which no packet reaches. Each scope
-// has one file in run_dir: the namespace, or a symbolic link to it. So a later driver can remove a
+// An overlay's table is in the overlay's own namespace. The driver creates a namespace for the
+// published ports, and one for any scope without a fabric, which no packet reaches. Each scope has
+// one file in run_dir: the namespace, or a symbolic link to it. So a later driver can remove a
 // scope that it has never seen. Destroying the object changes nothing in the kernel.
 //
 // Throws sdk::Failure. One thread at a time.
@@ -22,21 +22,22 @@ class Director {
   struct Place {
     std::filesystem::path file;  // its name is "ingress" for the published ports
     std::optional<sdk::LbFabric> fabric = {};
-    std::optional<sdk::LbEndpoint> bridge = {};  // of ingress
+    std::optional<sdk::LbEndpoint> bridge = {};  // for ingress
 
     bool is_ingress() const { return file.filename() == ingress_scope; }
   };
 
-  // Creates or corrects everything, whatever the kernel has. Flows of unchanged entries go on.
+  // Creates or corrects everything, whatever the kernel's state. Flows of unchanged entries
+  // survive.
   Director(Place place, const Entries& all);
-  // Gone already is success.
+  // Succeeds if it is already gone.
   static void remove(const std::filesystem::path& file);
 
   // Replaces a part of the entries.
   void change(const Entries& before, const Entries& after);
   // Ends the flows to these servers of `services`, and returns their number.
   int64_t cut(const Table& services, const std::set<RealServer>& servers);
-  // What differs outside the IPVS table, as sentences.
+  // One message per difference outside the IPVS table.
   std::vector<std::string> drift(const Entries& all);
   Ipvs& ipvs() { return *ipvs_; }
 

@@ -1,8 +1,8 @@
 // lb-ipvs: published ports and virtual IPs, balanced by the kernel's IP Virtual Server.
 //
-// ingress.hpp and overlay.hpp describe the paths of packets, entries.hpp what a service becomes.
-// This file keeps the scopes. All state that packets need is in the kernel, so a restart of the
-// driver costs no connection. One mutex orders all operations except probe.
+// ingress.hpp and overlay.hpp describe the packet paths, entries.hpp what a service becomes. This
+// file manages the scopes. All state that packets need is in the kernel, so a driver restart drops
+// no connections. One mutex serializes all operations except probe.
 // SPDX-License-Identifier: Apache-2.0
 #include <mutex>
 

@@ -4,9 +4,9 @@
 //   a virtual IP with ports        a virtual service for each port
 //   a virtual IP for all ports     a virtual service for a firewall mark, which is the address
 //
-// Behind a published port, the address of a backend means something on its own node only. So IPVS
-// knows a backend on another node by an alias out of 240.0.0.0/8, and two maps lead from the alias
-// to the node and to the tunnel's header. Aliases are hashes, so a restarted driver finds the same.
+// Behind a published port, a backend's address is meaningful only on its own node. So IPVS knows a
+// remote backend by an alias from 240.0.0.0/8, and two maps translate the alias to the node and the
+// tunnel header. Aliases are hashes, so a restarted driver computes the same ones.
 //
 // No I/O. Throws SKEP_E_INVALID for a service that IPVS can't serve.
 // SPDX-License-Identifier: Apache-2.0

@@ -25,7 +25,7 @@
 
 namespace skep::lb_ipvs {
 
-// The driver's own addresses are out of a reserved range (RFC 1112).
+// The driver's own addresses come from a reserved range (RFC 1112).
 inline constexpr const char* alias_subnet = "240.0.0.0/8";
 inline constexpr const char* veth_name = "skep-ipvs";
 inline constexpr const char* veth_address = "240.0.0.1";
@@ -39,9 +39,9 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
 
 // Creates or corrects links and routes. `director` is the descriptor of its namespace, borrowed.
 void connect_director(int director, const sdk::LbFabric& fabric);
-// What connect_director() would have to correct, as sentences.
+// One message for each difference that connect_director() would correct.
 std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabric);
-// Needs no memory of connect_director(). Gone already is success.
+// Needs no state from connect_director(). Succeeds if already disconnected.
 void disconnect_director();
 
 }  // namespace skep::lb_ipvs

@@ -66,7 +66,7 @@ void send_route(net::Netlink& node, int command, const NodeRoute& route) {
   must(node.request([&](nl_sock* socket) { return nl_send_sync(socket, owner.release()); }));
 }
 
-// The link of a route by this gateway in the thread's namespace, or 0. libnl 3.7 can't read a
+// The link of a route via this gateway in the thread's namespace, or 0. libnl 3.7 can't read a
 // table that has a route with IP encapsulation.
 int routed_link(const char* gateway) {
   std::ifstream routes("/proc/thread-self/net/route");
@@ -81,7 +81,7 @@ int routed_link(const char* gateway) {
   return 0;
 }
 
-// It only keeps the kernel from asking by ARP: a rule overwrites the MAC.
+// This entry only suppresses ARP requests: a rule overwrites the MAC.
 Neighbour tunnel_neighbour(int link) {
   Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), link);
@@ -158,7 +158,7 @@ std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabri
   return drift;
 }
 
-// With the veth the kernel drops the masqueraded flows, so a repeated SYN finds the next balancer.
+// Removing the veth drops the masqueraded flows, so a retransmitted SYN finds the next balancer.
 void disconnect_director() {
   net::Netlink node(net::LinkGroup{});
   node.remove_link(veth_name);

@@ -148,7 +148,8 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};
   const std::map<std::string, std::string> values = {
       {"node", fabric.address},
-      // A cluster of one node may run on 127.0.0.1, which a container would take for itself.
+      // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
+      // address.
       {"local_source", fabric.address.starts_with("127.") ? gateway : fabric.address},
       {"tunnel", fabric.device},
       {"tunnel_port", std::to_string(udp_port_of(fabric.device))},

@@ -17,7 +17,7 @@ namespace {
 
 using Message = std::unique_ptr<nl_msg, net::Freer<nlmsg_free>>;
 
-// Stands for the weight of a server that isn't masqueraded, so it never equals a wanted one.
+// The weight reported for a server that isn't masqueraded. It never equals a desired weight.
 constexpr uint32_t wrong_method = UINT32_MAX;
 
 template <class Value>

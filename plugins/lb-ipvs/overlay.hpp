@@ -5,9 +5,9 @@
 // frames to the IP stack, where IPVS restores the virtual IP. That needs neither an overlay address
 // for the node nor br_netfilter, which would change every bridge of the machine.
 //
-// The client's port is moved below the ephemeral range. That tells replies from most other frames,
-// and keeps a balanced flow apart from a direct one with the same port. A frame that is taken for a
-// reply by mistake is routed instead of bridged, and arrives all the same.
+// The client's port is moved below the ephemeral range. That distinguishes replies from most other
+// frames, and a balanced flow from a direct one with the same port. A frame mistaken for a reply is
+// routed instead of bridged, and still arrives.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// libnftables in its text form, in both directions.
+// Reads and writes rules through libnftables' text format.
 // SPDX-License-Identifier: Apache-2.0
 #include "rules.hpp"
 

@@ -1,8 +1,8 @@
 // The driver's nftables tables in one network namespace.
 //
-// The rules are the same for any number of services. What depends on a service is an element of a
-// set or a map, so a change costs its own size. Sets with the flag `dynamic` are filled by packets;
-// they are flow state, and are neither compared nor flushed.
+// The rules are the same for any number of services. Per-service data is stored as set or map
+// elements, so a change's cost is proportional to its size. Sets with the `dynamic` flag are filled
+// by packets; they are flow state, and are neither compared nor flushed.
 //
 // Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -36,10 +36,11 @@ class Rules {
  public:
   // Replaces all rules and elements in one transaction.
   void install(const Tables& tables, const Elements& elements);
-  // Each takes those of `elements` that are not in `except`. Requires: install() was called.
+  // Both act on the `elements` that are not in `except`. Requires: install() was called.
   void add(const Elements& elements, const Elements& except);
   void remove(const Elements& elements, const Elements& except);
-  // How the kernel differs from the installed rules and these elements, as sentences.
+  // One message for each way in which the kernel differs from the installed rules and these
+  // elements.
   std::vector<std::string> drift(const Elements& elements);
   // Also removes the tables of an earlier driver.
   void uninstall();

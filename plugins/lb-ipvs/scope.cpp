@@ -86,7 +86,7 @@ int64_t Scope::apply(const sdk::LbApply& request) {
   try {
     if (director_) director_->change(before, after);
   } catch (const sdk::Failure&) {
-    director_.reset();  // The kernel wasn't as remembered. If the reason lasts, it is thrown below.
+    director_.reset();  // The cached state was wrong. A persistent error is thrown below.
   }
   if (!director_) rebuild();
   if (!failed.empty()) throw sdk::some_services_failed(failed);

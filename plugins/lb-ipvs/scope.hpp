@@ -1,8 +1,8 @@
-// What the host wants of one scope, and the director that has it in the kernel.
+// One scope's desired state, and the director that implements it in the kernel.
 //
-// A difference is applied to what the driver remembers. A full state, a new fabric, and the first
-// call after a failure build the director again from what the kernel really has. Nothing is touched
-// before the first full state, so an earlier driver's entries serve until then.
+// A delta is applied to the driver's cached state. A full state, a new fabric, and the first call
+// after a failure rebuild the director from the kernel's actual state. Nothing is touched before
+// the first full state, so an earlier driver's entries serve until then.
 //
 // The functions are those of skep/lb.h. Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -22,10 +22,10 @@ class Scope {
   void detach(const std::string& endpoint);
   int64_t apply(const sdk::LbApply& request);
 
-  // Whether a full state has come. The functions below require it.
+  // Whether a full state was received. The functions below require it.
   bool applied() const { return applied_; }
   int64_t cut(const std::string& task);
-  // Of the whole service if `task` is empty.
+  // Counts the whole service if `task` is empty.
   int64_t connections(const std::string& service, const std::string& task);
   sdk::LbState in_force();
   std::vector<std::string> drift();

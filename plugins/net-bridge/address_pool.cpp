@@ -1,4 +1,4 @@
-// Text forms, and the search for the next free address.
+// Parsing, formatting, and the search for the next free address.
 // SPDX-License-Identifier: Apache-2.0
 #include "address_pool.hpp"
 
@@ -68,7 +68,7 @@ std::optional<uint32_t> AddressPool::take() {
 bool AddressPool::take(uint32_t address) {
   if (!usable(address)) return false;
   taken_.insert(address);
-  // A restored address counts as given, so that the next one lies behind it.
+  // A restored address counts as allocated, so the search continues after it.
   if (address > last_given_) last_given_ = address;
   return true;
 }

@@ -1,8 +1,8 @@
-// Addresses of one IPv4 subnet, given out in turn.
+// Allocates the addresses of one IPv4 subnet round-robin.
 //
-// The next address is looked for behind the last one given, and the search wraps around; so an
-// address that was freed comes back as late as possible, and a peer's stale neighbour entry has
-// time to go. The first (network), the last (broadcast) and the gateway's address are never given.
+// The search starts after the last allocated address and wraps around. So a freed address is reused
+// as late as possible, and a peer's stale neighbour entry has time to expire. The network,
+// broadcast and gateway addresses are never allocated.
 //
 // Pure: no I/O, no lock. Addresses are numbers in host byte order.
 // SPDX-License-Identifier: Apache-2.0
@@ -28,7 +28,7 @@ struct Subnet {
   bool operator==(const Subnet&) const = default;
 };
 
-// "10.1.2.3"; nothing when it is no IPv4 address.
+// Parses "10.1.2.3"; nullopt if it isn't an IPv4 address.
 std::optional<uint32_t> parse_address(std::string_view text);
 std::string to_text(uint32_t address);
 
@@ -45,9 +45,9 @@ class AddressPool {
     last_given_ = subnet.first;
   }
 
-  // The next free address; nothing when all are taken.
+  // Takes the next free address; nullopt if all are taken.
   std::optional<uint32_t> take();
-  // This one; false when it is taken, reserved, or outside.
+  // Takes this address. Returns false if it is taken, reserved, or outside the subnet.
   bool take(uint32_t address);
   void give_back(uint32_t address) { taken_.erase(address); }
 

@@ -1,17 +1,18 @@
-// net-bridge: the node-local network of a node, with a Linux bridge.
+// net-bridge: node-local networks on a Linux bridge.
 //
-// Every container gets a veth pair: one end is a port of the bridge, the other is made, named and
-// up inside the container's namespace by the same kernel request. The bridge has the gateway's
-// address; what leaves the node takes the node's address (firewall.hpp). Namespace, links, rules
-// and forwarding all belong to the network namespace of the process that loaded the driver.
+// Every container gets a veth pair. One end is a bridge port; the same kernel request creates and
+// names the other inside the container's namespace. The bridge has the gateway's address, and
+// traffic that leaves the node is masqueraded (firewall.hpp). Links, rules and forwarding all
+// belong to the network namespace of the process that loaded the driver.
 //
-// State: the book in networks.hpp, rebuilt from handles by restore(); and the kernel, which
-// outlives us. The near end's name is computed from the endpoint's id, and a link that we made is
-// marked (a bridge has its network's id as alias too); so leave() and remove() work without any
-// memory, and restore_done() can tell what nobody owns. Mark and firewall table are made of the
-// name of the plugin's folder: a node may have several plugins of this driver.
+// State is in the registry (networks.hpp), which restore() rebuilds from handles, and in the
+// kernel, which outlives us. The near end's name is derived from the endpoint's id, and the links
+// we create are marked (a bridge also has its network's id as alias). So leave() and remove() need
+// no saved state, and restore_done() can find orphans. The mark and the firewall table are derived
+// from the name of the plugin's directory, because a node may have several plugins of this driver.
 //
-// Order: `shape_` serialises what makes and ends networks; endpoints need only the book's lock.
+// Locking: `shape_` serialises creating and removing networks. Endpoints need only the registry's
+// lock.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/if_link.h>
 
@@ -43,9 +44,9 @@ using sdk::Failure;
 using sdk::json;
 
 constexpr int handle_version = 1;
-constexpr uint32_t mtu_min = 576;  // every IPv4 host takes that
+constexpr uint32_t mtu_min = 576;  // every IPv4 host accepts it
 constexpr uint32_t mtu_max = 65535;
-constexpr size_t interface_name_max = 15;  // bytes; IFNAMSIZ less the end
+constexpr size_t interface_name_max = 15;  // bytes; IFNAMSIZ minus the NUL
 
 constexpr const char* config_schema = R"({
   "type": "object",
@@ -113,7 +114,7 @@ std::string id_of(const json& request, const char* member) {
   return id;
 }
 
-// A member that may be absent; empty then.
+// An optional member; empty if absent.
 std::string text_of(const json& object, const char* member) {
   const auto found = object.find(member);
   if (found == object.end()) return {};
@@ -193,7 +194,7 @@ class BridgeDriver : public sdk::Driver {
   json list(const json&);
 
  private:
-  // Everything that exists from configure on.
+  // The state that configure creates.
   struct Node {
     explicit Node(const Config& settings)
         : config(settings),
@@ -273,7 +274,7 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
   const Config& config = node().config;
   const std::string subnet = text_of(request, "subnet");
   entry.subnet = subnet.empty() ? config.subnet : checked_subnet(subnet);
-  // The configured bridge is for the configured subnet; a further network gets a bridge of its own.
+  // The configured subnet uses the configured bridge. Any other network gets its own.
   entry.device = entry.subnet == config.subnet ? config.bridge : short_name("skb", entry.id);
   const std::string gateway = text_of(request, "gateway");
   entry.gateway = gateway.empty() ? entry.subnet.first + 1 : checked_address(gateway, "gateway");
@@ -305,7 +306,7 @@ void BridgeDriver::apply_firewall() {
 json BridgeDriver::make_network(const json& request) {
   const NetworkEntry entry = network_entry(request);
   const std::lock_guard lock(shape_);
-  // Whatever is there already is not ours to take away when something fails.
+  // A rollback must not remove anything that already existed.
   const bool known = node().netlink.link(entry.device).has_value();
   const bool noted = networks_.network(entry.id).has_value();
   networks_.add(entry);
@@ -322,8 +323,8 @@ json BridgeDriver::make_network(const json& request) {
   return reply;
 }
 
-// Replies are put together by assignment: the temporaries of a list in braces ask for memory in
-// their destructors, and if there is none the process ends.
+// Replies are built by assignment. The temporaries of an initializer list allocate in their
+// destructors, which terminates the process if memory runs out.
 json BridgeDriver::network_reply(const NetworkEntry& entry) {
   json handle = json::object();
   handle["version"] = handle_version;
@@ -340,7 +341,7 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
-// With the ports that endpoints nobody remembers have left on it.
+// Also removes the ports that forgotten endpoints left on it.
 void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
   Netlink& netlink = node().netlink;
   for (const LinkInfo& port : netlink.ports(bridge.index)) {
@@ -355,14 +356,14 @@ json BridgeDriver::remove(const json& request) {
   const std::optional<NetworkEntry> gone = networks_.remove(id);
   Rollback rollback(
       [&] {
-        if (gone) networks_.add(*gone);  // so that a second try finds it
+        if (gone) networks_.add(*gone);  // so that a retry finds it
       },
       [this](std::string_view worse) { log(SKEP_LOG_WARNING, worse); });
   if (gone) {
     const std::optional<LinkInfo> bridge = node().netlink.link(gone->device);
     if (bridge) remove_bridge(*bridge);
   }
-  // One that was never restored is known by its mark alone.
+  // A network that was never restored can be found only by its mark.
   for (const LinkInfo& bridge : node().netlink.own_bridges()) {
     if (bridge.alias == alias_of(id)) remove_bridge(bridge);
   }
@@ -410,7 +411,7 @@ json BridgeDriver::endpoint_create(const json& request) {
 }
 
 json BridgeDriver::endpoint_remove(const json& request) {
-  // A port that was never left would keep the address alive on the bridge.
+  // If leave was never called, the port would keep the address alive on the bridge.
   leave(request);
   networks_.remove_endpoint(id_of(request, "network"), id_of(request, "endpoint"));
   return json::object();
@@ -490,7 +491,7 @@ json BridgeDriver::dump(const json& request) {
   return all;
 }
 
-// Somebody may have removed the bridge meanwhile: it is made anew, and its ports hang loose.
+// If the bridge was removed externally, it has been recreated and its old ports are detached.
 void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
   Netlink& netlink = node().netlink;
   const NetworkEntry network = networks_.require_network(endpoint.network);
@@ -504,8 +505,8 @@ void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
 json BridgeDriver::restore(const json& request) {
   const json handle = request.value("handle", json());
   const std::string id = id_of(request, "id");
-  // Its answer never reached the host: whatever there is of it goes when it is asked for again, or
-  // removed, by its id.
+  // The reply never reached the host. Any leftovers are cleaned up when the id is created again or
+  // removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);
   if (!handle.is_object() || handle.value("version", 0) != handle_version) {
     throw Failure(SKEP_E_PRECONDITION,
@@ -519,7 +520,7 @@ json BridgeDriver::restore(const json& request) {
     plug_in(endpoint);
     return json::object();
   }
-  // A network: bridge and rules are made again if the machine was restarted meanwhile.
+  // A network. Its bridge and rules are recreated if the machine has rebooted.
   make_network(handle);
   return json::object();
 }
@@ -535,7 +536,7 @@ json BridgeDriver::restore_done(const json& request) {
     joined_.forget(endpoint.id);
     networks_.remove_endpoint(endpoint.network, endpoint.id);
   }
-  // Handles may have been lost between an endpoint's creation and its storing: a named id keeps its
+  // An endpoint's handle may have been lost before it was stored, so every listed id keeps its
   // port.
   for (const std::string& id : ids) ports.insert(port_name(id));
   std::set<std::string> known;

@@ -1,4 +1,4 @@
-// libnftables in its text form.
+// Uses libnftables' text format.
 // SPDX-License-Identifier: Apache-2.0
 #include "firewall.hpp"
 

@@ -24,7 +24,8 @@ class Firewall {
     std::string bridge;
   };
 
-  // In the namespace of the calling thread. `table` is the table's name, a word for nftables.
+  // Works in the calling thread's namespace. `table` is the table's name and must be an nftables
+  // identifier.
   Firewall(std::string table, Forwarding forwarding);
 
   // Makes the table hold exactly these; without any, the table goes.

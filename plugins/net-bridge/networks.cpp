@@ -1,4 +1,4 @@
-// The book, line by line.
+// In-memory bookkeeping for networks and endpoints.
 // SPDX-License-Identifier: Apache-2.0
 #include "networks.hpp"
 

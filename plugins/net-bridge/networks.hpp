@@ -1,8 +1,8 @@
-// What this driver has promised: networks, their endpoints, and which address is whose.
+// The driver's registry of networks, endpoints and allocated addresses.
 //
-// Only the book, no kernel: so a join can look up what it needs and let go of the lock before it
-// talks to the kernel. The host keeps the durable copy (the handles); this one is rebuilt by
-// restore(). Throws sdk::Failure with the code of the contract. Thread-safe.
+// It never touches the kernel, so a join can look up what it needs and release the lock before its
+// kernel calls. The host keeps the durable copy (the handles); restore() rebuilds this one. Throws
+// sdk::Failure with the contract's codes. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,18 +36,18 @@ struct EndpointEntry {
 
 class Networks {
  public:
-  // Adds a network; the same again is fine. EXISTS: same id, other values. PRECONDITION: its subnet
-  // or device is taken by another network.
+  // Adds a network. Idempotent. EXISTS: same id, different values. PRECONDITION: another network
+  // has its subnet or device.
   void add(const NetworkEntry& entry);
   std::optional<NetworkEntry> network(const std::string& id);
   // NOTFOUND when there is none.
   NetworkEntry require_network(const std::string& id);
-  // Forgets it; PRECONDITION while it has endpoints. Nothing when it was unknown.
+  // Removes and returns the network; nullopt if it is unknown. PRECONDITION while it has endpoints.
   std::optional<NetworkEntry> remove(const std::string& id);
   std::vector<NetworkEntry> networks();
 
-  // Reserves an address (the wanted one if it is given) for a new endpoint; a known one is returned
-  // as it is, unless it was wanted otherwise (EXISTS). EXHAUSTED names the subnet.
+  // Reserves an address (`wanted`, if given) for a new endpoint. A known endpoint is returned
+  // unchanged, unless the arguments differ (EXISTS). EXHAUSTED names the subnet.
   EndpointEntry add_endpoint(const std::string& network, const std::string& id,
                              std::optional<uint32_t> wanted, const std::string& mac);
   std::optional<EndpointEntry> endpoint(const std::string& network, const std::string& id);

@@ -1,7 +1,6 @@
-// The way back of an operation that fails half-way, whatever it is that fails: a refusal, a want of
-// memory, a document of another shape. Made after the first step that must not stay behind, kept at
-// the very end, when the reply has been built too: an operation that answers with an error has left
-// nothing that was not there before.
+// Undoes an operation that fails midway for any reason: a rejection, lack of memory, a malformed
+// document. Create it after the first step that needs undoing, and call keep() at the very end,
+// after building the reply. An operation that returns an error then leaves nothing new behind.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,8 +9,8 @@
 
 namespace skep::net_bridge {
 
-// Runs `undo` at the end of its scope, unless kept. What goes wrong in there is told to `tell`; the
-// reason that came first is the one the host hears.
+// Runs `undo` at the end of its scope, unless keep() was called. Errors in `undo` go to `tell`; the
+// host gets the original error.
 template <class Undo, class Tell>
 class Rollback {
  public:

@@ -1,7 +1,8 @@
 // Which addresses the entries of a numbered set claim, so that a change knows what to remove.
 //
 // The host names entries by id and the kernel by address, and an address may pass from one id to
-// another within one change. So an address goes only when no entry claims it. Not thread-safe.
+// another within one change. So an address is removed only when no entry claims it. Not
+// thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,9 +18,9 @@ namespace skep::net_vxlan {
 template <class Entry>
 class Claims {
  public:
-  // Calls `add(entry)` for each upsert, then `remove(address)` for each that is left unclaimed. For
-  // a full set those come from `in_kernel()`. Gives the generation in force. After a throw only a
-  // full set is accepted.
+  // Calls `add(entry)` for each upsert, then `remove(address)` for each address left unclaimed. For
+  // a full set those come from `in_kernel()`. Returns the generation in force. After an exception
+  // only a full set is accepted.
   template <class List, class Add, class Remove>
   int64_t apply(const sdk::Apply<Entry>& change, List in_kernel, Add add, Remove remove) {
     using Step = typename sdk::Apply<Entry>::Step;
@@ -48,7 +49,7 @@ class Claims {
 
   // Whether a whole set was applied.
   bool known() const { return generation_ != 0; }
-  // Refuses differences until a full set has come.
+  // Rejects deltas until a full set arrives.
   void demand_full_set() { generation_ = 0; }
   const std::map<std::string, Entry>& entries() const { return by_id_; }
   std::set<std::string> addresses() const { return {claimed_.begin(), claimed_.end()}; }

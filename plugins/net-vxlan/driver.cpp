@@ -4,8 +4,8 @@
 // VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so what
 // the driver doesn't remember can still be adopted by create, or removed.
 //
-// Locks: `shape_` orders what creates and removes networks. `book_` guards the two maps and is never
-// held over a request to the kernel, so endpoints join side by side.
+// Locks: `shape_` serialises creating and removing networks. `book_` guards the two maps and is
+// never held during a kernel request, so endpoints join concurrently.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -182,7 +182,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     networks_.try_emplace(object.id, std::move(network));
   }
 
-  // What was restored or created since the start is wanted too.
+  // Also keeps objects that were restored or created since the start.
   void restore_done(const std::vector<std::string>& named) override {
     const std::scoped_lock lock(shape_);
     std::vector<std::string> ids = named;
@@ -206,8 +206,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   struct Network {
     NetworkSettings settings;
-    std::shared_ptr<Sandbox> sandbox =
-        nullptr;  // shared with the calls under way; null for ingress
+    std::shared_ptr<Sandbox> sandbox = nullptr;  // shared with calls in progress; null for ingress
   };
 
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {

@@ -1,6 +1,6 @@
 // The netlink requests that only overlays need: VXLAN devices, static entries, lists of addresses.
 //
-// Adding what is there replaces it, and removing what is gone is success. Links are named by their
+// Adding an existing item replaces it, and removing a missing one succeeds. Links are identified by
 // index. Every function throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -21,10 +21,11 @@ struct VxlanRequest {
   int netns = -1;  // where the device goes (a descriptor, borrowed); -1: it stays on the node
 };
 
-// Creates the device through `node`, where its UDP socket stays. `home` is where the device is.
-// Corrects one with the same tunnel, and replaces any other. Gives its index; it is up.
+// Creates the device through `node`, where its UDP socket stays. `home` is the device's namespace.
+// Corrects an existing device with the same tunnel, and replaces any other. Brings it up and
+// returns its index.
 int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request);
-// Adds a sentence unless the device has this id, port and local address, and doesn't learn.
+// Reports drift unless the device has this id, port and local address, and learning is off.
 void compare_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel,
                     net::Drift& drift);
 

@@ -1,4 +1,4 @@
-// A port's name follows from its endpoint's id, so it is found without any memory.
+// A port's name is derived from its endpoint's id, so finding it needs no saved state.
 // SPDX-License-Identifier: Apache-2.0
 #include "sandbox.hpp"
 
@@ -60,7 +60,8 @@ void Sandbox::create(const std::string& path) {
   });
 }
 
-// The kernel clears a namespace away later, and until then its VXLAN id would be taken (moby 28559).
+// The kernel destroys a namespace asynchronously, and its VXLAN id would stay taken until then
+// (moby 28559).
 void Sandbox::remove(const std::string& path) {
   if (net::is_namespace(path)) Sandbox(path).remove_links();
   net::remove_namespace(path);

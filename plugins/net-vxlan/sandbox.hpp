@@ -22,12 +22,12 @@ namespace skep::net_vxlan {
 
 class Sandbox {
  public:
-  // Creates the namespace at `path` unless it is there.
+  // Creates the namespace at `path` unless it exists.
   static void create(const std::string& path);
-  // Removes it with all its links. Gone already is success.
+  // Removes the namespace and all its links. Succeeds if it is already gone.
   static void remove(const std::string& path);
 
-  // Opens one that exists. Destroying the object changes nothing in the kernel.
+  // Opens an existing sandbox. Destroying the object changes nothing in the kernel.
   explicit Sandbox(const std::string& path) : file_(path), netlink_(file_.descriptor()) {}
 
   // Creates or corrects bridge and VXLAN. After one of them was replaced, peers and virtual IPs
@@ -46,7 +46,7 @@ class Sandbox {
   void compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
                net::Drift& drift);
 
-  // Each gives the generation in force.
+  // Both return the generation in force.
   int64_t apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change);
   int64_t apply_virtual_ips(const sdk::Apply<sdk::NamedAddress>& change);
 

@@ -1,4 +1,4 @@
-// A handle is read by the same checks as a request.
+// A handle is validated like a request.
 // SPDX-License-Identifier: Apache-2.0
 #include "settings.hpp"
 
@@ -14,7 +14,7 @@ using sdk::Ipv4Subnet;
 
 constexpr int handle_version = 1;
 constexpr const char* mtu_option = "com.docker.network.driver.mtu";
-constexpr int64_t mtu_min = 576;  // every IPv4 host takes that
+constexpr int64_t mtu_min = 576;  // every IPv4 host accepts it
 constexpr int64_t mtu_max = 65535 - tunnel_overhead_bytes;
 
 uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {

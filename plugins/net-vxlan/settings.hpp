@@ -1,6 +1,6 @@
-// Networks and endpoints as the host asked for them, checked, and as handles that bring them back.
+// Validated network and endpoint settings, and the handles that restore them.
 //
-// Every function throws sdk::Failure that names the member that is wrong.
+// Every function throws an sdk::Failure that names the invalid member.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -37,7 +37,7 @@ sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
 
 // "02:42:" and the address's four bytes.
 std::string mac_of(uint32_t address);
-// As the kernel prints it. INVALID unless it is the MAC of one interface.
+// Normalizes a MAC to the kernel's format. INVALID unless it is a unicast MAC.
 std::string checked_mac(const std::string& text);
 
 }  // namespace skep::net_vxlan

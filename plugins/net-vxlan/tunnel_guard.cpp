@@ -1,4 +1,4 @@
-// Each change is one transaction, so no packet meets a half-made table.
+// Each change is one transaction, so no packet sees a partial table.
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 

@@ -20,11 +20,11 @@ class TunnelGuard {
 
   // Call it before a tunnel listens on `port`.
   void protect(int64_t port);
-  // Gives the generation in force.
+  // Returns the generation in force.
   int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
   // Call it after the last tunnel has gone. The nodes are remembered.
   void remove();
-  // Adds a sentence if the table isn't as it was written. protect() and apply() repair it.
+  // Reports drift if the table changed since it was written. protect() and apply() repair it.
   void compare(net::Drift& drift);
 
  private:

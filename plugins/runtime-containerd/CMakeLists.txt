@@ -58,7 +58,7 @@ target_include_directories(runtime-containerd PRIVATE ${CMAKE_CURRENT_SOURCE_DIR
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
   PkgConfig::SKEP_CRYPTO Threads::Threads ${CMAKE_DL_LIBS})
 
-# Started once for each container and for as long as it lives, so: C, static, a few hundred KiB.
+# One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
 add_executable(skep-log skep_log/main.c skep_log/line.c skep_log/sink.c)
 skep_warnings(skep-log)
 target_compile_definitions(skep-log PRIVATE _GNU_SOURCE)

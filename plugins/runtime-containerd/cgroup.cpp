@@ -1,5 +1,5 @@
-// The kernel's files. In v1 each controller has a tree of its own under /sys/fs/cgroup, hybrid
-// machines have "unified" beside them; in v2 the one tree is /sys/fs/cgroup itself.
+// Reads cgroupfs. In v1 each controller has its own tree under /sys/fs/cgroup, and hybrid machines
+// also have "unified". In v2 the only tree is /sys/fs/cgroup itself.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/cgroup.hpp"
 
@@ -30,7 +30,7 @@ std::optional<uint64_t> read_number(const fs::path& file) {
   return in >> number ? std::optional(number) : std::nullopt;
 }
 
-// The value behind `key` in a file of "key value" lines.
+// The value of `key` in a file of "key value" lines.
 std::optional<uint64_t> read_keyed(const fs::path& file, const std::string& key) {
   std::ifstream in(file);
   std::string name;
@@ -94,15 +94,15 @@ bool kill_processes(const fs::path& folder) {
   std::ifstream processes(folder / "cgroup.procs");
   bool none = true;
   for (pid_t pid = 0; processes >> pid;) {
-    if (pid <= 0) continue;  // of another PID namespace
+    if (pid <= 0) continue;  // in another PID namespace
     none = false;
     kill(pid, SIGKILL);
   }
   return none;
 }
 
-// runc freezes a container while it sets up its cgroups. Killed just then it leaves a process that,
-// in v1, not even SIGKILL ends before it is thawed.
+// runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a frozen
+// process. In v1 even SIGKILL has no effect on that process until it is thawed.
 void end_frozen(const std::string& path) {
   const fs::path folder = below(mount_point / "freezer", path);
   for (int tries = 0; tries < frozen_tries && !kill_processes(folder); ++tries) {

@@ -1,6 +1,6 @@
-// Reading a container's cgroup straight from the kernel: usage, kills for want of memory, and the
-// removal of an empty folder that a killed shim left behind. Knows v1, hybrid and v2; writes no
-// limit, those are runc's. Everything is "if it is there": a container that ended has no usage.
+// Reads a container's usage and OOM kills directly from its cgroup, and removes the empty cgroup
+// that a killed shim leaves behind. Supports v1, hybrid and v2. Setting limits is left to runc. The
+// cgroup may be missing: an exited container has no usage.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,9 +18,9 @@ struct CgroupUsage {
 
 // `path` is the container's cgroup below the mounts: "/skep/NODE/ID". [any-thread]
 std::optional<CgroupUsage> read_usage(const std::string& path);
-// True when the kernel killed something in it for want of memory. False when that can't be told.
+// True if the kernel OOM-killed a process in the cgroup. False if that can't be determined.
 bool was_oom_killed(const std::string& path);
-// Removes the container's folder, empty folders inside it included, in every hierarchy.
+// Removes the container's cgroup and its empty children, in every hierarchy.
 void remove_cgroup(const std::string& path);
 // True on a machine whose controllers are all in cgroup v2.
 bool is_unified();

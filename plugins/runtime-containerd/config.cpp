@@ -1,5 +1,6 @@
-// Reading the configuration. The logger stands beside the driver's .so; where that is the host says
-// (plugin_dir), because it may have loaded the library from a copy. "log_program" overrides it.
+// Parses the configuration. The logger is next to the driver's .so, unless "log_program" overrides
+// that. The host supplies the directory (plugin_dir), because it may have loaded the library from a
+// copy.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/config.hpp"
 

@@ -1,6 +1,5 @@
-// What configure() hands over: where containerd is, under which namespace and snapshotter to work,
-// and which node this is. A member nobody knows is refused, because a misspelt one would otherwise
-// silently mean its default.
+// The settings from configure(): containerd's address, the namespace and snapshotter to use, and
+// this node's name. Unknown members are rejected, so that a typo can't silently select a default.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +15,7 @@ extern const char* const config_schema;
 
 struct Config {
   std::string address = "/run/containerd/containerd.sock";
-  std::string space = "k8s.io";  // containerd's namespace; CRI pulls into k8s.io alone
+  std::string space = "k8s.io";  // containerd's namespace; CRI pulls only into k8s.io
   std::string snapshotter = "overlayfs";
   std::string runtime = "io.containerd.runc.v2";
   std::filesystem::path log_program;  // skep-log; empty when it was not found

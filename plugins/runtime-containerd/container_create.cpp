@@ -1,11 +1,11 @@
-// How a container comes into being, in this order, all of it under a lease so that garbage
-// collection keeps off: lease and image lookup side by side, snapshot, record, task. Each step is
-// undone when a later one fails; what a crash in between leaves is found by its label.
+// Creates a container in this order: lease and image lookup in parallel, snapshot, record, task.
+// The lease protects everything from garbage collection. Each step is undone if a later one fails.
+// Leftovers from a crash are found by their label.
 //
-// The surprise: containerd goes on after its client was killed. It notices, and takes the
-// unfinished task away again, which lasts; so the next create with the same id may meet the remains
-// of the one before while they go, and sometimes a shim that containerd has lost sight of
-// (strays.hpp). Both are waited for.
+// Note that containerd keeps working after its client is killed. When it notices, it removes the
+// unfinished task, which takes time. So the next create with the same id may run into leftovers
+// that are still being removed, and sometimes into a shim that containerd has lost track of
+// (strays.hpp). Create waits for both.
 // SPDX-License-Identifier: Apache-2.0
 #include <google/protobuf/empty.pb.h>
 
@@ -38,11 +38,11 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr const char* spec_type_url = "types.containerd.io/opencontainers/runtime-spec/1/Spec";
-constexpr int64_t undo_ms = 10'000;  // kept of a create's time, for what must be taken back
+constexpr int64_t undo_ms = 10'000;  // part of create's time that is reserved for rollback
 constexpr auto remains_interval = 50ms;
-constexpr auto remains_patience = 15s;  // containerd's own cleaning has 5 s for each step
+constexpr auto remains_patience = 15s;  // containerd's own cleanup allows 5 s per step
 
-// The folders behind a snapshot's mounts, the uppermost first.
+// The directories behind a snapshot's mounts, top layer first.
 RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
   RootLayers layers;
   for (const auto& mount : snapshot.mounts()) {
@@ -92,8 +92,8 @@ void Containers::await_cleaning(const std::set<std::string>& ids) {
   end_strays(config_, ids, [this](const std::string& id) { return has_task(id); });
 }
 
-// What an earlier call with the same id came to: its answer when it was the same request and is
-// whole, nothing when there is none (remains of a crash are removed).
+// Returns the reply of an earlier, completed create with the same id and request, or nullopt if
+// there is none. Removes leftovers from a crash.
 std::optional<json> Containers::existing(const json& request) {
   const std::string id = id_of(request);
   containers::GetContainerRequest ask;
@@ -102,7 +102,7 @@ std::optional<json> Containers::existing(const json& request) {
       "/containerd.services.containers.v1.Containers/Get", ask);
   const RpcStatus exists = found.status();
   if (exists.code == RpcCode::not_found) {
-    if (!delete_own_snapshot(id)) {  // what a crash between snapshot and record has left
+    if (!delete_own_snapshot(id)) {  // left by a crash between snapshot and record
       throw Failure(SKEP_E_EXISTS, "the snapshot " + id + " belongs to somebody else");
     }
     return std::nullopt;
@@ -138,7 +138,7 @@ json Containers::create(const json& request) {
     creating_.erase(id);
   });
   if (std::optional<json> answer = create_unless_remains(request)) return *answer;
-  // What a crash had left of the same container is gone now.
+  // This container's leftovers from a crash have now been removed.
   if (std::optional<json> answer = create_unless_remains(request)) return *answer;
   throw Failure(SKEP_E_BUSY, "the remains of an earlier container with the id " + id +
                                  " come back after they were removed");
@@ -151,7 +151,7 @@ std::optional<json> Containers::create_unless_remains(const json& request) {
   draft.leased = leases_.take_for_container(draft.id);
   try {
     draft.image = images_.find(text_of(request, "image"));
-    // One that a crashed create left behind serves as well, and tells of that crash.
+    // An existing lease is reused. It shows that an earlier create crashed.
     if (draft.leased.get()) await_cleaning({draft.id});
     prepare_snapshot(draft);
     populate_mounts(draft);
@@ -248,7 +248,7 @@ void Containers::create_task(Draft& draft) {
   const auto patient_until = std::chrono::steady_clock::now() + remains_patience;
   while ((status.code == RpcCode::already_exists || says_remains(status.message)) &&
          std::chrono::steady_clock::now() < patient_until) {
-    // Of an interrupted create with the same id: containerd is taking them away.
+    // containerd is still cleaning up after an interrupted create with the same id.
     std::this_thread::sleep_for(remains_interval);
     await_cleaning({draft.id});
     status = attempt();
@@ -263,8 +263,8 @@ void Containers::create_task(Draft& draft) {
 }
 
 void Containers::undo(const Draft& draft) {
-  // Best effort by nature: what can't be undone now is found by its label after the next restore,
-  // and its lease is left to expire, so that the list of leases tells of it until then.
+  // Best effort: anything that can't be undone now is found by its label after the next restore.
+  // Its lease is left to expire, so that it shows in the list of leases until then.
   bool leave_to_clean_up = false;
   const auto attempt = [&](auto action) {
     try {
@@ -273,7 +273,7 @@ void Containers::undo(const Draft& draft) {
       leave_to_clean_up = true;
     }
   };
-  if (draft.leased.valid()) draft.leased.wait();  // else its end could overtake its beginning
+  if (draft.leased.valid()) draft.leased.wait();  // or the delete could overtake the create
   if (draft.has_record) {
     attempt([&] { delete_task(draft.id, true); });
     containers::DeleteContainerRequest request;
@@ -284,7 +284,7 @@ void Containers::undo(const Draft& draft) {
     monitor_.disown(draft.id);
   }
   if (draft.has_snapshot) attempt([&] { delete_snapshot(draft.id); });
-  // Waited for: a second try may be next, under a lease of the same name.
+  // Wait, because a retry may follow with a lease of the same name.
   if (!leave_to_clean_up) attempt([&] { leases_.end_and_wait(draft.under_lease.lease); });
   leases_.leave(draft.under_lease.lease);
 }

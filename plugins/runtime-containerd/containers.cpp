@@ -1,7 +1,7 @@
-// Running, telling and removing; how a container comes into being stands in container_create.cpp.
+// Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
-// A record without a task is a container whose shim died (or whose machine was started anew): it is
-// told as stopped with exit code 255 and as "lost", because nobody knows the real one any more.
+// A record without a task means that the container's shim died or the machine rebooted. The real
+// exit code is unknown, so the container is reported as stopped and "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -35,7 +35,7 @@ using sdk::json;
 namespace {
 
 constexpr int lost_exit_code = 255;
-constexpr int kill_timeout_ms = 15'000;  // from SIGKILL to the end; more means a stuck kernel
+constexpr int kill_timeout_ms = 15'000;  // from SIGKILL to exit; longer means a stuck kernel
 
 const char* state_name(types::Status status) {
   switch (status) {
@@ -51,8 +51,8 @@ const char* state_name(types::Status status) {
   }
 }
 
-// Whose clock was first: ours, or that of containerd or the shim, which were told the same deadline
-// and answer in words of their own.
+// containerd and the shim get the same deadline as we do. They may time out first, and report it
+// with their own message.
 bool ran_out_of_time(const RpcStatus& status) {
   return status.code == RpcCode::deadline_exceeded ||
          status.message.find("context deadline exceeded") != std::string::npos;
@@ -64,14 +64,14 @@ json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf
           {"oom_killed", was_oom_killed(cgroup)}};
 }
 
-// Which life of the machine this is: its boot, and the start of its first process, because a
-// machine that is itself a container has its host's boot. Empty if either can't be read.
+// Identifies this boot of the machine: the boot id plus PID 1's start time, because a machine that
+// is itself a container shares its host's boot id. Empty if either can't be read.
 std::string machine_life() {
   std::string boot;
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
   std::ifstream file("/proc/1/stat");
   const std::string stat((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-  // The name, in parentheses, may hold anything; the start is the 20th field behind it.
+  // The name, in parentheses, may contain anything. The start time is the 20th field after it.
   const size_t name_end = stat.rfind(')');
   std::istringstream fields(name_end == std::string::npos ? "" : stat.substr(name_end + 1));
   std::string started;
@@ -137,14 +137,14 @@ json Containers::start(const json& request) {
   throw_if_failed(known);
   const types::Process& process = before.reply().process();
   if (process.status() != types::CREATED) {
-    // Started already, by a call whose answer may have been lost with the driver; it may have ended
-    // since, and then it is wait() that tells so.
+    // Already started, by a call whose reply may have been lost in a driver crash. If it has exited
+    // since, wait() reports that.
     const std::string time = started_at(id);
     if (process.status() == types::STOPPED && time.empty()) throw over();
     return {{"pid", process.pid()}, {"started_at", time.empty() ? now_rfc3339() : time}};
   }
-  // Noted before the call: a short-lived process never seems to have ended before it began, and
-  // whoever asks again after a crash gets the same answer.
+  // Record the time before the call, so that a short-lived process never appears to exit before it
+  // started, and a retry after a crash gets the same reply.
   const std::string now = now_rfc3339();
   std::error_code ignored;  // without the file started_at is absent later on, which is allowed
   fs::create_directories(config_.data_dir / "started", ignored);
@@ -167,7 +167,7 @@ json Containers::start(const json& request) {
   return {{"pid", started.reply().pid()}, {"started_at", now}};
 }
 
-// Ends `held` when the task has ended. With a timeout, `on_timeout` goes on instead.
+// Completes `held` when the task exits. On timeout, calls `on_timeout` instead.
 void Containers::await_end(HeldPtr held, const std::string& id, int timeout_ms,
                            std::function<void()> on_timeout) {
   tasks::WaitRequest request;
@@ -246,7 +246,7 @@ void Containers::stop(HeldPtr held) {
       try {
         signal_text = images_.find(known.image())->run_config().value("StopSignal", std::string());
       } catch (const Failure&) {
-        signal_text.clear();  // the image was removed meanwhile: the default it is
+        signal_text.clear();  // the image was removed: use the default
       }
     }
   }
@@ -260,11 +260,11 @@ void Containers::stop(HeldPtr held) {
   const types::Status state = task.reply().process().status();
   if (state == types::STOPPED) return held->reply(json::object());
   if (state == types::CREATED) {
-    // A driver that was killed right before the start has noted one that never came.
+    // A driver that was killed just before the start has recorded a start that never happened.
     std::error_code ignored;
     fs::remove(start_file(id), ignored);
   }
-  // One that has not started has no program that could heed a signal.
+  // A container that hasn't started has no program to handle a signal.
   if (state == types::CREATED || grace_ms == 0) return kill_then_await(held, id);
   tasks::KillRequest kill;
   kill.set_container_id(id);
@@ -284,7 +284,8 @@ json Containers::signal(const json& request) {
   const auto not_running = [&id] {
     return Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
   };
-  // containerd signals one that was only created, too: it would have ended without having begun.
+  // containerd also signals containers that were only created, which would then exit without having
+  // started.
   tasks::GetRequest get;
   get.set_container_id(id);
   auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
@@ -344,7 +345,7 @@ void Containers::delete_task(const std::string& id, bool force) {
   throw_if_failed(status);
 }
 
-// True when no snapshot of that name is there any more: one that isn't ours is left alone.
+// Returns true if no snapshot of that name remains. A snapshot that isn't ours is left alone.
 bool Containers::delete_own_snapshot(const std::string& id) {
   snapshots::StatSnapshotRequest stat;
   stat.set_snapshotter(config_.snapshotter);
@@ -377,7 +378,7 @@ json Containers::remove(const json& request) {
     known = record(id);
   } catch (const Failure& failure) {
     if (failure.code() != SKEP_E_NOTFOUND) throw;
-    // A crash may have come before the record: then there is a lease, perhaps a snapshot.
+    // A crash before the record was written leaves a lease, and perhaps a snapshot.
     if (leases_.end_for_container(id)) delete_own_snapshot(id);
     return json::object();
   }
@@ -393,14 +394,14 @@ json Containers::remove(const json& request) {
                     "container " + id + " is running: stop it first, or use force");
     }
   }
-  // Forced also when it was only created: a process that waits for its start has to be killed.
+  // Force it even if it was only created: a process that is waiting to start must be killed.
   delete_task(id, true);
-  await_cleaning({id});  // of a task whose making was interrupted
+  await_cleaning({id});  // if task creation was interrupted
   delete_snapshot(id);
   remove_cgroup(cgroup_path(request_of(known)));
   std::error_code ignored;
   fs::remove(start_file(id), ignored);
-  // The record goes last: whoever is killed half-way finds the rest by it.
+  // Delete the record last: after a crash, a retry needs it to find the rest.
   containers::DeleteContainerRequest over;
   over.set_id(id);
   auto deleted = rpc_.begin<Empty>("/containerd.services.containers.v1.Containers/Delete", over);
@@ -464,8 +465,8 @@ json Containers::list() {
   std::future<RpcStatus> done = state->promise.get_future();
   containers::ListContainersRequest request;
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
-  // Records first, tasks second: a task that is made in between is merely left out, while the other
-  // way round a container made in between would seem to have lost its task.
+  // List records before tasks. A task created in between is then merely omitted. In the opposite
+  // order, a container created in between would appear to have lost its task.
   rpc_.stream(
       "/containerd.services.containers.v1.Containers/ListStream", request, {},
       [state](std::string_view bytes) {
@@ -539,8 +540,8 @@ std::vector<std::string> Containers::own_snapshots() {
   return std::move(state->keys);
 }
 
-// The order matters beside a create that is under way: its snapshot is seen before it is looked for
-// among those in the making, and those before the records.
+// The order matters if a create is in progress: read the snapshots first, then the set of running
+// creates, then the records.
 void Containers::clean_up() {
   const Leases::Remains remains = leases_.remains();
   await_cleaning({remains.containers.begin(), remains.containers.end()});
@@ -550,7 +551,7 @@ void Containers::clean_up() {
     const std::lock_guard lock(mutex_);
     needed = creating_;
   }
-  const json listed = list();  // named: a part of a temporary would be gone before the first turn
+  const json listed = list();  // named, or the loop would iterate over part of a dead temporary
   for (const json& one : listed.at("containers")) needed.insert(one.at("id").get<std::string>());
   for (const std::string& key : snapshots) {
     if (!needed.contains(key)) delete_snapshot(key);

@@ -1,8 +1,8 @@
-// The containers of this node: the operations of skep.runtime/1 but for the streams, which are the
-// monitor's. All state is containerd's: the request lies in the container record as an extension,
-// what became of the process in its shim. The one thing containerd does not keep, the time of the
-// start, is a small file in the driver's data folder; without it started_at is merely absent, and
-// the reason why an exit status was lost less exact.
+// This node's containers: the operations of skep.runtime/1 except the streams, which the monitor
+// handles. containerd holds the state: the request is an extension of the container record, and the
+// shim has the process's status. Only the start time, which containerd doesn't keep, is stored in a
+// small file in the driver's data directory. Without that file started_at is absent, and the reason
+// for a lost exit status is less precise.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,7 +33,7 @@ using ProcessRecord = ::containerd::v1::types::Process;
 
 inline constexpr int task_timeout_ms = 120'000;  // shim and runc, on a machine that is overloaded
 
-// Each method is the operation of the same name in runtime.h; those that block are for host
+// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
 // threads.
 class Containers {
  public:
@@ -53,14 +53,15 @@ class Containers {
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
   void clean_up();
 
-  // The record of one of ours. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID". Blocks.
+  // The record of one of our containers. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID".
+  // Blocks.
   ContainerRecord record(const std::string& id);
 
  private:
-  struct Draft;  // a container on its way into being
+  struct Draft;  // a container being created
 
   std::optional<sdk::json> existing(const sdk::json& request);
-  // One try; nothing when it found, and removed, what an earlier one had left half made.
+  // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
   std::optional<sdk::json> create_unless_remains(const sdk::json& request);
   void prepare_snapshot(Draft& draft);
   void populate_mounts(const Draft& draft);
@@ -73,14 +74,14 @@ class Containers {
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();
   bool has_task(const std::string& id);
-  // Waits until containerd has taken away what interrupted creates of these began, and kills shims
-  // that it has lost sight of.
+  // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
+  // that it has lost track of.
   void await_cleaning(const std::set<std::string>& ids);
   sdk::json describe(const ContainerRecord& record, const ProcessRecord* process) const;
   void await_end(HeldPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);
   void kill_then_await(HeldPtr held, const std::string& id);
-  // "TIME LIFE": when it was started, and in which life of the machine.
+  // The file holds "TIME LIFE": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known
   // Why the exit status of a container without a task is not known.

@@ -1,9 +1,9 @@
-// The driver "runtime-containerd": the descriptor, the tables, and the instance that ties the rooms
-// together. Nothing happens before configure(); after it one thread serves containerd's answers,
-// and a timer on it asks the host which held operations it no longer wants.
+// The "runtime-containerd" driver: the descriptor, the tables, and the instance that connects the
+// modules. Nothing happens before configure(). Afterwards one thread handles containerd's replies,
+// and a timer on it polls the host for cancelled operations among those held.
 //
-// Order of ending: held operations first, then the connection with its callbacks, then what the
-// callbacks refer to.
+// Shutdown order: held operations, then the connection and its callbacks, then the objects that the
+// callbacks use.
 // SPDX-License-Identifier: Apache-2.0
 #include <atomic>
 #include <memory>
@@ -32,7 +32,7 @@ namespace {
 
 constexpr int check_interval_ms = 200;  // how late a cancellation may be noticed
 
-// Everything that exists once a configuration is known.
+// The state that exists once the driver is configured.
 struct Session {
   Session(Config settings, std::function<void(int, std::string)> log)
       : config(std::move(settings)),
@@ -46,8 +46,8 @@ struct Session {
         images(rpc, leases, store),
         sweep([this] { containers.clean_up(); }, [this] { return monitor.health().healthy; },
               std::move(log)) {}
-  // The callbacks refer to all of the below, so they end before any of it does. A sweep that is
-  // under way ends with its connection.
+  // Stop the callbacks first, because they use all the members below. Closing the connection also
+  // ends a running sweep.
   ~Session() {
     sweep.stop();
     rpc.stop();
@@ -55,11 +55,11 @@ struct Session {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  // Callbacks use the session itself, never the driver's pointer to it, which is already empty
-  // while the session ends.
+  // Callbacks use the session directly. The driver's pointer to it is already null during
+  // destruction.
   void check_held() {
     rpc.after(check_interval_ms, [this] {
-      check_held();  // first: whatever goes wrong this time, there is a next one
+      check_held();  // reschedule first, in case this check throws
       held.check_all();
     });
   }
@@ -163,7 +163,8 @@ class ContainerdDriver final : public sdk::Driver {
   std::atomic<bool> draining_ = false;
 };
 
-// Keeps the call open and begins what will end it; a refusal ends it here, with its code and text.
+// Holds the call open and starts the work that will complete it. If that is rejected, fails the
+// call here with the same code and message.
 template <class Begin>
 void ContainerdDriver::hold(Call call, Begin begin) {
   if (!session_) return call.fail(SKEP_E_PRECONDITION, "the driver is not configured");

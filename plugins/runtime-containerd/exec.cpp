@@ -1,6 +1,6 @@
-// Exec processes. Names of users are looked up in the running container's root, reached through its
-// main process, so that what was added to /etc/passwd since its start counts. A process that failed
-// to start is deleted at once: nobody would wait for it.
+// Exec processes. User names are looked up in the running container's root, through its main
+// process, so additions to /etc/passwd since its start count. A process that fails to start is
+// deleted immediately, because no caller would wait for it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/exec.hpp"
 
@@ -39,7 +39,7 @@ Request for_process(const json& request) {
   return message;
 }
 
-// What create() knows; other members make no difference.
+// The members that create() uses. Others are ignored.
 constexpr std::array known_members{"id",          "exec_id", "argv",       "env",   "user",
                                    "working_dir", "tty",     "privileged", "stdin", "stdout",
                                    "stderr",      "rows",    "cols"};
@@ -131,8 +131,8 @@ json Execs::create(const json& request) {
   RpcStatus status = make();
   bool started = false;
   if (status.code == RpcCode::already_exists) {
-    // Made by a driver that was killed since. What was not started is made anew, so that it has the
-    // arguments of this request; what was started has had them.
+    // It was created by a driver that has since been killed. If it wasn't started, recreate it with
+    // this request's arguments. A started one has already used them.
     const std::optional<ProcessRecord> earlier = at_containerd(request);
     started = earlier && earlier->status() != types::CREATED;
     if (!started) {
@@ -153,7 +153,7 @@ json Execs::start(const json& request) {
   const auto start = for_process<tasks::StartRequest>(request);
   std::optional<Known> process = known(start.exec_id());
   if (!process || process->started) {
-    // Repeated, perhaps because the answer was lost with the driver.
+    // A retry, perhaps because the reply was lost in a driver crash.
     const std::optional<ProcessRecord> there = at_containerd(request);
     if (there && there->status() != types::CREATED) return {{"pid", there->pid()}};
   }
@@ -175,7 +175,7 @@ json Execs::start(const json& request) {
     const auto remembered = known_.find(start.exec_id());
     if (remembered != known_.end()) {
       remembered->second.started = true;
-      process = remembered->second;  // with the size that came meanwhile
+      process = remembered->second;  // with any size set meanwhile
     }
   }
   if (process && process->rows > 0) {
@@ -228,7 +228,7 @@ json Execs::close_stdin(const json& request) {
   message.set_stdin(true);
   auto closed = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/CloseIO", message);
   const RpcStatus status = closed.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);  // one that ended has no input
+  if (status.code != RpcCode::not_found) throw_if_failed(status);  // it has already exited
   return json::object();
 }
 

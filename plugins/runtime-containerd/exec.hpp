@@ -1,7 +1,6 @@
-// Further processes in a running container: skep.runtime.exec/1. The shim connects the process to
-// the FIFOs the host made; no byte of them passes here. A window size that comes before the process
-// runs is kept and given to it right after its start, because terminals are resized by clients that
-// don't wait.
+// Additional processes in a running container: skep.runtime.exec/1. The shim connects the process
+// to the host's FIFOs; no data passes through the driver. Clients resize terminals without waiting,
+// so a window size that arrives early is saved and applied right after the start.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +13,7 @@
 
 namespace skep::containerd {
 
-// Each method is the operation of the same name in runtime.h; those that block are for host
+// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
 // threads.
 class Execs {
  public:
@@ -28,8 +27,8 @@ class Execs {
   sdk::json signal(const sdk::json& request);
 
  private:
-  // What this driver remembers of a process until it was waited for. One that it has forgotten,
-  // with the driver's restart, is asked for at containerd.
+  // What the driver remembers about a process until it has been waited for. After a driver restart,
+  // it queries containerd instead.
   struct Known {
     sdk::json request;
     bool started = false;

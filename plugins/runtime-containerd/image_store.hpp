@@ -1,7 +1,6 @@
-// What containerd knows about an image, read out of its content store: name -> index -> manifest
-// for this machine -> config. The config names the layers, from which the id of the snapshot to
-// start from follows (the chain id). All of it is addressed by digest and never changes, so it is
-// read once and kept for as long as the driver runs.
+// Reads image metadata from containerd's content store: name -> index -> manifest for this machine
+// -> config. The config lists the layers, which determine the parent snapshot's id (the chain id).
+// All of this is addressed by digest and immutable, so it is read once and cached.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +22,7 @@ struct ImageFacts {
   int64_t size = 0;      // bytes as pulled: manifest, config and layers
   std::vector<std::string> diff_ids;
   sdk::json config;  // the OCI config document
-  // The member "config" of the document: Env, Cmd, User, ...; an object, perhaps an empty one.
+  // The document's "config" member: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;
 };
 using ImageFactsPtr = std::shared_ptr<const ImageFacts>;
@@ -34,7 +33,7 @@ class ImageStore {
   // By reference, in any of its spellings, or by image id. Blocks. Throws Failure(SKEP_E_NOTFOUND)
   // "No such image: REF". [any-thread]
   ImageFactsPtr find(const std::string& reference);
-  // For the descriptor's digest that an image record points to. Blocks.
+  // Looks up an image by the descriptor digest that its record points to. Blocks.
   ImageFactsPtr facts(const std::string& target_digest);
 
  private:

@@ -1,7 +1,7 @@
-// Pull, list and remove. The end of a pull reads the new image's config, which blocks; that is done
-// on one thread of its own, since neither the host's threads nor the callback thread may wait for a
-// pull. What a registry said is only in the error's text: the few patterns that tell wrong
-// credentials, a missing image and an absent registry apart stand together in fail_pull().
+// Pull, list and remove. Finishing a pull reads the new image's config, which blocks. A dedicated
+// thread does that, since neither the host's threads nor the callback thread may wait for a pull. A
+// registry's response is available only as error text. fail_pull() has the patterns that
+// distinguish wrong credentials, a missing image and an unreachable registry.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/images.hpp"
 
@@ -45,7 +45,7 @@ void fail_pull(Held& held, const std::string& reference, const RpcStatus& status
   if (status.code == RpcCode::unimplemented) {
     return held.fail(SKEP_E_PRECONDITION, "CRI is disabled in containerd's config.toml");
   }
-  // First what may be gone in a minute: a server of tokens can be away too.
+  // Check for transient errors first: a token server can be unavailable too.
   if (contains_any(text, {"dial tcp", "read tcp", "write tcp", "failed to do request",
                           "connection reset", "unexpected EOF", ": EOF", "i/o timeout",
                           "handshake timeout", "429 Too Many Requests", "500 Internal Server Error",
@@ -71,8 +71,8 @@ void fail_pull(Held& held, const std::string& reference, const RpcStatus& status
 
 struct Images::Progress {
   HeldPtr held;
-  bool over = false;                    // of the callback thread
-  std::map<std::string, int64_t> open;  // layer -> its size, of the callback thread
+  bool over = false;                    // callback thread only
+  std::map<std::string, int64_t> open;  // layer -> its size; callback thread only
 };
 
 void Images::poll(std::shared_ptr<Progress> progress) {
@@ -132,7 +132,7 @@ void Images::pull_under(const std::string& lease, HeldPtr held, const std::strin
   const CallHandlePtr handle = rpc_.async<cri::PullImageResponse>(
       "/runtime.v1.ImageService/PullImage", request, options,
       [this, held, progress, reference, lease](RpcStatus status, cri::PullImageResponse&) {
-        leases_.end(lease);  // what was pulled is the image's now
+        leases_.end(lease);  // the image now holds the content
         progress->over = true;
         for (const auto& [layer, total] : progress->open) {
           held->emit({{"layer", layer},
@@ -198,7 +198,7 @@ std::vector<Images::Known> Images::all() {
     try {
       facts = store_.facts(image.target().digest());
     } catch (const Failure& failure) {
-      // For another platform, or being pulled at this moment: no image one could run.
+      // Skip images that can't run: for another platform, or still being pulled.
       if (failure.code() == SKEP_E_UNAVAILABLE) throw;
       continue;
     } catch (const json::exception&) {
@@ -285,7 +285,7 @@ json Images::remove(const json& request) {
       }
     }
   }
-  // The name that was asked for goes last: whoever is killed half-way finds the rest by it.
+  // Delete the requested name last: after a crash, a retry needs it to find the rest.
   std::vector<Record> doomed;
   for (const Record& record : known.records) {
     if (record.name == name || !other_tags) doomed.push_back(record);

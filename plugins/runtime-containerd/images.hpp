@@ -1,7 +1,7 @@
-// The images of the node: skep.runtime.images/1. Pulling is left to containerd's CRI plugin, which
-// resolves mirrors, checks digests and unpacks; its one answer is given progress by watching the
-// content store's open writes. CRI keeps an image under three names (tag, digest, id): here it is
-// one image.
+// The node's images: skep.runtime.images/1. containerd's CRI plugin does the pulling: it resolves
+// mirrors, checks digests and unpacks. It replies only once, so progress comes from watching the
+// content store's active writes. CRI stores an image under three names (tag, digest, id); this
+// class presents them as one image.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ class PullImageRequest;
 
 namespace skep::containerd {
 
-// Each method is the operation of the same name in runtime.h; those that block are for host
+// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
 // threads.
 class Images {
  public:
@@ -38,8 +38,7 @@ class Images {
   sdk::json inspect(const sdk::json& request);
   sdk::json list();
   sdk::json remove(const sdk::json& request);
-  // False when containerd runs without its CRI plugin; true also when containerd can't be asked.
-  // Blocks.
+  // False if containerd runs without its CRI plugin. True if containerd is unreachable. Blocks.
   bool cri_answers();
 
  private:

@@ -125,7 +125,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
   std::vector<Started<Empty>> started;
   {
     const std::lock_guard lock(mutex_);
-    // A create may have taken over what an earlier one had left.
+    // A create may have taken over an earlier one's lease.
     for (const std::string& name : names) {
       if (!held_.contains(name)) unheld.push_back(name);
     }
@@ -138,7 +138,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
     const RpcStatus status = one.status();
     if (status.code != RpcCode::not_found) throw_if_failed(status);
   }
-  // Left alone, containerd collects after a hundred changes: on a quiet node, never.
+  // By default containerd collects after a hundred changes, which a quiet node may never reach.
   leases::DeleteRequest last = deletion(unheld.back());
   last.set_sync(true);
   rpc_.async<Empty>(delete_method, last, {}, [](RpcStatus, Empty&) {});

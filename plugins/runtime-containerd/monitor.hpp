@@ -1,12 +1,11 @@
-// The driver's one subscription to containerd's task events, and what follows from whether it
-// stands: the health that fingerprint() tells, the events() streams, and the "gap" that asks the
-// host to list again. containerd does not say when a subscription has begun, so the monitor
-// publishes an event of its own and takes its return for the proof; only then does it tell
-// "healthy" and the gap. When the connection breaks it tries again for ever, with a bounded and
-// jittered pause.
+// The driver's single subscription to containerd's task events. Its state drives the health that
+// fingerprint() reports, the events() streams, and the "gap" that asks the host to list again.
+// containerd doesn't confirm a subscription, so the monitor publishes its own event as proof. It
+// reports "healthy" and the gap only after that event comes back. If the connection breaks, it
+// retries forever with a bounded, jittered back-off.
 //
-// Events of containers that are not ours are dropped: the set of our ids is filled by create and,
-// after each reconnect, by a listing that ends before the gap is told.
+// Events for other containers are dropped. The set of our ids is filled by create and, after each
+// reconnect, by a listing that finishes before the gap is emitted.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,15 +29,15 @@ class Monitor {
   // `log` gets a line on each change of health.
   Monitor(Rpc& rpc, const Config& config, std::function<void(int, std::string)> log);
 
-  // Begins to connect. Once.
+  // Starts connecting. Call it once.
   void begin();
-  // Adds a stream; it gets its first item at once (fingerprint) or when the subscription stands
-  // (events). [any-thread]
+  // Adds a stream. Its first item is sent immediately (fingerprint) or once the subscription is
+  // established (events). [any-thread]
   void add_fingerprint(HeldPtr held);
   void add_events(HeldPtr held);
-  // From now on this container's events are ours; before its task is made. [any-thread]
+  // Starts forwarding this container's events. Call it before creating the task. [any-thread]
   void own(const std::string& id);
-  // After its remains are gone. Its delete event, which comes later, still passes.
+  // Call it after the container is fully removed. Its later delete event is still forwarded.
   void disown(const std::string& id);
 
   struct Health {
@@ -59,7 +58,7 @@ class Monitor {
   void on_broken(const std::string& reason);
   void set_health(bool healthy, const std::string& reason);
   void on_task_event(const std::string& topic, const std::string& bytes, const std::string& time);
-  // Drops repetitions, fills in a missing start; false when the event is to be dropped.
+  // Drops duplicates and fills in a missing start. Returns false if the event should be dropped.
   bool advance(const std::string& id, Stage stage, const std::string& time);
   void tell(sdk::json item);
   sdk::json fingerprint_item() const;  // requires mutex_
@@ -74,10 +73,10 @@ class Monitor {
   std::vector<HeldPtr> events_;
   std::set<std::string> own_;
   std::map<std::string, Stage> stages_;
-  std::deque<std::string> deleted_;  // the ids in stages_ that are over, the oldest first
+  std::deque<std::string> deleted_;  // the finished ids in stages_, oldest first
   uint64_t seq_ = 0;
 
-  // Of the callback thread alone.
+  // Used only on the callback thread.
   std::minstd_rand random_;
   int failures_ = 0;
   uint64_t generation_ = 0;

@@ -113,7 +113,8 @@ std::set<std::string> capabilities(const json& request) {
   return chosen;
 }
 
-// Only root keeps them over exec; others may still gain them through files, hence the bounding set.
+// Only root keeps capabilities across exec. Other users may still gain them through files, hence
+// the bounding set.
 json capability_sets(const std::set<std::string>& names, uint32_t uid) {
   json sets = {{"bounding", names}};
   if (uid == 0) {
@@ -123,8 +124,8 @@ json capability_sets(const std::set<std::string>& names, uint32_t uid) {
   return sets;
 }
 
-// "K=V" lists, a later one of the same name replacing an earlier one in its place.
-// A name without "=" takes the variable away, as with `docker service create -e NAME`.
+// Merges "K=V" lists. A later entry replaces an earlier one of the same name in place. A name
+// without "=" unsets the variable, as with `docker service create -e NAME`.
 void merge_env(std::vector<std::string>& env, const std::vector<std::string>& more) {
   for (const std::string& item : more) {
     const std::string name = item.substr(0, item.find('='));
@@ -155,8 +156,8 @@ std::vector<std::string> arguments(const json& request, const json& image) {
   return argv;
 }
 
-// Docker's default, or what this machine lets us hand on when that is less: a limit above our own
-// is refused to runc where the right to raise limits is missing.
+// Docker's default, capped at our own hard limit. runc can't exceed that without the privilege to
+// raise limits.
 uint64_t open_files_limit() {
   rlimit own{};
   if (getrlimit(RLIMIT_NOFILE, &own) != 0) return open_files_max;
@@ -275,7 +276,7 @@ json mounts(const json& request) {
   };
   for (const json& extra : request.value("mounts", json::array())) {
     json wanted = user_mount(extra);
-    // A mount of the user's on one of ours replaces it.
+    // A user's mount replaces a default mount at the same destination.
     for (auto it = list.begin(); it != list.end();) {
       it = (*it)["destination"] == wanted["destination"] ? list.erase(it) : it + 1;
     }
@@ -294,7 +295,7 @@ json device_rules(bool privileged) {
   };
   return {
       {{"allow", false}, {"access", "rwm"}},
-      allow("c", -1, -1, "m"),  // making any node is harmless without the right to open it
+      allow("c", -1, -1, "m"),  // mknod is harmless without the right to open the device
       allow("b", -1, -1, "m"),
       allow("c", 1, 5, "rwm"),     // zero
       allow("c", 1, 3, "rwm"),     // null
@@ -348,7 +349,7 @@ json linux_member(const json& request) {
   namespaces.push_back(network);
   if (is_unified()) namespaces.push_back({{"type", "cgroup"}});
 
-  // A container's own port rules are its own business: any user in it may bind any port, and ping.
+  // These affect only the container: any user in it may bind any port and use ping.
   json sysctl = {{"net.ipv4.ip_unprivileged_port_start", "0"},
                  {"net.ipv4.ping_group_range", "0 2147483647"}};
   sysctl.update(request.value("sysctls", json::object()));

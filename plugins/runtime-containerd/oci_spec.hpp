@@ -1,6 +1,6 @@
-// The OCI runtime specification (config.json of runc) for a container or a further process in one:
-// a pure function of the host's request, the image's config and the resolved user. What nobody
-// asked for is what Docker gives: its capabilities, masked paths, devices and mounts.
+// The OCI runtime specification (runc's config.json) for a container or an exec process. It is a
+// pure function of the host's request, the image's config and the resolved user. The defaults are
+// Docker's: capabilities, masked paths, devices and mounts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,13 +16,13 @@ namespace skep::containerd {
 // Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
 
-// The process member for an exec: the container's own, with what the request changes.
+// The process member for an exec: the container's, with the request's overrides.
 sdk::json exec_process(const sdk::json& request, const sdk::json& container_spec, const User& user);
 
-// The user text that holds for a container: the request's, else the image's.
+// A container's user string: the request's, or else the image's.
 std::string user_text(const sdk::json& request, const sdk::json& image);
 
-// A member that is a list of texts; empty when it is absent or null.
+// Reads a list of strings; empty if the member is absent or null.
 std::vector<std::string> text_list(const sdk::json& object, const char* member);
 
 }  // namespace skep::containerd

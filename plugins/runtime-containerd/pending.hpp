@@ -1,7 +1,6 @@
-// Operations of the host that the driver holds open: waits and streams. The ABI has no cancel
-// callback; it is to be asked, so one timer asks for all of them. A held operation ends exactly
-// once, whoever comes first: its result, the host's cancellation, its deadline, or the end of the
-// driver.
+// Host operations that the driver holds open: waits and streams. One timer polls all of them for
+// cancellation. A held operation completes exactly once, on whichever comes first: its result,
+// cancellation by the host, its deadline, or driver shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,21 +23,22 @@ class Held {
   void reply(const sdk::json& document);
   void fail(int code, std::string_view message);
   void fail(const RpcStatus& status);
-  // One item of a stream; dropped after the end.
+  // Emits one stream item. Ignored after completion.
   void emit(const sdk::json& item);
   bool finished() const;
   // A copy of the request document.
   const sdk::json& request() const { return request_; }
   // Milliseconds until the host's deadline, or nothing when there is none.
   std::optional<int64_t> remaining_ms() const;
-  // Fails it when the host wants it no longer or its time is over. True when it has ended.
+  // Fails the operation if it was cancelled or its deadline has passed. Returns true if it has
+  // completed.
   bool check();
   // Runs once when check() ended it, e.g. to cancel the call behind it.
   void on_abandon(std::function<void()> action);
 
  private:
   mutable std::mutex mutex_;
-  std::optional<sdk::Call> call_;  // empty after the end
+  std::optional<sdk::Call> call_;  // empty once done
   std::function<void()> abandon_;
   sdk::json request_ = call_->request;
 };
@@ -47,7 +47,7 @@ using HeldPtr = std::shared_ptr<Held>;
 class HeldSet {
  public:
   HeldPtr add(sdk::Call call);
-  // Asks the host about each one. Called by a timer.
+  // Calls check() on every held operation. Called by a timer.
   void check_all();
   // Ends all of them as cancelled.
   void abandon_all(std::string_view reason);

@@ -1,4 +1,4 @@
-// Lock, look, copy, move.
+// The steps of populating a volume: lock, check, copy, move.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate.hpp"
 
@@ -27,7 +27,7 @@ using Begun = FillingRecords::Filling;
 
 constexpr std::chrono::milliseconds check_interval{50};
 
-// One filling, on a thread of its own.
+// Populates one volume, on its own thread.
 class Work {
  public:
   Work(const Filling& filling, int folder, const FillingRecords& records, const Stop& stop)
@@ -39,10 +39,10 @@ class Work {
       if (begun->moving) {
         move_up(*begun);
       } else {
-        take_back(*begun);  // a crash cut it off, or its end
+        take_back(*begun);  // it crashed or was stopped
       }
     }
-    // Also after that: the volume may have been made anew since.
+    // Check even after recovery: the volume may have been recreated since.
     if (has_data() || !view().has_source()) return;
     Begun begun = records_.begin(filling_.folder);
     try {
@@ -52,7 +52,7 @@ class Work {
       throw;
     }
     if (has_data()) {
-      return take_back(begun);  // somebody else's data came meanwhile, and stays alone
+      return take_back(begun);  // other data arrived meanwhile; keep only that
     }
     records_.set_moving(begun);
     move_up(begun);
@@ -89,8 +89,8 @@ class Work {
     records_.end(begun);
   }
 
-  // At once, so that a volume that was too small isn't left full. What does not work now, as when
-  // nobody waits any more, is the next call's to do: the record is still there.
+  // Cleans up immediately, so that a volume that was too small isn't left full. If that fails, for
+  // example after cancellation, the record remains and the next call cleans up.
   void give_back(const Begun& begun) {
     try {
       take_back(begun);
@@ -99,13 +99,13 @@ class Work {
     }
   }
 
-  // May be cut off and begun again.
+  // Safe to interrupt and restart.
   void move_up(const Begun& begun) {
     const File whole = open_gathered(begun);
-    if (!whole && errno == ENOENT) return records_.end(begun);  // it was the last step
+    if (!whole && errno == ENOENT) return records_.end(begun);  // only this step is left
     if (!whole) throw filling_failed(begun.name);
     struct stat of {};
-    const auto failed = [](int result) {  // other than because the file system doesn't allow it
+    const auto failed = [](int result) {  // unless the file system doesn't allow it
       return result != 0 && errno != EPERM && errno != EACCES && errno != ENOTSUP &&
              errno != ENOSYS;
     };

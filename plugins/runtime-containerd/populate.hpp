@@ -1,18 +1,19 @@
-// The first content of an empty volume: what the image has at the place where it will be mounted.
+// Populates an empty volume with the image's content at the mount point.
 //
-// Docker's rule: a folder that holds anything is left alone; an empty one gets the image's folder,
-// with owners, modes and links, and takes that folder's own owner and mode. An image without such a
-// folder leaves it as it is. Owners, modes and links are left out where the file system keeps none.
+// This follows Docker: a non-empty directory is left alone. An empty one gets the content of the
+// image's directory, with owners, modes and links, and takes on that directory's owner and mode. If
+// the image has no such directory, nothing changes. Owners, modes and links are omitted if the file
+// system doesn't support them.
 //
-// A crash at any moment is made good by the next call, and what containers put into the volume
-// meanwhile is never touched. The content is gathered in a folder inside the volume, whose name
-// nobody can guess; that it is ours, and whether it is whole, stands in the driver's own data
-// (populate_record.hpp) and nowhere in the volume. What isn't whole is taken away and copied anew;
-// what is whole is moved to its place by renames that replace nothing. From the first of these on
-// the volume counts as filled: what somebody puts there then stays, as if he had come later.
+// The next call recovers from a crash at any point, and never touches files that containers wrote
+// in the meantime. Content is staged in a directory with an unguessable name inside the volume.
+// Only the driver's own data (populate_record.hpp) records that this directory is ours and whether
+// it is complete. An incomplete copy is removed and redone. A complete one is moved into place by
+// renames that replace nothing. From the first rename on, the volume counts as populated: files
+// that others write then are kept, as if written afterwards.
 //
-// The copying sees nothing but the two folders (populate_view.hpp), and ends when nobody waits for
-// it.
+// The copy is confined to the two directories (populate_view.hpp), and stops when no caller is
+// waiting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,18 +26,19 @@
 namespace skep::containerd {
 
 struct Filling {
-  std::string folder;  // the volume's on the node
+  std::string folder;  // the volume's host path
   std::string target;  // the absolute path in the container
-  RootLayers layers;   // of the image, the uppermost first
+  RootLayers layers;   // the image's, top layer first
   std::filesystem::path
-      state;  // a folder of the driver's own, not above the volume; made if missing
-  // Called again and again on the calling thread; throws to end the filling with what it throws.
+      state;  // the driver's own directory, not above the volume; created if missing
+  // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
+  // exception.
   std::function<void()> check;
   std::string copier = "cp";  // takes cp's arguments
 };
 
-// Blocks as long as copying takes, and as long as somebody else fills the same folder. Throws
-// Failure: EXHAUSTED when the volume is too small, INTERNAL else; and whatever check throws.
+// Blocks while copying, and while another caller populates the same directory. Throws Failure
+// (EXHAUSTED if the volume is too small, otherwise INTERNAL), and whatever check throws.
 void populate(const Filling& filling);
 
 }  // namespace skep::containerd

@@ -75,7 +75,7 @@ Stop::Stop() : told_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
 }
 
 void Stop::tell() const {
-  eventfd_write(told_.number(), 1);  // fails only when it was told 2^64 times
+  eventfd_write(told_.number(), 1);  // fails only after 2^64 calls
 }
 
 bool Stop::is_told() const {

@@ -1,5 +1,5 @@
-// What the parts of populate share: descriptors with an owner, the one form of its errors, and the
-// word that ends it early.
+// Helpers shared by the parts of populate: owned descriptors, a common error format, and a stop
+// signal.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,33 +27,33 @@ class File {
   int descriptor_;
 };
 
-// The failure that errno tells: EXHAUSTED when something is full, INTERNAL else.
+// Converts errno to a failure: EXHAUSTED if something is full, otherwise INTERNAL.
 sdk::Failure filling_failed(const std::string& what);
 
-// The names in an open folder, without "." and "..". Throws Failure when they can't all be read: a
-// list that was cut short must never be taken for an empty folder.
+// The names in an open directory, without "." and "..". Throws Failure if they can't all be read: a
+// truncated list must never be mistaken for an empty directory.
 std::vector<std::string> names_in(int folder);
 
-// Renames `name` from one open folder to another, unless something of that name is there: false
-// then. Throws Failure. File systems that know no such rename (`how`; NFS, Ceph, 9p) are asked
-// first whether the name is free.
+// Renames `name` from one open directory to another. Returns false if the target exists. Throws
+// Failure. On file systems that don't support the flag `how` (NFS, Ceph, 9p), it first checks that
+// the name is free.
 bool move_if_free(int from, int to, const std::string& name, unsigned how = RENAME_NOREPLACE);
 
 // What a file system stores besides content. An object store behind FUSE has neither modes nor
 // owners, and an NFS export that squashes root doesn't let us set owners.
 enum class Metadata { none, modes, modes_and_owners };
 
-// Finds that out by changing an open folder of our own, and changing it back.
+// Detects this by changing an open directory of ours, and changing it back.
 Metadata metadata_kept_by(int folder);
 
-// Told by one thread and heard by another. [any-thread]
+// A stop signal from one thread to another. [any-thread]
 class Stop {
  public:
   Stop();
   void tell() const;
-  // Throws Failure(SKEP_E_CANCELLED) once it was told.
+  // Throws Failure(SKEP_E_CANCELLED) after tell().
   void check() const;
-  int descriptor() const { return told_.number(); }  // readable once it was told
+  int descriptor() const { return told_.number(); }  // readable after tell()
 
  private:
   bool is_told() const;

@@ -1,4 +1,4 @@
-// Small files, renamed.
+// Each record is a small file that changes phase by being renamed.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate_record.hpp"
 
@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::string_view gathering_suffix = ".gathering";
 constexpr std::string_view moving_suffix = ".moving";
-constexpr std::string_view unwritten_suffix = ".new";  // nothing was made in a volume for it yet
+constexpr std::string_view unwritten_suffix = ".new";  // nothing was written to the volume yet
 constexpr std::string_view name_prefix = ".skep-";
 constexpr size_t name_random_bytes = 16;
 constexpr const char* lock_file = "locks";
@@ -45,7 +45,7 @@ void rename_in(int folder, const std::string& from, const std::string& to) {
   if (renameat(folder, from.c_str(), folder, to.c_str()) != 0) throw filling_failed(to);
 }
 
-// A path; empty when the record went meanwhile.
+// The path in a record. Empty if the record was removed in the meantime.
 std::string read_record(int folder, const std::string& name) {
   const File file(openat(folder, name.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file && errno == ENOENT) return {};

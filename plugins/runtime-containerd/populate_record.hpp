@@ -1,14 +1,14 @@
-// Which folders are being filled, remembered where no container can reach it: in the driver's own
-// data.
+// Records which directories are being populated. The records are in the driver's own data, which no
+// container can reach.
 //
-// A filling is one file here, made before anything is made in the volume and gone after everything
-// is in its place. Its name is that of the folder in the volume in which the content is gathered,
-// which nobody can guess, and how far it has come; its content is the volume's path. So whatever a
-// container puts into its volume, nothing of it is ever taken for ours.
+// Each record is one file, created before anything is written to the volume and removed after
+// everything is in place. Its name consists of the staging directory's unguessable name and the
+// current phase. Its content is the volume's path. So nothing that a container writes to its volume
+// can be mistaken for ours.
 //
-// Two that fill one folder exclude each other by a lock on one byte of one file, chosen by the
-// folder's inode: there is no file for each lock that somebody would have to take away. The program
-// that copies holds the lock too. So one that outlives its driver for a moment keeps others off.
+// Callers that populate the same directory exclude each other by locking one byte of a shared file,
+// chosen by the directory's inode. That avoids lock files that would need cleaning up. The copying
+// program holds the lock too, so it keeps others out even if it briefly outlives its driver.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,26 +22,26 @@ namespace skep::containerd {
 
 class FillingRecords {
  public:
-  // `folder` is made when it isn't there. Throws Failure, as everything here does.
+  // Creates `folder` if it is missing. Throws Failure, like everything here.
   explicit FillingRecords(const std::filesystem::path& folder);
 
   struct Filling {
-    std::string name;     // of the folder in the volume, ".skep-" and 32 digits
-    bool moving = false;  // it is whole, and its content goes to its place
+    std::string name;     // of the staging directory: ".skep-" and 32 digits
+    bool moving = false;  // the copy is complete and is being moved
   };
 
   // Whether `name` has the form of Filling::name.
   static bool is_filling_name(const std::string& name);
 
-  // What was begun for `volume` and has not ended.
+  // The unfinished record for `volume`, if any.
   std::optional<Filling> find(const std::string& volume) const;
-  // On disk when it returns, as are the next two.
+  // These three flush to disk before they return.
   Filling begin(const std::string& volume) const;
   void set_moving(Filling& filling) const;
   void end(const Filling& filling) const;
 
-  // Waits until nobody else fills the open folder. Whoever has a duplicate of the descriptor has
-  // the lock.
+  // Waits until no other caller is populating the open directory. Duplicates of the returned
+  // descriptor share the lock.
   File lock(int volume, const Stop& stop) const;
 
  private:

@@ -1,4 +1,4 @@
-// Mounts, and cp(1) and rm(1), which know every kind of file there is.
+// Sets up the mounts and runs cp(1) and rm(1), which handle every file type.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate_view.hpp"
 
@@ -25,10 +25,11 @@ namespace {
 namespace fs = std::filesystem;
 using sdk::Failure;
 
-constexpr size_t error_text_max = 4096;     // bytes kept of what a program says
-constexpr int first_moved_descriptor = 20;  // where none is that a program is given by its number
+constexpr size_t error_text_max = 4096;     // bytes of a program's output kept
+constexpr int first_moved_descriptor = 20;  // above the descriptor numbers that a program gets
 
-// `target` below `root`, with no link leading out of it; -1 and errno when it isn't there.
+// Opens `target` under `root` without letting links escape. Returns -1 and sets errno if it is
+// missing.
 int open_in(int root, const std::string& target) {
   open_how how{};
   how.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
@@ -55,7 +56,7 @@ void set_mount_flags(const fs::path& path, unsigned flags, uint64_t set, uint64_
   }
 }
 
-// Between vfork and exec: system calls only. The program ends with the thread that began it.
+// Runs between vfork and exec: system calls only. The program dies with the thread that started it.
 [[noreturn]] void become(char* const* arguments, char* const* environment, int told, int lock) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (dup2(told, STDERR_FILENO) >= 0 && dup(lock) >= 0) {
@@ -64,7 +65,7 @@ void set_mount_flags(const fs::path& path, unsigned flags, uint64_t set, uint64_
   _exit(127);
 }
 
-// What the program says until it ends. Told to stop, it is killed.
+// Reads the program's output until it exits. Kills it when `stop` is signalled.
 std::string hear_out(int said, pid_t child, const Stop& stop) {
   std::string text;
   char bytes[512];
@@ -81,7 +82,7 @@ std::string hear_out(int said, pid_t child, const Stop& stop) {
   }
 }
 
-// Throws what the program said when it did not end well.
+// If the program fails, throws with its output.
 void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
   stop.check();
   std::vector<char*> arguments;
@@ -183,7 +184,7 @@ void FillingView::show_source(const RootLayers& layers, const std::string& targe
       }
       options += (i == 0 ? "" : ":") + name;
     }
-    // This thread alone: with its mount namespace it has a working folder of its own.
+    // This affects only this thread, which got its own working directory with its mount namespace.
     if (chdir((cover_ / "layers").c_str()) != 0 ||
         mount("overlay", root_path.c_str(), "overlay", MS_RDONLY, options.c_str()) != 0 ||
         chdir("/") != 0) {
@@ -209,8 +210,8 @@ void FillingView::copy_to(const std::string& name, Metadata kept, const std::str
                           const File& lock, const Stop& stop) const {
   if (kept == Metadata::none)
     return copy_content(cover_ / "source", cover_ / "volume" / name, stop);
-  // What a container put in the way is taken away, and not written through: a FIFO of the node's
-  // can be written to by a link on a read-only mount too.
+  // Remove anything that a container put in the way instead of writing through it. A link could
+  // lead to a FIFO on the node, which is writable even on a read-only mount.
   std::vector<std::string> words = {copier, "-a", (cover_ / "source/.").string(),
                                     (cover_ / "volume" / name).string() + "/",
                                     "--remove-destination"};

@@ -1,6 +1,5 @@
-// Reading a record. The request comes back as it was given, from an extension of the record; a
-// record without one, or with one that is no JSON object, was not made by this driver, and reads as
-// an empty request.
+// Reads a record. The original request is stored in an extension. If that is missing or isn't a
+// JSON object, this driver didn't create the record, and the request reads as empty.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/record.hpp"
 
@@ -16,7 +15,7 @@ using sdk::json;
 
 namespace {
 
-// What create() knows; a member that is not among these has no meaning and makes no difference.
+// The members that create() uses. Others are ignored.
 constexpr std::array record_members{"id",
                                     "image",
                                     "command",

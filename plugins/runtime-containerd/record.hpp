@@ -1,6 +1,5 @@
-// What skep writes into a container's record in containerd, and reads back: the label that makes it
-// ours, the image it was made from, and the whole create request. Nothing without the label of this
-// node is ever touched.
+// The data that skep stores in containerd's container record: our ownership label, the source
+// image, and the whole create request. The driver never touches anything without this node's label.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,15 +19,15 @@ inline constexpr const char* node_label = "io.skep.node";
 inline constexpr const char* image_id_label = "io.skep.image-id";
 inline constexpr const char* request_extension = "io.skep/spec";
 
-// A member that has to be a text. Throws Failure(SKEP_E_INVALID) that names it.
+// A required string member. Throws Failure(SKEP_E_INVALID), naming it.
 std::string text_of(const sdk::json& request, const char* member);
-// A member that names an object: 1 to 128 bytes, else as text_of.
+// Like text_of, for an object id: 1 to 128 bytes.
 std::string id_of(const sdk::json& request, const char* member = "id");
 // Whether two create requests ask for the same container.
 bool asks_the_same(const sdk::json& one, const sdk::json& other);
 // The request that the container was created with; an empty object when it is not there.
 sdk::json request_of(const ContainerRecord& record);
-// Whether this node's driver made it.
+// Whether this node's driver created it.
 bool is_ours(const ContainerRecord& record, const std::string& node);
 // "/skep/NODE/ID", the cgroup of a container made from this request.
 std::string cgroup_path(const sdk::json& request);

@@ -2,10 +2,9 @@
 // single instantiation of gRPC's templates serves every method. A call with streamed replies is
 // opened as a two-way stream that writes one message: on the wire it is the same.
 //
-// Lifetime: each operation owns itself and dies in proceed(), on the queue's thread; `live` names
-// those that a shutdown has to cancel. Operations are only started under the lock that also guards
-// `closing`, because gRPC aborts the process when something is started on a queue that was shut
-// down.
+// Lifetime: each operation owns itself and ends in proceed(), on the queue's thread. `live` lists
+// those that a shutdown must cancel. Operations start only under the lock that guards `closing`,
+// because gRPC aborts the process if one starts on a queue that was shut down.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/rpc.hpp"
 
@@ -35,7 +34,7 @@ grpc::ByteBuffer to_buffer(const Message& message) {
   return grpc::ByteBuffer(&slice, 1);
 }
 
-// False when the buffer can't be read, which a whole message never causes.
+// Returns false if the buffer can't be read, which never happens for a complete message.
 bool to_bytes(const grpc::ByteBuffer& buffer, std::string& bytes) {
   std::vector<grpc::Slice> slices;
   if (!buffer.Dump(&slices).ok()) return false;
@@ -46,10 +45,9 @@ bool to_bytes(const grpc::ByteBuffer& buffer, std::string& bytes) {
   return true;
 }
 
-// Nothing that a callback throws may leave the queue's thread: that would end the host's process.
-// Tells the outcome; a callback that throws on it (no memory, a reply it can't read) is called once
-// more, with the reason as an error, so that whoever waits for it is told. The second time there
-// is nobody left to tell but the log.
+// Delivers the outcome. No exception may escape the queue's thread, because that would terminate
+// the host's process. If the callback throws (out of memory, unreadable reply), it is called once
+// more with that error, so that the waiting caller is notified. A second exception is only logged.
 void tell(const Rpc::Done& done, RpcStatus status, const Rpc::Log& log) {
   std::string reason;
   try {
@@ -73,7 +71,7 @@ class Operation {
  public:
   virtual ~Operation() = default;
   virtual void cancel() = 0;
-  // One event of the queue. True when the operation is over and to be deleted.
+  // Handles one queue event. Returns true if the operation has finished and should be deleted.
   virtual bool proceed(bool ok) = 0;
 };
 
@@ -179,8 +177,8 @@ class Stream final : public RpcOperation {
  private:
   enum class Step { connect, write, read, finish };
   void* tag() { return static_cast<Operation*>(this); }
-  // False when the message can't be read, or the receiver threw: a stream with a hole in it must
-  // not go on.
+  // Returns false if the message can't be read or the receiver threw. A stream must not continue
+  // after a lost message.
   bool take() {
     try {
       std::string bytes;
@@ -204,7 +202,7 @@ class Stream final : public RpcOperation {
   Rpc::OnMessage on_message_;
   Rpc::Done done_;
   const Rpc::Log& log_;
-  RpcStatus refused_;  // why the stream was ended from here; ok: it wasn't
+  RpcStatus refused_;  // why we aborted the stream; ok if we didn't
   grpc::ByteBuffer buffer_;
   grpc::Status status_;
   Step step_ = Step::connect;
@@ -299,7 +297,8 @@ void Rpc::stop() {
     std::unique_lock lock(impl_->mutex);
     if (std::exchange(impl_->closing, true)) return;
     for (Operation* operation : impl_->live) operation->cancel();
-    // A stream that was cancelled still asks the queue for its status, so the queue ends after it.
+    // A cancelled stream still needs the queue to get its status, so shut the queue down
+    // afterwards.
     impl_->none_live.wait(lock, [this] { return impl_->live.empty(); });
     impl_->queue.Shutdown();
   }

@@ -1,12 +1,11 @@
-// Calls to containerd over gRPC without generated stubs. A call is a method name, a request message
-// and an empty reply; gRPC itself is included in rpc.cpp alone, because its headers and its symbols
-// are the most expensive thing in this driver. One thread serves the completion queue and runs
-// every callback, timers included; so callbacks never run at the same time as each other, and must
-// not block. A Done that throws is called once more, with an error that says what was thrown; an
-// OnMessage that throws ends its stream with such an error.
+// Calls containerd over gRPC without generated stubs. A call consists of a method name, a request
+// message and an empty reply. Only rpc.cpp includes gRPC, because its headers and symbols are the
+// most expensive part of this driver. One thread serves the completion queue and runs all callbacks
+// and timers, so callbacks never overlap and must not block. If a Done throws, it is called once
+// more with the exception as an error. If an OnMessage throws, its stream ends with that error.
 //
-// Each call carries the containerd namespace. A call on a broken connection fails at once instead
-// of waiting; reconnecting is gRPC's, with a back-off of at most two seconds.
+// Each call carries the containerd namespace. A call on a broken connection fails immediately. gRPC
+// reconnects by itself, with a back-off of at most two seconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +21,7 @@ namespace skep::containerd {
 
 using Message = google::protobuf::MessageLite;
 
-// gRPC's status codes, as far as this driver tells them apart.
+// The gRPC status codes that this driver distinguishes.
 enum class RpcCode : int {
   ok = 0,
   cancelled = 1,
@@ -44,17 +43,17 @@ struct RpcStatus {
   bool ok() const { return code == RpcCode::ok; }
 };
 
-// Throws skep::sdk::Failure with the code that fits; does nothing when the status is ok.
+// Throws skep::sdk::Failure with the matching code, unless the status is ok.
 void throw_if_failed(const RpcStatus& status);
 // The SKEP_E_* code for a status.
 int to_skep_code(RpcCode code);
 
 struct CallOptions {
   int timeout_ms = 60'000;  // 0 for none
-  std::string lease;        // what the call makes is kept from garbage collection by this lease
+  std::string lease;        // protects what the call creates from garbage collection
 };
 
-// Ends a call early; its callback then gets `cancelled`. Harmless after the end. [any-thread]
+// Cancels a call; its callback then gets `cancelled`. Harmless after completion. [any-thread]
 class CallHandle {
  public:
   virtual ~CallHandle() = default;
@@ -72,10 +71,10 @@ class Started {
   };
   explicit Started(std::shared_ptr<State> state)
       : state_(std::move(state)), future_(state_->promise.get_future()) {}
-  // Blocks until the end. Once only. Never on the callback thread.
+  // Blocks until the call completes. Call it only once, and never on the callback thread.
   RpcStatus status() { return future_.get(); }
   Reply& reply() { return state_->reply; }
-  // status(), which throws Failure on an error, and the reply.
+  // Like status(), but returns the reply and throws Failure on an error.
   Reply get() {
     throw_if_failed(future_.get());
     return std::move(state_->reply);
@@ -92,13 +91,12 @@ class Rpc {
   using OnMessage = std::function<void(std::string_view bytes)>;
   using Log = std::function<void(const std::string& line)>;
 
-  // `address` is the path of containerd's socket. Connects on the first call. `log` hears what a
-  // callback threw; it must not throw itself.
+  // `address` is the path of containerd's socket. Connects on the first call. `log` receives
+  // exceptions from callbacks and must not throw.
   Rpc(const std::string& address, std::string containerd_namespace, Log log);
   ~Rpc();
-  // Cancels what is in flight, runs its callbacks, and ends the thread. What is started later is
-  // answered `cancelled` at once. To be called while everything that callbacks refer to still
-  // exists.
+  // Cancels the calls in flight, runs their callbacks, and stops the thread. Later calls fail
+  // immediately with `cancelled`. Call it while everything that the callbacks use still exists.
   void stop();
   Rpc(const Rpc&) = delete;
   Rpc& operator=(const Rpc&) = delete;
@@ -110,8 +108,7 @@ class Rpc {
   // Starts a call whose answer is a stream of messages. [any-thread]
   CallHandlePtr stream(const char* method, const Message& request, const CallOptions& options,
                        OnMessage on_message, Done done);
-  // Runs `action` on the callback thread after a while; not at all if the Rpc ends before.
-  // [any-thread]
+  // Runs `action` on the callback thread after a delay, unless the Rpc stops first. [any-thread]
   void after(int delay_ms, std::function<void()> action);
 
   template <class Reply>
@@ -139,7 +136,7 @@ class Rpc {
     });
   }
 
-  // True when the driver is ending; what is started now is answered `cancelled` at once.
+  // True while the driver shuts down. New calls then fail immediately with `cancelled`.
   bool closing() const;
 
  private:

@@ -1,5 +1,5 @@
-// Reading /proc. A process is signalled through a descriptor that was opened before its command
-// line was read once more, so that a number that was given anew meanwhile is never hit.
+// Scans /proc. To be safe against PID reuse, it opens a pidfd, rereads the command line, and then
+// signals through the pidfd.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/strays.hpp"
 
@@ -28,7 +28,7 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr auto stray_look_interval = 50ms;
-constexpr auto cleaning_time = 5s;  // that containerd gives itself for each step of cleaning up
+constexpr auto cleaning_time = 5s;  // containerd's timeout for each cleanup step
 constexpr auto patience = 3 * cleaning_time;
 
 struct Shim {
@@ -36,9 +36,9 @@ struct Shim {
   std::string id;
 };
 
-// The container whose shim this is; nothing when it is another program or another containerd's.
+// The container that this shim serves. nullopt for another program or another containerd's shim.
 std::optional<std::string> container_of(pid_t pid, const Config& config) {
-  // By the stream's own functions: a stream iterator throws when the process ends meanwhile.
+  // Use getline: a stream iterator throws if the process exits during the read.
   std::ifstream file("/proc/" + std::to_string(pid) + "/cmdline");
   std::vector<std::string> words;
   for (std::string word; std::getline(file, word, '\0');) words.push_back(word);
@@ -82,22 +82,22 @@ bool serves_out_of_nothing(pid_t pid) {
 
 void kill_shim(const Shim& shim, const Config& config) {
   const int process = static_cast<int>(syscall(SYS_pidfd_open, shim.pid, 0));
-  if (process < 0) return;  // it has ended
+  if (process < 0) return;  // it exited
   if (container_of(shim.pid, config) == shim.id) {
     syscall(SYS_pidfd_send_signal, process, SIGKILL, nullptr, 0);
   }
   close(process);
 }
 
-// What a shim works with: its specification, its log. containerd's `state` is here unless its
-// configuration says otherwise; then its next start removes what is left.
+// A shim's working directory, with its specification and log. This assumes containerd's default
+// `state` directory. With another one, containerd's next start removes the leftovers.
 fs::path bundle_of(const std::string& id, const Config& config) {
   return fs::path("/run/containerd/io.containerd.runtime.v2.task") / config.space / id;
 }
 
 // Files and empty folders only: a root that is still mounted must not be emptied.
 void remove_bundle(const fs::path& bundle) {
-  std::error_code ignored;  // what stays is small, and goes with containerd's next start
+  std::error_code ignored;  // leftovers are small; containerd's next start removes them
   const fs::path work = fs::read_symlink(bundle / "work", ignored);
   std::vector<fs::path> content;
   for (fs::directory_iterator it(bundle, ignored), end; it != end; it.increment(ignored)) {
@@ -108,13 +108,13 @@ void remove_bundle(const fs::path& bundle) {
   if (!work.empty()) fs::remove(work, ignored);
 }
 
-// Where containerd's shims listen: a name made of the same three words.
+// The shim's socket. Its name is derived from the address, namespace and id.
 fs::path socket_of(const std::string& id, const Config& config) {
   const std::string digest = sha256_digest(config.address + "/" + config.space + "/" + id);
   return fs::path("/run/containerd/s") / digest.substr(digest.find(':') + 1);
 }
 
-// Kills what is lost, or everything once the caller has `given_up`; false when nothing is left.
+// Kills orphaned shims, or all of them if the caller has `given_up`. Returns false if none is left.
 bool look_once(const Config& config, const std::set<std::string>& ids,
                const std::function<bool(const std::string& id)>& has_task, bool given_up) {
   std::vector<Shim> shims = shims_of(ids, config);
@@ -135,7 +135,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
     if (std::chrono::steady_clock::now() > deadline) break;
     std::this_thread::sleep_for(stray_look_interval);
   }
-  // A shim that was killed leaves its socket, and a bundle where containerd had no time to clean up.
+  // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
   const auto cleaned = std::chrono::steady_clock::now() + cleaning_time;
   for (const std::string& id : ids) {
     std::error_code ignored;  // it is an empty file, and the next shim of that id takes it over

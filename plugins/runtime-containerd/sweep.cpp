@@ -1,4 +1,4 @@
-// Now or later.
+// Sweeps immediately, or retries on a background thread.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/sweep.hpp"
 
@@ -42,7 +42,7 @@ void Sweep::run() {
   }
   const std::lock_guard lock(mutex_);
   if (stopping_ || owed_) return;
-  if (thread_.joinable()) thread_.join();  // of an earlier one; it has nothing left to do
+  if (thread_.joinable()) thread_.join();  // an earlier sweep's thread, already done
   thread_ = std::thread([this] { keep_trying(); });
   owed_ = true;
 }

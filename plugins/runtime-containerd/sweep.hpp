@@ -1,9 +1,9 @@
-// The removal of what nobody owns, which restore_done() asks for: at once when containerd answers,
-// and otherwise as soon as it does again. So a containerd that is away at that one moment does not
-// leave snapshots and leases of an earlier life behind until the driver's next start.
+// Removes orphaned resources for restore_done(): immediately if containerd is available, otherwise
+// as soon as it is back. So a brief outage doesn't leave an earlier run's snapshots and leases
+// behind until the driver's next start.
 //
-// One thread at most, which exists only while a removal is owed. It looks once a second: a start of
-// containerd takes longer, and nobody waits for this.
+// Uses at most one thread, and only while a sweep is pending. It polls once a second: containerd
+// takes longer than that to start, and no caller is waiting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,24 +17,25 @@ namespace skep::containerd {
 
 class Sweep {
  public:
-  // `clean_up` does the removal, blocks and throws Failure; `answers` tells whether it is worth a
-  // try; `log` gets a line when it has to wait, and one when it is done or given up.
+  // `clean_up` does the removal; it blocks and throws Failure. `answers` returns whether an attempt
+  // is worthwhile. `log` gets one line when the sweep is deferred, and one when it finishes or
+  // gives up.
   Sweep(std::function<void()> clean_up, std::function<bool()> answers,
         std::function<void(int, std::string)> log);
-  // Waits for a removal that is under way: end what it stands on (its connection) before.
+  // Waits for a sweep in progress, so close its connection first.
   ~Sweep();
   Sweep(const Sweep&) = delete;
   Sweep& operator=(const Sweep&) = delete;
 
-  // Blocks while containerd answers; owes the removal and returns when it does not. Throws Failure
-  // for every other reason. [any-thread]
+  // Blocks for the sweep if containerd is available; otherwise defers it and returns. Throws
+  // Failure for any other error. [any-thread]
   void run();
-  // No further try; one that is under way goes on. [any-thread]
+  // Prevents further attempts. One in progress continues. [any-thread]
   void stop();
 
  private:
   void keep_trying();
-  // True when it was done, or never will be.
+  // Returns true on success or permanent failure.
   bool try_once();
 
   const std::function<void()> clean_up_;

@@ -1,6 +1,6 @@
-// The translations. Signals are a table, because names must not depend on the C library's; runc's
-// errors are cut at the known prefixes, since the wrapping (containerd, shim, runc create, init,
-// exec) only repeats itself.
+// Signals are in a table, because their names must not depend on the C library. Known prefixes are
+// stripped from runc's errors, since the wrapping (containerd, shim, runc create, init, exec) adds
+// no information.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/text.hpp"
 

@@ -1,5 +1,5 @@
-// Small translations between what containerd says and what the contract says: times, signals, image
-// references, and the useful part of runc's error texts. Pure functions, no state.
+// Small conversions between containerd's formats and the contract's: times, signals, image
+// references, and the useful part of runc's error messages. Pure functions, no state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,7 +31,7 @@ std::string registry_of(std::string_view reference);
 // "docker.io/library/httpd:2.4" or "...@sha256:..." -> "docker.io/library/httpd".
 std::string repository_of(std::string_view reference);
 
-// runc's and containerd's prefixes cut off: what is left tells the user what was wrong.
+// Strips runc's and containerd's prefixes, leaving the part that tells the user what was wrong.
 std::string useful_part(std::string_view runtime_error);
 // True when the text says that a program does not exist, or can't be executed.
 bool says_missing_program(std::string_view runtime_error);

@@ -1,6 +1,6 @@
-// Users and groups. Within layers the first one that has the file counts; a character device 0/0 is
-// overlayfs' mark for a file that an upper layer deleted. That a whole /etc was made opaque by an
-// upper layer is told by an attribute, and ends the search too.
+// Users and groups. The first layer that has the file wins. A character device 0/0 is an overlayfs
+// whiteout: an upper layer deleted the file. An /etc with the opaque attribute also ends the
+// search.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/user.hpp"
 
@@ -88,7 +88,7 @@ std::optional<uint32_t> number(std::string_view text) {
   return value;
 }
 
-// The fields of each line that has at least `fields_min` of them, until `use` says true.
+// Calls `use` with the fields of each line that has at least `fields_min`, until it returns true.
 template <class Use>
 void for_each_entry(std::string_view text, size_t fields_min, Use use) {
   while (!text.empty()) {

@@ -1,7 +1,6 @@
-// Who a process runs as: "uid[:gid]" or names, told from the container's own /etc/passwd and
-// /etc/group. The root file system is a list of folders, the uppermost first: the layers of a
-// snapshot that nobody has mounted yet, or the one root of a running process. Files are opened so
-// that no symbolic link can lead out of it.
+// Resolves a process's user ("uid[:gid]" or names) from the container's own /etc/passwd and
+// /etc/group. The root file system is a list of directories, top first: the layers of an unmounted
+// snapshot, or a running process's root. Files are opened so that no symbolic link can escape it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

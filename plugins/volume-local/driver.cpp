@@ -1,14 +1,14 @@
-// volume-local: the volumes of one node, as Docker's local driver has them.
+// volume-local: node-local volumes, like those of Docker's local driver.
 //
-// A volume is a folder below the driver's own; with the options type, device and o something is
-// mounted on that folder while somebody holds the volume. The state is the folders (folders.hpp)
-// and the kernel's mounts (mounts.hpp), both of which outlive the driver, so a restart loses and
-// repeats nothing. What was removed is out of sight at once and deleted in the background
-// (sweeper.hpp), which a restart takes up again. Sharing is "all": every container of the node may
-// hold a volume, and all may write.
+// A volume is a directory under the driver's own. With the options type, device and o, a file
+// system is mounted on it while the volume has holders. The state is in the directories
+// (folders.hpp) and the kernel's mounts (mounts.hpp). Both outlive the driver, so a restart loses
+// and repeats nothing. A removed volume disappears immediately and is deleted in the background
+// (sweeper.hpp); deletion resumes after a restart. Sharing is "all": every container on the node
+// may hold a volume and write to it.
 //
-// Calls for one volume never overlap; those for two share nothing but the file system and the
-// choice of a quota's project (quota.hpp).
+// Calls for one volume never overlap. Calls for different volumes share only the file system and
+// the allocation of quota projects (quota.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/statvfs.h>
 
@@ -115,7 +115,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     } catch (const Failure&) {
       if (!request.force) throw;
     }
-    // Never through a mount: what is bound here is somebody else's.
+    // Never delete through a mount: the data bound here isn't ours.
     unmount_below(folders_->folder(request.volume), request.force);
     if (std::optional<std::string> old = folders_->take_away(request.volume)) {
       sweeper_.sweep(std::move(*old));
@@ -150,7 +150,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     const Shape shape = shape_of_volume(volume);
     const std::string data = folders_->data(volume);
     if (!shape.mount || !mounts_below(data).empty()) return sdk::folder_usage(data);
-    if (shape.mount->type == "tmpfs") return {};  // it is empty while nobody holds it
+    if (shape.mount->type == "tmpfs") return {};  // it is empty without holders
     throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted: nobody holds it");
   }
 
@@ -167,15 +167,15 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
   void restore(const sdk::RestoreVolume& request) override { needed(request.volume); }
 
-  // Data that nobody named stays: to delete it is somebody's decision. Mounts without a holder and
-  // what a crash left half done go.
+  // Keeps volumes that the host didn't list: deleting data is the user's decision. Removes mounts
+  // without a holder and leftovers from a crash.
   void restore_done(const std::vector<std::string>&) override {
     for (const sdk::VolumeMount& mount : mounts()) {
       if (!holders_of(mount.volume).empty()) continue;
       log(SKEP_LOG_INFO, "volume " + mount.volume + " is held by nobody and is unmounted");
       try {
         unmount_below(mount.path, false);
-      } catch (const Failure& failure) {  // somebody's shell stands in it; the rest goes on
+      } catch (const Failure& failure) {  // e.g. a shell is in it; continue with the rest
         log(SKEP_LOG_WARNING, "volume " + mount.volume + " stays mounted: " + failure.what());
       }
     }
@@ -205,7 +205,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     if (!record) throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
     return shape_of(record->options, record->capacity_bytes);
   }
-  // A volume whose record can't be read is listed all the same, with the reason.
+  // A volume whose record can't be read is still listed, with the reason.
   sdk::Volume describe(const std::string& name) const {
     sdk::Volume volume;
     volume.volume = name;
@@ -223,7 +223,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     return volume;
   }
 
-  std::optional<Folders> folders_;  // since configure
+  std::optional<Folders> folders_;  // set by configure
   std::optional<ProjectQuota> quota_;
   Sweeper sweeper_{[this](int32_t level, const std::string& line) { log(level, line); }};
 };

@@ -1,4 +1,4 @@
-// Folders, made and taken away so that a crash is never seen.
+// Crash-safe creation and removal of volume directories.
 // SPDX-License-Identifier: Apache-2.0
 #include "folders.hpp"
 
@@ -43,7 +43,7 @@ void flush_folder(const std::string& path) {
   flush(path, O_RDONLY | O_DIRECTORY);
 }
 
-// umask must not decide who reads a volume.
+// Who can read a volume must not depend on the umask.
 void make_folder(const std::string& path, mode_t mode) {
   if (mkdir(path.c_str(), mode) != 0 || chmod(path.c_str(), mode) != 0) fail(path);
 }
@@ -136,7 +136,7 @@ void Folders::make(
     made = true;
     flush_folder(root_);
   } catch (...) {
-    std::error_code ignored;  // what can't be taken away now has a name that is swept
+    std::error_code ignored;  // any leftovers have a name that is swept later
     if (made) fs::rename(folder(volume), unfinished, ignored);
     fs::remove_all(unfinished, ignored);
     throw;
@@ -162,7 +162,7 @@ std::vector<std::string> Folders::unfinished() const {
   std::vector<std::string> paths;
   for (const std::string& name : names) {
     if (name.starts_with(old_prefix)) paths.push_back(root_ + "/" + name);
-    // By another name, because one of this may be made again while it is deleted.
+    // Rename it, because the same name may be created again during the deletion.
     if (name.starts_with(unfinished_prefix)) {
       paths.push_back(put_aside(root_ + "/" + name, name.substr(strlen(unfinished_prefix))));
     }
@@ -170,7 +170,7 @@ std::vector<std::string> Folders::unfinished() const {
   return paths;
 }
 
-// By a name that is free: volumes of one name may come and go faster than their data.
+// Picks an unused name: a volume may be recreated and removed again before its old data is deleted.
 std::string Folders::put_aside(const std::string& path, const std::string& name) const {
   for (uint64_t number = 1;; ++number) {
     std::string aside = root_ + "/" + old_prefix + std::to_string(number) + "-" + name;

@@ -1,10 +1,10 @@
-// The volumes on disk: ROOT/NAME/volume.json, how it was made, and ROOT/NAME/_data, what is in it.
+// The volumes on disk: ROOT/NAME/volume.json holds the creation settings, and ROOT/NAME/_data the
+// content.
 //
-// A volume comes into being by one rename and goes by one, each flushed before it is told, so
-// whatever crashes leaves a volume whole or not there. What was half made has a name that begins
-// with a dot, which no volume's does; and so has what was taken away, until somebody has deleted
-// all of its files, which may take hours (sweeper.hpp). Nothing here is remembered: the folders are
-// the state.
+// Creating or removing a volume is one rename, flushed before the reply, so after any crash a
+// volume is either complete or absent. Unfinished and removed volumes have names that begin with a
+// dot, which no volume name does. A removed one stays until all its files are deleted, which may
+// take hours (sweeper.hpp). Nothing is cached: the directories are the state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,13 +20,13 @@ namespace skep::volume_local {
 
 struct Record {
   sdk::TextMap options;
-  std::optional<int64_t> capacity_bytes;  // as create was asked
+  std::optional<int64_t> capacity_bytes;  // as passed to create
   uint32_t project = 0;                   // of the quota; 0: none
 };
 
 class Folders {
  public:
-  // `root` is there, absolute and without symbolic links.
+  // `root` must exist, be absolute and contain no symbolic links.
   explicit Folders(std::string root) : root_(std::move(root)) {}
 
   const std::string& root() const { return root_; }
@@ -42,15 +42,15 @@ class Folders {
   bool has(const std::string& volume) const;
   // nullopt when there is no such volume; throws Failure(SKEP_E_INTERNAL) when it can't be read.
   std::optional<Record> read(const std::string& volume) const;
-  // Makes a volume; `prepare` is given the data's folder before the volume is there, and completes
-  // the record. Throws, and leaves nothing then.
+  // Creates a volume. `prepare` gets the data directory before the volume becomes visible, and
+  // completes the record. On failure, throws and leaves nothing behind.
   void make(const std::string& volume, Record record,
             const std::function<void(const std::string& data, Record& record)>& prepare) const;
-  // Gives the path of what is to be deleted now; nullopt when there was no such volume. Requires
-  // that nothing is mounted below.
+  // Moves the volume aside and returns the path to delete; nullopt if there is no such volume.
+  // Requires that nothing is mounted under it.
   std::optional<std::string> take_away(const std::string& volume) const;
-  // What a crash left half made, and what was taken away and is still there; gives the paths, all
-  // of them now such as take_away() gives. Calls for no volume may run at that time.
+  // Finds volumes that a crash left unfinished, and removed ones that aren't deleted yet. Returns
+  // paths to delete, like take_away(). Must not overlap a call for any volume.
   std::vector<std::string> unfinished() const;
 
  private:

@@ -18,7 +18,7 @@ namespace {
 
 using sdk::Failure;
 
-// Space, tab, newline and backslash stand as three octal digits in mountinfo.
+// mountinfo escapes space, tab, newline and backslash as three octal digits.
 std::string unescaped(const std::string& text) {
   std::string plain;
   for (size_t i = 0; i < text.size(); ++i) {
@@ -61,7 +61,7 @@ skep_status code_of_mount_errno(int number) {
                 "mounting " + plan.device + " as " + plan.type + ": " + reason);
 }
 
-// The kernel's NFS and CIFS want the server's address, where a person writes its name.
+// The kernel's NFS and CIFS need the server's address, but users write its name.
 std::string resolved(const MountPlan& plan) {
   std::istringstream words(plan.data);
   std::string data;
@@ -116,8 +116,8 @@ void mount_on(const MountPlan& plan, const std::string& path) {
   } else if (there.front() != path) {
     return;
   }
-  // A bind takes its flags, and any mount its propagation, in a call of its own; a driver that was
-  // killed between the two left a mount that lacks them.
+  // A bind mount's flags and any mount's propagation need separate calls. A driver that was killed
+  // in between leaves a mount without them.
   const unsigned long own = plan.flags & ~static_cast<unsigned long>(MS_BIND | MS_REC);
   const bool flagged =
       !plan.bind() || own == 0 ||
@@ -133,8 +133,8 @@ void mount_on(const MountPlan& plan, const std::string& path) {
 
 void unmount_below(const std::string& path, bool force) {
   std::vector<std::string> mounts = mounts_below(path);
-  // What was bound with all that is mounted below shares those mounts with its origin: to unmount
-  // one here would unmount it there, unless they part first.
+  // A recursive bind shares its submounts with the source. Make them private first, or unmounting
+  // here would also unmount them there.
   if (!mounts.empty() && mounts.front() == path &&
       mount(nullptr, path.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 && errno != EINVAL) {
     throw Failure(sdk::detail::code_of_errno(errno), path + ": " + std::strerror(errno));
@@ -142,7 +142,7 @@ void unmount_below(const std::string& path, bool force) {
   for (; !mounts.empty(); mounts.pop_back()) {
     const std::string& last = mounts.back();
     if (umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0)) == 0) continue;
-    // EINVAL: it is no mount any more, because a forced one took it along.
+    // EINVAL: a forced unmount has already detached this one too.
     if (errno == EINVAL && force) continue;
     throw Failure(sdk::detail::code_of_errno(errno),
                   "unmounting " + last + ": " + std::strerror(errno));

@@ -1,4 +1,4 @@
-// Docker's words for a mount, turned into what mount(2) takes.
+// Translates Docker's mount options into arguments for mount(2).
 // SPDX-License-Identifier: Apache-2.0
 #include "options.hpp"
 
@@ -14,7 +14,7 @@ namespace {
 
 using sdk::Failure;
 
-constexpr size_t data_bytes_max = 4095;  // a page, less its end: the kernel takes no more
+constexpr size_t data_bytes_max = 4095;  // the kernel's limit: a page minus the NUL
 
 struct Word {
   std::string_view name;

@@ -1,10 +1,10 @@
-// What a volume of the driver is made of, read from the options that Docker's local driver knows.
+// Parses the options of Docker's local driver into a volume's description.
 //
-// Without options a volume is a folder. With `type`, `device` and `o` it is a folder on which that
-// is mounted while somebody holds it; the words of `o` that the kernel calls flags become flags,
-// the rest goes to the file system as it stands. `size`, or the contract's capacity_bytes, is a
-// limit: of a tmpfs its own size, of a folder a quota (quota.hpp). A limit that nothing would keep
-// is refused here, never dropped.
+// Without options a volume is a plain directory. `type`, `device` and `o` describe what to mount on
+// it while it has holders. Entries of `o` that name kernel mount flags become flags; the rest is
+// passed to the file system unchanged. `size`, or the contract's capacity_bytes, sets a limit: a
+// tmpfs's size or a directory's quota (quota.hpp). A limit that can't be enforced is rejected here,
+// never ignored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ struct MountPlan {
   std::string type;  // "tmpfs", "nfs", ...; "none" for a bind
   std::string device;
   unsigned long flags = 0;        // MS_*
-  unsigned long propagation = 0;  // MS_SHARED and its like, 0 for none
+  unsigned long propagation = 0;  // MS_SHARED etc.; 0 for none
   std::string data;
 
   bool bind() const;
@@ -30,16 +30,16 @@ struct MountPlan {
 
 struct Shape {
   std::optional<MountPlan> mount;
-  // For a folder alone: what a quota must keep. A tmpfs has it in its data.
+  // The quota, for a plain directory only. A tmpfs has its limit in its mount data.
   std::optional<int64_t> limit_bytes;
-  // What create answers.
+  // The capacity that create returns.
   std::optional<int64_t> capacity_bytes;
 };
 
-// Throws Failure(SKEP_E_INVALID) that names the option.
+// Throws Failure(SKEP_E_INVALID), naming the option.
 Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_bytes);
 
-// "10m", "1g", "1GiB", "4096": bytes, with units of 1024; nullopt when it is no size.
+// Parses "10m", "1g", "1GiB" or "4096" into bytes, with units of 1024; nullopt if invalid.
 std::optional<int64_t> bytes_of(const std::string& text);
 
 }  // namespace skep::volume_local

@@ -1,4 +1,4 @@
-// quotactl_fd(2), which needs no device's path, and the ioctl that gives a folder its project.
+// Uses quotactl_fd(2), which needs no device path, and the ioctl that sets a directory's project.
 // SPDX-License-Identifier: Apache-2.0
 #include "quota.hpp"
 
@@ -20,9 +20,9 @@ namespace {
 
 using sdk::Failure;
 
-constexpr uint32_t first_project = 0x736b0000;  // far from what an operator numbers by hand
+constexpr uint32_t first_project = 0x736b0000;  // far from manually assigned ids
 constexpr uint32_t projects_max = 0x10000;
-constexpr int64_t block_bytes = 1024;  // what a limit is counted in
+constexpr int64_t block_bytes = 1024;  // the unit of limits
 
 class Folder {
  public:

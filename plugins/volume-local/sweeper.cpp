@@ -1,4 +1,4 @@
-// unlink, rename, rmdir.
+// Deletes trees with unlink, rename and rmdir.
 // SPDX-License-Identifier: Apache-2.0
 #include "sweeper.hpp"
 
@@ -27,7 +27,7 @@ using OpenFolder = std::unique_ptr<DIR, Closer>;
   throw std::system_error(errno, std::generic_category(), path);
 }
 
-// Empty when there is none: the driver of an earlier process may still delete the same tree.
+// Null if it doesn't exist: an earlier driver process may still be deleting the same tree.
 OpenFolder open_folder(int in, const std::string& name) {
   const int descriptor = openat(in, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (descriptor < 0 && errno == ENOENT) return nullptr;
@@ -42,8 +42,8 @@ OpenFolder open_folder(int in, const std::string& name) {
   return folder;
 }
 
-// Moves the folder `name` of `from` to `top`, by a name that is free there or an empty folder's,
-// which may go as well.
+// Moves the directory `name` from `from` to `top` under a new name. That may replace an empty
+// directory, which is harmless.
 void move_up(int from, const std::string& name, int top, uint64_t& last) {
   for (;;) {
     const std::string free = ".sweep-" + std::to_string(++last);
@@ -52,8 +52,8 @@ void move_up(int from, const std::string& name, int top, uint64_t& last) {
   }
 }
 
-// Calls `each` with every name in the folder, until none comes that wasn't there before; true when
-// it is to go on.
+// Calls `each` for every name in the directory, until no new names appear. Returns true if the
+// sweep should continue.
 template <class Each>
 bool for_each_name(DIR* folder, Each each) {
   rewinddir(folder);
@@ -67,14 +67,14 @@ bool for_each_name(DIR* folder, Each each) {
   }
 }
 
-// True when `name` was no folder, and is gone.
+// Returns true if `name` wasn't a directory and is now gone.
 bool unlinked(int in, const std::string& name) {
   if (unlinkat(in, name.c_str(), 0) == 0 || errno == ENOENT) return true;
   if (errno == EISDIR) return false;
   fail_sweep(name);
 }
 
-// True when `name` was an empty folder, and is gone.
+// Returns true if `name` was an empty directory and is now gone.
 bool removed(int in, const std::string& name) {
   if (unlinkat(in, name.c_str(), AT_REMOVEDIR) == 0 || errno == ENOENT) return true;
   if (errno == ENOTEMPTY || errno == EEXIST) return false;
@@ -128,7 +128,7 @@ void Sweeper::delete_tree(const std::string& path) {
   if (!top) return;
   const int top_number = dirfd(top.get());
   uint64_t last = 0;
-  // Empties one folder of the top; what it holds of folders comes to the top.
+  // Empties one top-level directory, moving its subdirectories to the top.
   const auto empty = [&](const std::string& name) {
     const OpenFolder folder = open_folder(top_number, name);
     if (!folder) return true;

@@ -1,11 +1,11 @@
-// The deletion of what was taken away, by one thread in the background: a volume may have millions
-// of files, and neither the call that removes it nor a start of the driver may wait for them.
+// Deletes removed volumes on one background thread. A volume may have millions of files, and
+// neither remove nor driver startup may wait for them.
 //
-// It may be cut off anywhere and begun again. No folder is gone into below the first level: one
-// that is found is moved up to the top of what is deleted, and has its turn there. So the depth of
-// a tree costs neither stack nor descriptors, no link in it is ever followed, and the end of the
-// driver waits for one file at most. A mount is never deleted through: it is undone first, or else
-// stays, with what it lies on.
+// Deletion can be interrupted and restarted at any point. It never descends below the first level:
+// deeper directories are moved to the top of the tree and handled there. So depth costs neither
+// stack nor descriptors, links are never followed, and shutdown waits for at most one file. It
+// never deletes through a mount: the mount is unmounted first, or else stays along with its mount
+// point.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,13 +23,13 @@ class Sweeper {
  public:
   using Log = std::function<void(int32_t level, const std::string& line)>;
   explicit Sweeper(Log log) : log_(std::move(log)) {}
-  // Does not wait for what is under way; what is left is somebody's to give again.
+  // Doesn't finish pending deletions. The remaining paths must be submitted again.
   ~Sweeper();
   Sweeper(const Sweeper&) = delete;
   Sweeper& operator=(const Sweeper&) = delete;
 
-  // Deletes the folder `path` and all below it, some time. What can't be deleted stays, and is told
-  // to the log. Nobody else may change it. [any-thread]
+  // Eventually deletes the directory `path` and everything under it. Anything that can't be deleted
+  // stays and is logged. Nothing else may modify the directory. [any-thread]
   void sweep(std::string path);
 
  private:
@@ -42,7 +42,7 @@ class Sweeper {
   std::condition_variable changed_;
   std::deque<std::string> paths_;  // guarded by mutex_
   bool stopping_ = false;          // guarded by mutex_
-  std::thread thread_;             // guarded by mutex_; runs since the first path
+  std::thread thread_;             // guarded by mutex_; started on first use
 };
 
 }  // namespace skep::volume_local

@@ -12,7 +12,7 @@ using sdk::Failure;
 using sdk::json;
 using std::chrono::milliseconds;
 
-constexpr milliseconds probe_timeout{2'000};  // twice fits into the 5 s that a probe has
+constexpr milliseconds probe_timeout{2'000};  // two must fit into a probe's 5 s
 constexpr milliseconds turn_max{2'000};       // more than a FUSE mount takes on a busy machine
 constexpr milliseconds turn_gap{100};
 constexpr milliseconds turn_check_period{50};

@@ -5,9 +5,9 @@
 // the next call for that volume waits for it first. If that call is the same change again, it takes
 // the late answer as its own. A slow plugin thus sees one request however often the host retries.
 //
-// Calls throw Failure: DEADLINE while a change is unanswered, UNAVAILABLE when the plugin is away
-// or answers garbage. A refusal is an Answer. Retries and their back-off are left to the host.
-// Any thread, but one at a time for each volume.
+// Calls throw Failure: DEADLINE while a change is unanswered, UNAVAILABLE if the plugin is down or
+// returns garbage. A refusal is an Answer. Retries and back-off are left to the host. Any thread,
+// but one at a time per volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -53,7 +53,7 @@ class Client {
   std::atomic<bool> global_ = false;
   std::timed_mutex turn_;                                 // see send()
   std::chrono::steady_clock::time_point next_turn_;       // guarded by turn_
-  mutable std::mutex mutex_;                              // of the map, not of its requests
+  mutable std::mutex mutex_;                              // guards the map, not its requests
   std::map<std::string, std::unique_ptr<Request>> open_;  // by volume
 };
 

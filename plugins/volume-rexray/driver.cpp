@@ -5,9 +5,9 @@
 // sees the whole node as one user, with one Mount for the first holder and one Unmount after the
 // last. If a Mount's outcome is unknown, an Unmount goes before the next one.
 //
-// The driver has the volumes that were created through it (records.hpp). It lists and restores
-// them without the plugin, so a plugin that is away delays only the tasks that need it. A volume
-// that the plugin has forgotten is created again with the same options.
+// The driver manages the volumes that were created through it (records.hpp). It lists and restores
+// them without the plugin, so an unavailable plugin delays only the tasks that need it. A volume
+// that the plugin has forgotten is recreated with the same options.
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 #include "mount_point.hpp"
@@ -77,7 +77,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return {.scope = client_ && client_->is_global() ? "global" : "local"};
   }
 
-  // The protocol has no dry run, so the plugin judges the options only in create.
+  // The protocol has no dry run, so the plugin validates the options only in create.
   void validate(const sdk::ValidateVolume& request) override {
     if (request.capacity_bytes) {
       throw Failure(SKEP_E_INVALID, "\"capacity_bytes\": use the plugin's own option for a size");
@@ -140,7 +140,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
         create_at_plugin(record, SKEP_E_UNAVAILABLE);
         path = client_->look_up(record.volume);
       }
-      // Noted early, to find the mount if the plugin dies before it answers.
+      // Record it early, to find the mount if the plugin dies before it answers.
       if (path && !path->empty()) record.path = *path;
       record.owes_unmount = true;
       records_->put(record);
@@ -223,7 +223,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
       throw Failure(if_refused, created.refusal);
   }
 
-  // Its errors are temporary ones: a task that waits with the reason serves the user better than a
+  // Reports errors as transient. A waiting task that shows the reason helps the user more than a
   // series of rejected tasks, and a disk that is attached elsewhere may become free.
   std::string mount(Record& record) {
     const Answer mounted = client_->change("Mount", record.volume, {{"ID", mount_id_}});
@@ -242,7 +242,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return path;
   }
 
-  // Sends the Unmount that is owed, if any. A refusal counts only while the kernel has the mount.
+  // Sends the outstanding Unmount, if any. A refusal counts only while the kernel has the mount.
   void unmount(Record& record) {
     if (!record.owes_unmount) return;
     if (std::exchange(record.device, 0) != 0) records_->put(record);
@@ -257,7 +257,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
         records_->put(record);
         throw Failure(SKEP_E_BUSY, answer.refusal);
       } else {
-        // Still owed: the next publish, remove or restart tries again.
+        // Still outstanding: the next publish, remove or restart retries.
         return warn(record.volume, "stays mounted: " + answer.refusal);
       }
     }

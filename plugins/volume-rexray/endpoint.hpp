@@ -1,8 +1,8 @@
-// Where a Docker plugin listens, read from the file by which it announces itself.
+// Finds a Docker plugin's address in its discovery file.
 //
-// NAME.sock is the socket itself, NAME.spec holds a URL, and NAME.json holds a URL and TLS settings.
-// Each may also lie in a subdirectory NAME. The lookup is repeated for every request, because a
-// plugin that restarts may choose another port.
+// NAME.sock is the socket itself, NAME.spec holds a URL, and NAME.json holds a URL and TLS
+// settings. Each may also be in a subdirectory NAME. The lookup is repeated for every request,
+// because a restarted plugin may choose another port.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,8 +21,8 @@ struct Endpoint {
   bool verify = true;  // the server's certificate
 };
 
-// The first announcement of `name` in `directories`, if any. Throws Failure(UNAVAILABLE) for a file
-// that can't be understood: its plugin may still be writing it.
+// Reads the first discovery file for `name` in `directories`, if any. Throws Failure(UNAVAILABLE)
+// for a malformed file: its plugin may still be writing it.
 std::optional<Endpoint> find_endpoint(const std::string& name,
                                       const std::vector<std::string>& directories);
 

@@ -1,8 +1,8 @@
-// What the kernel says about a path that a plugin named.
+// Asks the kernel about a path that a plugin returned.
 //
-// A plugin's word is checked, since it may have crashed or may run in another mount namespace.
+// A plugin's answers are verified, since it may have crashed or may run in another mount namespace.
 // These calls block while the file system's server hangs. That server is often the plugin, so
-// callers get an answer from the plugin first, which has a time-out.
+// callers first query the plugin, with a timeout.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,13 +12,13 @@
 
 namespace skep::volume_rexray {
 
-// The device of the file system at `path`, if that is an absolute path of a working directory
+// The device of the file system at `path`, if that is the absolute path of an accessible directory
 // other than the root.
 std::optional<uint64_t> device_at(const std::string& path);
 
-// The mount of `volume` that `path` lies in: the path itself, or its parent as with REX-Ray's
-// NAME/data. Only a mount point that bears the volume's name counts, so that a wrong path never
-// leads to one of the machine's own mounts.
+// The mount of `volume` that contains `path`: the path itself, or its parent as with REX-Ray's
+// NAME/data. Only a mount point named after the volume counts, so that a wrong path never leads to
+// one of the machine's own mounts.
 std::optional<std::string> mount_of(const std::string& volume, const std::string& path);
 
 // Whether `path` is a FUSE mount whose server has died.

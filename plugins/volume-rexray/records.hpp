@@ -1,8 +1,8 @@
 // What the driver remembers of each volume, because a Docker plugin may forget it.
 //
 // A record is one file, replaced atomically and flushed. It is written before a Mount is sent, so
-// no crash can lose the fact that an Unmount is owed. Methods throw std::system_error, or Failure
-// for a bad name or a damaged file. Any thread, but one writer for each volume.
+// no crash can lose the fact that an Unmount is needed. Methods throw std::system_error, or Failure
+// for a bad name or a damaged file. Any thread, but one writer per volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +16,7 @@ namespace skep::volume_rexray {
 struct Record {
   std::string volume;
   sdk::TextMap options;       // the user's, without the configured defaults
-  bool owes_unmount = false;  // a Mount was sent, whatever came of it
+  bool owes_unmount = false;  // a Mount was sent, whatever its result
   std::string path;           // the last mount point that the plugin named
   // The file system at `path` after a successful Mount; 0 once an Unmount may have been sent.
   uint64_t device = 0;

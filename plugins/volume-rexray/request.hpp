@@ -19,7 +19,7 @@ namespace skep::volume_rexray {
 // A well-formed answer.
 struct Answer {
   sdk::json document = sdk::json::object();
-  std::string refusal;  // in the plugin's words; empty: success
+  std::string refusal;  // the plugin's message; empty: success
 
   bool ok() const { return refusal.empty(); }
   // The string at a JSON pointer such as "/Volume/Name"; empty if there is none.
@@ -28,7 +28,7 @@ struct Answer {
 
 class Request {
  public:
-  // `method` is such as "VolumeDriver.Mount". Nothing is sent before wait().
+  // `method` is, for example, "VolumeDriver.Mount". Nothing is sent before wait().
   Request(const Endpoint& endpoint, std::string method, std::string body);
   ~Request();
   Request(const Request&) = delete;

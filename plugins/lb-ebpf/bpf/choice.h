@@ -29,7 +29,8 @@ static __always_inline const struct settings* scope_settings(void) {
 
 static __always_inline struct flow_state* find_choice(const struct packet* packet) {
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
-  /* A SYN can only repeat that of an open connection. Each table that is spared is a cache miss. */
+  /* A SYN can only be a retransmission for an open connection. Skipping a table saves a cache
+   * miss. */
   return is_syn(packet) ? bpf_map_lookup_elem(&open_flows, &key) : find_flow(&key);
 }
 
@@ -72,7 +73,7 @@ static __always_inline const struct backend* choose(const struct packet* packet,
     }
     if (known && packet->protocol == IPPROTO_TCP) return NULL;
   } else if (previous && known->open && known->stamp == packet->sequence) {
-    if (known->choice.answered) { /* The backend is alive; its answer was lost behind us. */
+    if (known->choice.answered) { /* The backend is alive; its reply was lost after it passed us. */
       known->choice.answered = false;
       return previous;
     }
@@ -94,8 +95,9 @@ static __always_inline __be16 port_of(const struct packet* packet, const struct 
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }
 
-/* Notes a reply in the form that the client will see; `sender` is the backend's node or address.
- * False for a late SYN-ACK or reset from a backend that a repeated SYN has left. */
+/* Records a reply in the form that the client will see; `sender` is the backend's node or
+ * address. Returns false for a late SYN-ACK or reset from a backend that a retransmitted SYN has
+ * abandoned. */
 static __always_inline bool accept_reply(const struct packet* packet, __be32 sender) {
   if (!(packet->flags & (tcp_syn | tcp_rst))) return true;
   const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);

@@ -25,7 +25,7 @@ enum {
   syn_data_bytes_max = 65535, /* a SYN-ACK may also acknowledge data (TCP Fast Open) */
 };
 
-/* In units of 1.07 s, which spares a division. */
+/* In units of 1.07 s, which avoids a division. */
 static __always_inline __u32 now_s(void) {
   return bpf_ktime_get_ns() >> 30;
 }
@@ -120,8 +120,8 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
   return NULL;
 }
 
-/* Rewrites a request to `to`, with another source port if that one is taken, and records the way
- * back through `node`. On failure the packet is unchanged. */
+/* Rewrites a request to `to`, with another source port if that one is taken, and records the
+ * return path through `node`. On failure the packet is unchanged. */
 static __always_inline bool translate_request(struct __sk_buff* skb, struct packet* packet,
                                               struct tuple* to, enum flow_kind kind, __be32 node) {
   struct flow_key key = key_of(packet, reversed(to), kind);
@@ -140,7 +140,7 @@ static __always_inline bool translate_request(struct __sk_buff* skb, struct pack
   return true;
 }
 
-/* If the packet replies to a translated request, undoes the translation and tells its node. */
+/* If the packet replies to a translated request, undoes the translation and sets `node`. */
 static __always_inline bool translate_reply(struct __sk_buff* skb, struct packet* packet,
                                             enum flow_kind kind, __be32* node) {
   const struct flow_key key = key_of(packet, packet->tuple, kind);

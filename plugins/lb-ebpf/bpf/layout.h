@@ -46,7 +46,7 @@ struct choice {
 
 struct translation {
   struct tuple request;
-  __be32 node; /* that the client asked */
+  __be32 node; /* the node that the client contacted */
 };
 
 struct flow_state {
@@ -58,7 +58,8 @@ struct flow_state {
   __u32 open;  /* a TCP connection that the client has not closed */
 };
 
-/* Whether a virtual IP has ever led to this port of a backend. It passes on with the flow tables. */
+/* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the
+ * flow tables. */
 struct port_flags {
   __u8 used[65536];
 };
@@ -106,7 +107,7 @@ static inline __u32 remote_slot(const void* mac) {
   return (__u32)(bytes[4] << 8 | bytes[5]) % remote_slots;
 }
 
-/* Of one scope. Overlays use `scope` and `tunnel_index` only. */
+/* Per-scope settings. Overlays use only `scope` and `tunnel_index`. */
 struct settings {
   __u32 scope;
   __be32 node;

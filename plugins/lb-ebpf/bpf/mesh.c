@@ -28,10 +28,10 @@ SKEP_MAP(bare_links, HASH, __u32, __u8);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
 enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242 };
-/* What kernels before 5.19 know of a tunnel key. */
+/* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
-/* In place of the two MACs of a tunnelled frame. */
+/* Replaces the two MACs of a tunnelled frame. */
 struct envelope {
   __be16 destination_prefix;
   __be32 backend;
@@ -128,7 +128,8 @@ static __noinline int to_node(struct __sk_buff* skb, const struct settings* node
   return bpf_redirect(node->tunnel_index, 0);
 }
 
-/* Delivers a request to a container of this node. Here `target->node` is the node that was asked. */
+/* Delivers a request to a local container. Here `target->node` is the node that the client
+ * contacted. */
 static __always_inline int to_backend(struct __sk_buff* skb, const struct settings* node,
                                       struct packet* packet, const struct target* target) {
   struct tuple to = {packet->tuple.source, target->backend, packet->tuple.source_port,
@@ -153,7 +154,8 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct packet* pac
   return to_own_stack(skb);
 }
 
-/* The last step of a reply, on the node that was asked. `sender` is the backend's node. */
+/* The last step of a reply, on the node that the client contacted. `sender` is the backend's
+ * node. */
 static __always_inline int to_client(struct __sk_buff* skb, const struct settings* node,
                                      struct packet* packet, __be32 sender) {
   const bool local = packet->tuple.destination == node->local_source;

@@ -21,15 +21,15 @@ char program_license[] SEC("license") = "Dual BSD/GPL";
 SKEP_MAP(task_ports, HASH, __u64, __u32);
 SKEP_MAP(remote_macs, ARRAY, __u32, __u64);
 
-/* A packet from any other port is no reply to a balanced request. That spares servers and direct
- * connections two lookups in the flow tables, each a cache miss for a new flow. */
+/* A packet from any other port can't be a reply to a balanced request. That saves servers and
+ * direct connections two flow table lookups, each a cache miss for a new flow. */
 SKEP_MAP(target_ports, ARRAY, __u32, struct port_flags);
 
 static __always_inline __u8* target_flag(__be16 port) {
   const __u32 only = 0;
   struct port_flags* flags = bpf_map_lookup_elem(&target_ports, &only);
   __u64 index = bpf_ntohs(port);
-  barrier_var(index); /* The verifier doesn't know the range of a swapped number. */
+  barrier_var(index); /* The verifier doesn't know the range of a byte-swapped number. */
   return flags && index < sizeof flags->used ? &flags->used[index] : NULL;
 }
 
@@ -102,7 +102,7 @@ static __always_inline bool read_macs(struct __sk_buff* skb, __u64* destination,
   return true;
 }
 
-/* Ingress of the VXLAN. Frames for a task that isn't listed take the way through the bridge. */
+/* Ingress of the VXLAN. Frames for an unlisted task go through the bridge. */
 SEC("tc") int skep_arrival(struct __sk_buff* skb) {
   __u64 destination = 0, source = 0;
   if (!read_macs(skb, &destination, &source)) return pass;
@@ -115,7 +115,7 @@ SEC("tc") int skep_arrival(struct __sk_buff* skb) {
   return bpf_redirect_peer(*port, 0);
 }
 
-/* Ingress of a task's port. Frames for a MAC that wasn't seen take the way through the bridge. */
+/* Ingress of a task's port. Frames for an unknown MAC go through the bridge. */
 SEC("tc") int skep_departure(struct __sk_buff* skb) {
   const struct settings* overlay = scope_settings();
   __u64 destination = 0, source = 0;

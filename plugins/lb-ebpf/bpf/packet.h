@@ -6,8 +6,8 @@
  *
  * Packets with IP options, and fragments that overtake their first fragment, are not recognised.
  *
- * Every loop of these programs is unrolled. The verifier of Linux 6.1 refuses a loop or not
- * depending on how the compiler has ordered its blocks ("back-edge from insn").
+ * Every loop in these programs is unrolled. Linux 6.1's verifier may reject a loop, depending on
+ * how the compiler ordered its blocks ("back-edge from insn").
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
 #ifndef SKEP_LB_EBPF_PACKET_H
 #define SKEP_LB_EBPF_PACKET_H
@@ -125,7 +125,8 @@ static __always_inline bool parse_ports(struct __sk_buff* skb, struct packet* pa
   return true;
 }
 
-/* Requires: scope and ip_at are set, the rest is zero. False for a packet of no TCP or UDP flow. */
+/* Requires: scope and ip_at are set, the rest is zero. Returns false if the packet isn't part of
+ * a TCP or UDP flow. */
 static __always_inline bool parse(struct __sk_buff* skb, struct packet* packet) {
   if (skb->protocol != bpf_htons(ETH_P_IP)) return false;
   const struct iphdr* header = header_at(skb, packet->ip_at, sizeof *header);

@@ -1,7 +1,7 @@
-/* Lines and their JSON. {"time": RFC 3339 with nanoseconds, "stream": ..., "log": TEXT}: TEXT keeps
- * its newline, so that a reader can put the stream together again exactly; a piece of a line that
- * was too long, or that the container left without a newline at its end, has none, and
- * "partial":true tells a cut. Bytes that are not UTF-8 become U+FFFD, since JSON can't carry them.
+/* Encodes lines as JSON: {"time": RFC 3339 with nanoseconds, "stream": ..., "log": TEXT}. TEXT
+ * keeps its newline, so that a reader can reconstruct the stream exactly. A piece of an overlong
+ * line has no newline, nor does an unterminated last line. "partial":true marks a split. Invalid
+ * UTF-8 becomes U+FFFD, since JSON can't carry it.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 
 #include "log.h"
 
-/* Length of the valid UTF-8 sequence at `bytes`, 0 when it is none. */
+/* Length of the UTF-8 sequence at `bytes`, or 0 if it is invalid. */
 static size_t utf8_length(const unsigned char* bytes, size_t left) {
   const unsigned char first = bytes[0];
   size_t length = 0;
@@ -31,7 +31,7 @@ static size_t utf8_length(const unsigned char* bytes, size_t left) {
   return length;
 }
 
-/* Appends `bytes` as the inside of a JSON string; at most six bytes come out for each that goes in.
+/* Appends `bytes`, escaped for a JSON string. Writes at most six bytes per input byte.
  */
 static char* put_escaped(char* out, const char* bytes, size_t length) {
   static const char hex[] = "0123456789abcdef";
@@ -79,8 +79,8 @@ static void emit(struct line* line, struct sink* sink, int partial) {
   line->length = 0;
 }
 
-/* Cuts before a UTF-8 sequence that the buffer's end would split, so that a long line of such text
- * survives the cut; what was left out begins the next piece. */
+/* Splits a long line at a UTF-8 character boundary. An incomplete sequence at the end of the
+ * buffer starts the next piece. */
 static void emit_full(struct line* line, struct sink* sink) {
   size_t keep = 0;
   for (size_t back = 1; back <= 3; ++back) {

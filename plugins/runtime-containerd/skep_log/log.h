@@ -1,7 +1,7 @@
-/* skep-log: what its three parts share. A line is cut out of a byte stream (line.c), told as one
- * JSON object, and appended to a file that is rotated by size (sink.c); main.c reads the two pipes.
- * Nothing here waits for anything but the pipes, and a full disk loses lines rather than stopping
- * the container.
+/* Declarations shared by the three parts of skep-log. main.c reads the two pipes. line.c splits
+ * each stream into lines and encodes them as JSON objects. sink.c appends them to a file that is
+ * rotated by size. Nothing waits for anything but the pipes, and a full disk loses lines rather
+ * than stopping the container.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LOG_H
 #define SKEP_LOG_H
@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #define LINE_MAX_BYTES \
-  (16u << 10) /* a longer line is told in pieces, each but the last "partial" */
+  (16u << 10) /* longer lines are split; all but the last piece are "partial" */
 
 /* The rotated file. */
 struct sink {
@@ -21,7 +21,7 @@ struct sink {
   int64_t size;
 };
 
-/* Makes the folder and opens json.log in it for appending. 0, or -1 with errno. */
+/* Creates the directory and opens json.log in it for appending. Returns 0, or -1 with errno. */
 int sink_open(struct sink* sink);
 /* Appends one record that is never split over two files. */
 void sink_write(struct sink* sink, const char* record, size_t length);
@@ -33,7 +33,7 @@ struct line {
   char bytes[LINE_MAX_BYTES];
 };
 
-/* Takes bytes as they came and writes every line that is complete. */
+/* Consumes raw bytes and writes every complete line. */
 void line_feed(struct line* line, struct sink* sink, const char* bytes, size_t length);
 /* Writes what is left when the stream has ended. */
 void line_end(struct line* line, struct sink* sink);

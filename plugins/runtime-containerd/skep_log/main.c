@@ -3,10 +3,9 @@
  * writes JSON lines (line.c) into a rotated file (sink.c) until both streams have ended. Arguments
  * are pairs in any order: dir DIR, max_bytes N, max_files N.
  *
- * It lives and dies with the container, so it does not end at SIGTERM: the shim sends that when it
- * closes the pipes, and their end comes right after it. Nobody reads its exit status (the shim
- * takes the end of fd 5 for readiness, however it came), so the driver makes sure of the folder
- * before it starts one.
+ * It lives as long as the container and doesn't exit on SIGTERM: the shim sends that when it
+ * closes the pipes, and EOF follows immediately. Its exit status is never read (the shim treats
+ * any close of fd 5 as readiness), so the driver checks the directory before starting it.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <poll.h>
@@ -67,7 +66,7 @@ int main(int count, char** arguments) {
         line_feed(&lines[i], &sink, chunk, (size_t)got);
       } else if (got == 0 || errno != EINTR) {
         line_end(&lines[i], &sink);
-        polled[i].fd = -1; /* poll leaves negative ones alone */
+        polled[i].fd = -1; /* poll ignores negative fds */
       }
     }
   }

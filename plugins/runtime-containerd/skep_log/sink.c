@@ -1,7 +1,7 @@
-/* The rotated file: json.log is the current one, json.log.1 the one before it, and so on up to
- * json.log.(max_files - 1), after which the oldest is dropped. A reader that follows json.log sees
- * its inode change. Each record is written at once with one write(2); a record that can't be
- * written (disk full, folder gone) is dropped, and the file is opened anew before the next.
+/* The rotated file: json.log is the current one, json.log.1 the previous one, and so on up to
+ * json.log.(max_files - 1); older ones are dropped. A reader that follows json.log sees its
+ * inode change. Each record is written immediately with one write(2). A record that can't be
+ * written (disk full, directory gone) is dropped, and the file is reopened before the next.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -46,7 +46,7 @@ static void rotate(struct sink* sink) {
   for (int number = sink->max_files - 1; number >= 1; --number) {
     path_of(sink, number - 1, from, sizeof from);
     path_of(sink, number, to, sizeof to);
-    rename(from, to); /* a missing one is not an error: the row fills up over time */
+    rename(from, to); /* not an error if missing: the files accumulate over time */
   }
 }
 
@@ -61,7 +61,7 @@ void sink_write(struct sink* sink, const char* record, size_t length) {
     const ssize_t written = write(sink->fd, record + done, length - done);
     if (written < 0 && errno == EINTR) continue;
     if (written <= 0) {
-      /* Half a record would spoil the next one: take it back. */
+      /* A partial record would corrupt the next one: truncate it. */
       if (done > 0 && ftruncate(sink->fd, (off_t)sink->size) != 0) close(sink->fd), sink->fd = -1;
       return;
     }
