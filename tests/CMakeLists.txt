@@ -1,10 +1,9 @@
 # Each folder with a CMakeLists.txt is a suite of its own. Catch2's main is compiled once.
 #
-# A test's label is the folder it stands under: unit, script, sim, integration, endurance (long ones on real
-# nodes, for `./dev test --all`). `./dev` chooses by label. The
-# target skep_unit_tests is every program of the unit suites, for the builds that want those alone.
-# The tests' own code is built without optimisation, which halves the time to compile it; what they test
-# is the rooms as they are shipped. Catch2's main may not see catch.hpp before it has said what it wants.
+# A test's label is its top folder: unit, script, sim, integration or endurance (long runs on real nodes, for `./dev
+# test --all`). `./dev` selects by label. The target skep_unit_tests builds only the unit suites. Test code is built
+# without optimisation, which halves its compile time; the modules under test are built as shipped. Catch2's main must
+# define its macros before it sees catch.hpp.
 set(SKEP_HEADERS test)
 set(units ${SKEP_UNITS})
 add_compile_options(-O0)
@@ -59,7 +58,7 @@ foreach(suite ${suites})
 endforeach()
 unset(CMAKE_DIRECTORY_LABELS)
 
-# The house rules are a test.
+# The project's style rules run as a test.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
 set_tests_properties(tidy PROPERTIES LABELS tidy)

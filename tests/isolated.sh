@@ -28,7 +28,7 @@ leave_root_cgroup() {
   echo $$ >/sys/fs/cgroup/test/cgroup.procs
 }
 
-# Where the test's cgroups go: below our own, whose limits then hold. Version 2 allows that for the root only.
+# The test's cgroups go below ours, so our limits apply. Version 2 allows that only for the root.
 parent_cgroups() {
   local line target type options controllers path
   for line in "${hierarchies[@]}"; do

@@ -1,5 +1,4 @@
-# Programs that print a figure; none of them is run as a test. `./dev bench` builds the one it needs; a build
-# that only checks the code builds them all.
+# Benchmarks; none runs as a test. `./dev bench` builds the one it needs. A check-only build builds them all.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ${SKEP_OPTIMIZE})
 set(SKEP_HEADERS std)
 add_compile_options(-O2)

@@ -1,4 +1,4 @@
-"""What balancing adds to the path of a packet, with the real drivers, in namespaces of this program's own.
+"""Measures the per-packet cost of load balancing, with the real drivers, in private namespaces.
 
 Each path has its own two nodes, A and B, and ends in a container on B. The baselines have no eBPF programs.
   routed          client -> A -> VXLAN -> B -> container, by plain routes, on nodes with their usual netfilter rules

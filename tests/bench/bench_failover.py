@@ -1,17 +1,15 @@
 #!/usr/bin/env python3
-"""How long writing stands still when managers change: the leader dies, is cut off, or a manager is promoted.
+"""Measures how long writes stall when the leader dies, the leader is partitioned, or a node is promoted.
 
-A playground of three managers and a worker is made, measured and taken down. One writer changes a label of a
-service without pause, through a manager that stays up, and keeps the moment of every acknowledgement; the gap is
-the longest time between two of them around the event. The leader is killed (SIGKILL of its daemon) or cut off
-(its link down) in turns; beside it stands the writer's longest gap in the two calm seconds before each event. A
-service with replicas runs meanwhile on all nodes; its processes must be the same ones in the end. A leader that
-was lost is brought back before the lease that its successor grants the node has run out, else moving its tasks
-would be right.
+Uses a temporary playground of three managers and a worker. One writer continuously updates a service label through a
+surviving manager and records each acknowledgement. The gap is the longest interval between two of them around the
+event. The leader is alternately killed (SIGKILL) and partitioned (link down). The baseline is the longest gap in the
+two seconds before each event. Meanwhile a replicated service runs on all nodes, and its processes must not change.
+The old leader is brought back before its node's lease expires; otherwise moving its tasks would be correct.
 
-Promotion is measured on a big state that does not fit what is left of the log: some thousand services, and a
-snapshot each few hundred entries, so that the newcomer needs one. --false-elections keeps all cores busy for some
-minutes instead, and counts terms, as the managers' disks say.
+Promotion is measured with a few thousand services and a snapshot every few hundred entries, so that the new manager
+needs a snapshot. --false-elections instead keeps all cores busy for some minutes and counts the terms on the
+managers' disks.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -36,7 +34,7 @@ SNAPSHOT_INTERVAL = 300  # entries, while promotions are measured
 
 
 class Writer(threading.Thread):
-    """Changes a label again and again; `answered`: the moments of the acknowledgements."""
+    """Updates a label in a loop. `answered` holds the times of the acknowledgements."""
 
     def __init__(self, node):
         super().__init__(daemon=True)
@@ -69,14 +67,14 @@ def longest(moments):
 
 
 class Watch:
-    """What a writer saw before an event and from it on."""
+    """Observes a writer before and after an event."""
 
     calm = []
     failures = []
 
     def __init__(self, node):
         self.writer = Writer(node)
-        self.took = None  # seconds from the event until it was over
+        self.took = None  # the event's duration in seconds
 
     def around(self, event, is_over=lambda: True):
         self.writer.start()
@@ -103,7 +101,7 @@ class Watch:
 
 
 def lose_leader(word, back):
-    """Takes the leader away as the word says, and gives it back; the writer's gap."""
+    """Applies the fault `word` to the leader, then undoes it. Returns the writer's gap."""
     old = leader(1)
     other = next(node for node in (1, 2, 3) if node != old)
     watch = Watch(other)
@@ -145,7 +143,7 @@ def service(name, replicas):
 
 
 def fill(count):
-    """That many services more, by several clients over all managers."""
+    """Creates `count` more services, with several clients across all managers."""
     def create(first):
         engine = Engine(first % 3 + 1)
         for number in range(first, count, 12):
@@ -214,7 +212,7 @@ def measure(options):
 
 
 def term_on_disk(node):
-    """The term that a manager has promised to, by a copy of its log: the daemon holds the original locked."""
+    """A manager's persisted term. Reads a copy of its log, because the daemon locks the original."""
     for _ in range(50):
         with tempfile.TemporaryDirectory() as copy:
             for name in ("raft.db", "raft.db-wal"):
@@ -235,7 +233,7 @@ def burn():
 
 
 def false_elections(options):
-    """All cores busy with other work, and the managers with writes: does anybody take the leader for dead?"""
+    """Checks for spurious elections while all cores are busy and the managers handle writes."""
     up(4)
     call(1, "POST", "/services/create", service("written", 0))
     nodes = (1, 2, 3)

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""How many services a second three managers make through the Engine API, beside what their disk can flush.
+"""Measures services created per second by three managers through the Engine API, against the disk's flush rate.
 
-A playground of three managers is made, measured and taken down. The load is a program of its own
-(tests/bench/service_create); the figures of each row are the medians of rounds in which all rows and the disk
-take turns. The disk's figure is one fdatasync after another of 4 KiB in a preallocated file: a lone client can't be
-answered more often than that, since its service is durable when it is told. All three managers flush on that one
-disk. Docker Swarm's figures are quoted from elsewhere, not measured here.
+Uses a temporary playground. The load generator is tests/bench/service_create. Each row shows the median of rounds
+that interleave all rows and the disk. The disk's rate is for sequential 4 KiB fdatasync calls on a preallocated
+file. A single client can't exceed it, since a service is durable before the reply. All three managers share that
+disk. Docker Swarm's numbers are quoted from elsewhere, not measured here.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -25,7 +24,7 @@ FLUSH_S = 0.3  # before each row of each round
 
 
 def flush_rate():
-    """fdatasync of 4 KiB a second, on the disk where the managers' logs are."""
+    """4 KiB fdatasync calls per second on the disk that holds the managers' logs."""
     with tempfile.NamedTemporaryFile(dir=DIR) as file:
         os.posix_fallocate(file.fileno(), 0, 16 << 20)
         block = os.urandom(4096)

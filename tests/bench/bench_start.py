@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""How long a cluster takes to start and stop containers, beside plain containerd on the same machine.
+"""Measures container start and stop times in a cluster, against plain containerd on the same machine.
 
-A playground of three nodes is made, measured and taken down. skep is asked through node1's Engine API socket,
-one connection kept open, and /tasks is looked at every 2 ms at most. The peer is `ctr run -d` inside node1,
-timed by a shell inside the node, so that entering the node costs it nothing. The two take turns in each run,
-so that a busy minute hits both; medians are printed with their spread, since a mean hides one slow disk flush.
-What `ctr` does not do (place, commit to disk, name, network, log) is in skep's figure: that is the comparison.
+Uses a temporary playground of three nodes. Requests go over one persistent connection to node1's Engine API socket,
+and /tasks is polled at most every 2 ms. The baseline is `ctr run -d`, timed by a shell inside node1 so that entering
+the node isn't counted. The two alternate, so background load affects both. Prints medians and spread, since a mean
+hides one slow flush. skep's time includes work that `ctr` doesn't do: placement, commit to disk, naming, networking
+and logging.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -37,7 +37,7 @@ def playground(*words, **options):
 
 
 def inside(node, script):
-    """What a shell inside the node prints."""
+    """Runs a shell script inside the node and returns its output."""
     return playground("exec", str(node), "--", "sh", "-c", script, stdout=subprocess.PIPE).stdout
 
 
@@ -103,7 +103,7 @@ def timed(action, what, holds, poll_s=POLL_S):
 
 
 def containers():
-    """How many containers of all nodes hold a process, by their cgroups: the kernel's view, cheap to ask."""
+    """Counts the containers with a process on all nodes. Reads cgroups: the kernel's view, and cheap to poll."""
     for hierarchy in ("", "unified/", "pids/", "cpu/", "memory/"):
         found = glob.glob(f"/sys/fs/cgroup/{hierarchy}skep/node[0-9]*/*/cgroup.procs")
         if found:
@@ -115,7 +115,7 @@ def holds_process(path):
     try:
         with open(path, encoding="ascii") as processes_file:
             return bool(processes_file.read(1))
-    except OSError:  # gone while we looked
+    except OSError:  # removed meanwhile
         return False
 
 
@@ -124,7 +124,7 @@ def remove(engine, name):
     wait_for("all containers gone", lambda: containers() == 0, 0.02)
 
 
-# One shell inside the node; it prints the seconds that starting took, and clears up untimed.
+# Runs in one shell inside the node. Prints how many nanoseconds starting took; cleanup isn't timed.
 CTR_START = """
 ctr() { command ctr -n k8s.io "$@"; }
 a=$(date +%s%N); i=0
@@ -151,7 +151,7 @@ def start_one(engine, options):
 
 
 def start_on_overlay(engine, options):
-    """(a) on one worker, in turns: without an overlay, on one that the node has, on one that it must create."""
+    """(a) on one worker, alternating: no overlay, an overlay that the node has, one that it must create."""
     def start(name, network):
         template = {"Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]},
                     "Networks": [{"Target": network}] if network else []}
@@ -180,7 +180,7 @@ def scale_many(engine, options):
         wait_for("the first replica", lambda: engine.running(name) == 1)
         up_s.append(timed(lambda: engine.scale(name, options.replicas), "scaling up",
                           lambda: engine.running(name) == options.replicas))
-        # Counted in the kernel: a task that is told to stop is not yet a container that is gone.
+        # Count in the kernel: a task that was told to stop may still have a container.
         down_s.append(timed(lambda: engine.scale(name, 1), "scaling down",
                             lambda: containers() == 1, 0.005))
         remove(engine, name)
@@ -196,7 +196,7 @@ def memory_of(pid):
 
 
 def tree_of(pid):
-    """The process and its descendants, less what belongs to containers."""
+    """The process and its descendants, excluding those of containers."""
     found = [pid]
     for task in os.listdir(f"/proc/{pid}/task"):
         with open(f"/proc/{pid}/task/{task}/children", encoding="ascii") as children:

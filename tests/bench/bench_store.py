@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""Durable writes and linearizable reads of three managers, beside etcd on the same disk.
+"""Measures durable writes and linearizable reads on three managers, against etcd on the same disk.
 
-Three skepd and three etcd run on loopback, in a network namespace of their own, all on one file system. Both
-speak TLS with certificates on both ends, among themselves and to the clients. The load comes from one process,
-bench_store_skep or bench_store_etcd: closed loops of 1, 8, 64 and 256 clients spread over the three members,
-values of 256 bytes (a config over the node RPC; a key of etcd). The two take turns within each round, so that a
-busy minute or a slow disk hits both; medians of the rounds are printed, with the ratio, the disk's own flush
-rate at the beginning and the end of each round, and the machine's load.
+Three skepd and three etcd run on loopback in a private network namespace, on one file system. Both use mutual TLS
+for peers and clients. One process, bench_store_skep or bench_store_etcd, runs 1, 8, 64 and 256 closed-loop clients
+across the three members, with 256-byte values (a config over the node RPC, or an etcd key). The two alternate within
+each round, so background load or a slow disk affects both. Prints the medians, their ratio, the disk's flush rate
+before and after each round, and the load average.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -25,13 +24,12 @@ FOLDER = "/var/tmp/skep-bench-store"
 MEMBERS = (1, 2, 3)
 STEP_LIMIT_S = 60
 READ_KEYS = 1000
-PEER = ""  # before the names of etcd's programs
+PEER = ""  # path prefix of etcd's programs
 FLUSHES = 200
 
 
 def peer():
-    """Where etcd's programs are: the machine's own, or taken out of Debian's packages. Installing those would start
-    a daemon."""
+    """Locates etcd's programs, or extracts them from Debian's packages. Installing those would start a daemon."""
     if shutil.which("etcd") and shutil.which("etcdctl"):
         return ""
     place = os.path.join(ROOT, "out", "etcd")
@@ -46,7 +44,7 @@ def peer():
 
 
 def fresh_namespace():
-    """Nothing of this bench touches the machine's own network."""
+    """Keeps the benchmark off the machine's network."""
     if os.environ.get("SKEP_BENCH_NAMESPACE") == "1":
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         return
@@ -73,7 +71,7 @@ def median(values):
 
 
 def flush_rate():
-    """(appended, overwritten): flushes of 4 KiB per second, by fdatasync, one after the other."""
+    """(appended, overwritten): sequential 4 KiB fdatasync calls per second."""
     rates = []
     for prepared in (False, True):
         path = os.path.join(folder(), "flushes")
@@ -192,7 +190,7 @@ class Etcd:
                 stdout=subprocess.DEVNULL, stderr=open(f"{place}/{m}.log", "w")))
         wait_for("etcd", lambda: all(
             self.control([c], "endpoint", "health").returncode == 0 for c in self.clients))
-        # The first member leads on our side too: a lone client asks the leader.
+        # As with skep, the first member must lead, so that a single client talks to the leader.
         status = json.loads(self.control(self.clients[:1], "endpoint", "status", "-w", "json").stdout)[0]["Status"]
         if status["leader"] != status["header"]["member_id"]:
             self.control(self.clients, "move-leader", f"{status['header']['member_id']:x}").check_returncode()
@@ -222,7 +220,7 @@ class Etcd:
 
 
 def row(what, clients, ours, theirs):
-    """Prints the medians and whether the bar holds; returns the ratio."""
+    """Prints the medians and whether the goal is met. Returns the ratio."""
     ours_rate, theirs_rate = (median([r["per_second"] for r in rows]) for rows in (ours, theirs))
     ours_p99, theirs_p99 = (median([r["p99_ms"] for r in rows]) for rows in (ours, theirs))
     if any(r["failures"] for r in ours + theirs):
@@ -239,7 +237,7 @@ def measure(options, sides):
         flushes.append(flush_rate())
         for clients in options.clients:
             for read in (False, True) if not options.only else (options.only == "read",):
-                # Who goes first changes, or one side would always meet the other's leftovers.
+                # Alternate the order, or one side would always see the other's leftovers.
                 for side in sides if round_number % 2 == 0 else reversed(sides):
                     got = side.run(clients, options.seconds, read)
                     results.setdefault((read, clients), {}).setdefault(side.name, []).append(got)

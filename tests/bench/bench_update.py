@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""How long a rolling update takes, beside replacing as many containers by hand with `ctr`.
+"""Measures a rolling update, against replacing the same number of containers by hand with `ctr`.
 
-Ten replicas on three nodes change their image, which is there already, with no delay between the steps; the clock
-stops when the last new task runs. Parallelism 1 and 5 and the peer take turns in each round, and medians are printed
-with their spread. The peer is one shell inside node1 that replaces ten containers one after the other: start the next
-one, stop the old one. That is what the machine needs at least, without placement, commit to disk and network.
+Ten replicas on three nodes switch to a pre-pulled image, with no delay between steps. The clock stops when the last
+new task runs. Each round alternates parallelism 1, parallelism 5 and the baseline. Prints medians and spread. The
+baseline is a shell in node1 that replaces ten containers in sequence: start the new one, stop the old one. That is
+the machine's lower bound, without placement, commit to disk or networking.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -19,7 +19,7 @@ IMAGES = ("httpd:2.4.34", "httpd:2.4.35")
 POLL_S = 0.005
 LIMIT_S = 120
 
-# Prints the nanoseconds that replacing took; what ran before and after is not timed.
+# Prints the replacement time in nanoseconds. Setup and cleanup aren't timed.
 CTR_REPLACE = """
 ctr() { command ctr -n k8s.io "$@"; }
 run() { ctr run -d --cgroup /skep/node1/$2 docker.io/library/$1 $2; }

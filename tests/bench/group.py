@@ -1,7 +1,7 @@
-"""A playground with several managers, as the benches use it: made, asked through its sockets, taken down.
+"""Creates, queries and removes a multi-manager playground for the benchmarks.
 
-Everything goes through the Engine API's sockets and `skep playground`, as a user's would. Whatever does not come
-about within a minute ends the bench with a sentence; figures of a cluster that is not well are worth nothing.
+Uses only the Engine API and `skep playground`, as a user would. Any wait longer than a minute aborts the benchmark
+with an error, because results from an unhealthy cluster are meaningless.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -26,7 +26,7 @@ def playground(*words):
 
 
 def inside(node, script):
-    """What a shell inside the node prints."""
+    """Runs a shell script inside the node and returns its output."""
     return playground("exec", node, "--", "sh", "-c", script)
 
 
@@ -35,7 +35,7 @@ def sock(node):
 
 
 class Engine:
-    """The Engine API of a node over one connection, made anew when it broke."""
+    """A node's Engine API over one connection. Reconnects after a failure."""
 
     def __init__(self, node):
         self.node = node
@@ -80,14 +80,14 @@ def wait_for(what, holds):
             if holds():
                 return
         except OSError:
-            pass  # a manager that is down or finds no leader; asked again
+            pass  # the manager is down or has no leader; retry
         if time.monotonic() > limit:
             sys.exit(f"bench: {what}: not within {STEP_LIMIT_S} s")
         time.sleep(0.05)
 
 
 def managers(asked):
-    """{number of the node: its manager status} as the asked node sees it."""
+    """{node number: manager status}, as seen by node `asked`."""
     found = {}
     for node in call(asked, "GET", "/nodes"):
         if node.get("ManagerStatus"):
@@ -124,7 +124,7 @@ def need_root():
 
 
 def wait_until_idle(limit_s=30):
-    """What a measurement leaves behind (containers that are deleted) isn't to count in the next one."""
+    """Keeps one measurement's cleanup (container deletion) out of the next."""
     def busy():
         with open("/proc/stat") as file:
             return sum(map(int, file.readline().split()[1:4]))

@@ -1,14 +1,13 @@
-"""Fifty times a machine of a cluster with three managers is killed, crashed, cut off or paused, while users work.
+"""Kills, crashes, partitions or pauses a machine of a three-manager cluster fifty times, while users work.
 
-Each user asks whatever manager comes to his mind and keeps a book of what a service may look like: an answered
-request settles it, an unanswered one leaves two possibilities until somebody looks. A look is a linearizable
-read, but what was asked for on a connection that broke may still be on its way; so a request that follows an
-unanswered one may be refused once, and says with that what became of the other. At most one machine at a
-time is in trouble for most of the rounds; in some a second one is as well, and the managers may have no
-majority for a while. In the end everything is back, and what the users were promised is held against the
-machines themselves: services, replicas, containers, and nothing that belongs to nobody.
+Each user calls a random manager and tracks each service's possible states. An answered request determines the state;
+an unanswered one leaves two possibilities until the next read. Reads are linearizable, but a request on a broken
+connection may still be in flight. So the request after an unanswered one may be rejected once, which reveals the
+earlier outcome. Most rounds affect one machine. Some affect two, and the managers may lose quorum for a while.
+Finally all machines recover and the acknowledged state is compared with theirs: services, replicas, containers, and
+no orphans.
 
-A seed fixes whom, when and what; how the kernel interleaves it is not repeatable.
+The seed determines the targets, times and faults, but not the kernel's interleaving.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -29,14 +28,14 @@ USERS = 3
 SERVICES_PER_USER = 3
 REPLICAS_MAX = 4
 MANAGERS = (1, 2, 3)
-# A manager repeats what it forwards for less long than this, so nothing is on its way once a caller has given up.
+# Longer than a manager retries a forwarded request, so nothing is in flight once a caller gives up.
 PATIENCE_S = 40
 SETTLE_S = 120
-GONE = None  # what a service may look like: a number of replicas, or GONE
+GONE = None  # a service's state is a replica count or GONE
 
 
 class User(threading.Thread):
-    """`book`: {name: set of what it may be}. `wrong`: the first lie it was told."""
+    """`book`: {name: set of possible states}. `wrong`: the first inconsistent reply."""
 
     def __init__(self, number, seed):
         super().__init__(daemon=True)
@@ -93,17 +92,17 @@ class User(threading.Thread):
             self.book[name] = {wanted}
             return True
         self.counts["refused"] += 1
-        # An earlier request that nobody answered came in between the look and this one.
+        # An earlier unanswered request took effect between the read and this request.
         assert len(before) > 1, f"{name}, {found} -> {wanted}: {status} {answer}"
         return False
 
 
-# What may be done to a node, and how it is made good again.
+# Each fault and the command that undoes it.
 TROUBLES = {"kill": "start", "crash": "start", "cut": "heal", "pause": "resume"}
 
 
 def trouble(chance, victims):
-    """Brings trouble on some nodes at once, waits, and takes it away."""
+    """Injects faults on several nodes at once, waits, and undoes them."""
     done = []
     for victim in victims:
         word = chance.choice(sorted(TROUBLES))
@@ -156,7 +155,7 @@ def main():
 
 
 def settle(user, book):
-    """What the user's services are in the end, which must be among what they can be."""
+    """The final states of the user's services. Each must be among its possible states."""
     for name, possible in user.book.items():
         status, service = engine(1, PATIENCE_S).call("GET", f"/services/{name}")
         found = service["Spec"]["Mode"]["Replicated"]["Replicas"] if status == 200 else GONE

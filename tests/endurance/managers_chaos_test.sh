@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Three managers and two workers in all kinds of trouble while users go on working: see managers_chaos.py.
+# Injects faults into three managers and two workers while users keep working: see managers_chaos.py.
 # `managers_chaos_test.sh SEED` or SKEP_SEED=SEED repeats a run's choices.
 # SPDX-License-Identifier: Apache-2.0
 export SKEP_PLAYGROUND_NODES=5
 source "$(dirname "$0")/../integration/lib.sh"
 playground_up --nodes 5
-# Pulled beforehand: a run in which a node lost its power early ended with an unfinished extraction and its
-# leases in that node's containerd. That a pull was cut short is likely, not traced: docs/STATUS.md.
+# Pull first. In one run, an early power loss left an unfinished extraction and its leases in a node's containerd. An
+# interrupted pull is the likely but unconfirmed cause: docs/STATUS.md.
 for node in 1 2 3 4 5; do at "$node" pull -q httpd:2.4.34 >/dev/null; done
 at 1 node promote "${SKEP_PLAYGROUND_PREFIX}2" "${SKEP_PLAYGROUND_PREFIX}3"
 for node in 1 2 3; do

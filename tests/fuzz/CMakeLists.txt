@@ -1,6 +1,6 @@
-# Fuzzers of the parsers of outside bytes, by libFuzzer; built on demand only, with clang. NAME_fuzz.cpp becomes
-# fuzz_NAME, which is what `./dev fuzz NAME` runs. What it looks at is compiled again (FILES, from the root):
-# the sanitizers must see the parsers themselves.
+# libFuzzer targets for parsers of untrusted input. Built on demand, with clang. NAME_fuzz.cpp becomes fuzz_NAME, which
+# `./dev fuzz NAME` runs. The code under test (FILES, relative to the root) is recompiled so that the sanitizers
+# instrument it.
 if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   return()
 endif()
@@ -24,15 +24,15 @@ skep_fuzzer(frame frame_fuzz.cpp
   FILES core/raft/codec/message_codec.cpp daemon/transport/frame_reader.cpp
     daemon/transport/address.cpp daemon/transport/topic_pages.cpp daemon/agent/session/assignment_state.cpp
   LINK skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
-# What is read of a plugin's file before anything of it runs.
+# Inspection of a plugin file before it is loaded.
 skep_fuzzer(note note_fuzz.cpp
   FILES sdk/host/checked_file.cpp sdk/host/elf_facts.cpp sdk/host/note.cpp
   LINK skep_sdk skep_model fmt::fmt OpenSSL::Crypto PkgConfig::SKEP_LIBELF)
-# What a helper process and its host read from each other.
+# The protocol between a helper process and its host.
 skep_fuzzer(wire wire_fuzz.cpp
   FILES sdk/host/catalog.cpp sdk/host/utf8.cpp sdk/host/wire.cpp
   LINK skep_sdk skep_model)
-# What a container sends to its resolver.
+# A container's DNS queries.
 skep_fuzzer(dns dns_fuzz.cpp
   FILES daemon/dns/answer.cpp daemon/dns/name_table.cpp
   LINK skep_model PkgConfig::SKEP_LDNS)

@@ -1,4 +1,4 @@
-// What a container can send to its resolver. Every reply must be a valid message that fits.
+// Fuzzes a container's DNS queries. Every reply must be valid and within the size limit.
 //
 // The input is tried as it is, and laid over valid queries with XOR, so that a few changed bytes
 // of an empty seed already reach the code behind the parser.

@@ -1,9 +1,8 @@
-// Whatever a peer sends: the frame reader fed in two pieces, and every message of the node protocol
-// that a frame's payload could be, down to the model values.
+// Fuzzes peer input: the frame reader, fed in two pieces, and the decoding of every node protocol
+// message down to model values.
 //
-// The first byte chooses the limit and the place of the cut. Nothing is expected but that it ends:
-// no crash, no read beyond the bytes, no memory beyond the limit. Run with
-// `./dev fuzz frame -max_len=70000`.
+// The first byte selects the limit and the split point. Parsing must terminate without crashing,
+// reading out of bounds or allocating beyond the limit. Run with `./dev fuzz frame -max_len=70000`.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
-// Any bytes in the place of a plugin's file: its note and its tables, and the note's text alone.
+// Fuzzes a plugin file's note and tables, and the note's text on its own.
 //
-// Nothing is expected but that a refusal is a sentence with a code word and a remedy, and that what
-// is accepted keeps to the contract. A corpus is best begun with a small plugin.
+// Every rejection must have a code word and a remedy, and accepted input must satisfy the contract.
+// Seed the corpus with a small plugin.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/mman.h>
 #include <unistd.h>

@@ -1,7 +1,6 @@
-// Any bytes from the other side of a helper's socket: frames, the bodies of the first two, and
-// text.
+// Fuzzes input from a helper's socket: frames, the bodies of the first two, and text.
 //
-// The first byte chooses who speaks and in how large pieces it arrives.
+// The first byte selects the sender and the chunk size.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstddef>

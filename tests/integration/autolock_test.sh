@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# The swarm's lock: a manager that was killed waits for the unlock key; what it runs does not notice.
+# Tests autolock: a killed manager waits for the unlock key, and its containers are unaffected.
 #
-# A locked manager can't keep its lease, so the beat is made long enough for a person to come with the key.
+# A locked manager can't renew its lease, so the heartbeat period is set long enough for someone to enter the key.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq docker; do command -v $tool >/dev/null || skip "$tool is not installed"; done
 
 name() { echo "$SKEP_PLAYGROUND_PREFIX$1"; }
 disk() { echo "$SKEP_PLAYGROUND_DIR/$(name "$1")/data"; }
-# How many files of a log a node has; nothing if there is no such folder.
+# Counts a node's raft log files. Prints nothing if the folder is missing.
 raft_files() { [[ -d $(disk "$1") ]] && find "$(disk "$1")" -maxdepth 1 -name 'raft*' | wc -l; }
 has_log() { (($(raft_files "$1") > 0)); }
 socket() { echo "$SKEP_PLAYGROUND_DIR/$(name "$1")/skep.sock"; }
-# The stock command, at a node.
+# Runs the stock docker CLI against a node.
 stock() { local node=$1; shift; DOCKER_HOST=unix://$(socket "$node") docker "$@"; }
 api() { curl -sS --max-time 15 --unix-socket "$(socket "$1")" "http://skep/v1.41$2"; }
-# status NODE METHOD PATH [BODY]: the HTTP status alone.
+# status NODE METHOD PATH [BODY]: prints only the HTTP status.
 status() {
   curl -sS -o /dev/null -w '%{http_code}' --max-time 15 --unix-socket "$(socket "$1")" -X "$2" "http://skep/v1.41$3" \
     -H 'Content-Type: application/json' ${4:+-d "$4"}
@@ -31,7 +31,7 @@ tasks() { api "$1" /tasks | jq -r '.[] | [.ID, .NodeID, .DesiredState, .Status.S
 here() { on "$1" ctr -n k8s.io tasks ls | awk 'NR > 1 {print $1, $2, $3}' | sort; }
 skepd_pid() { playground pids "$1" | sed -n 's/^skepd //p'; }
 restart() { playground kill "$1" && playground start "$1" >/dev/null; }
-# Whether a start would need a key: of the log, and of the node's certificate.
+# Whether both the log's key and the certificate's key need the unlock key.
 sealed() {
   head -n1 "$(disk "$1")/raft.key" | grep -q 'sealed$' && [[ $(grep -c 'BEGIN SKEP SEALED' "$(disk "$1")/pki/node.pem") == 1 ]] &&
     ! grep -q 'BEGIN PRIVATE KEY' "$(disk "$1")/pki/node.pem"
@@ -43,7 +43,7 @@ locked_sentence='Swarm is encrypted and needs to be unlocked before it can be us
 
 playground_up --nodes 3 >/dev/null
 at 1 swarm update --dispatcher-heartbeat 30s >/dev/null
-# Rows that change by themselves may be newer than what a change was made of.
+# Retry: node rows change in the background, so the update may conflict.
 for node in 2 3; do wait_until 10 at 1 node promote "$(name $node)"; done
 for node in 1 2 3; do wait_until 60 sees $node 2 Reachable; done
 at 1 service create --detach --name web --label purpose=a-word-of-ours --replicas 6 httpd:2.4.34 >/dev/null
@@ -55,7 +55,7 @@ for node in 1 2 3; do
   plain[$node]=$(<"$(disk $node)/pki/node.pem")
 done
 
-# The key is shown once the manager that was asked is sealed itself; the others follow.
+# The key is shown once the called manager has encrypted its own keys. The others follow.
 expect_match 'no unlock key is set' at 1 swarm unlock-key
 expect_match 'cannot rotate because autolock is not turned on' at 1 swarm unlock-key --rotate
 shown=$(stock 1 swarm update --autolock=true)
@@ -65,12 +65,12 @@ expect "$key" at 2 swarm unlock-key -q
 expect_match "^    ${key//+/\\+}$" at 3 swarm unlock-key
 for node in 2 3; do wait_until 10 sealed $node; done
 expect true eval "api 3 /info | jq .Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers"
-# Old data keys go with the entries they sealed: one key of 36 bytes is left, wrapped.
+# Old data keys are dropped with their entries, leaving one wrapped 36-byte key.
 one_key() { (($(stat -c %s "$(disk "$1")/raft.key") < 150)); }
 for node in 1 2 3; do wait_until 20 one_key $node; done
 echo "locked: the key is shown, and every manager's disk is sealed"
 
-# A manager comes back locked: it says so, answers nothing else of the swarm, and its containers run.
+# A restarted manager reports that it is locked and rejects other swarm requests. Its containers keep running.
 tasks_before=$(tasks 1)
 containers_before=$(here 2)
 [[ -n $containers_before ]] || fail "node 2 runs nothing"
@@ -92,7 +92,7 @@ wait_until 30 running 1 7
 at 3 service rm more >/dev/null
 echo "a killed manager is locked, and the others go on"
 
-# No other key, and no unlocking of what is not locked.
+# A wrong key fails, and so does unlocking an unlocked manager.
 wrong=SWMKEY-1-$(head -c 32 /dev/urandom | base64 -w0 | tr -d =)
 expect_match 'swarm could not be unlocked: invalid key provided' eval "stock 2 swarm unlock <<<$wrong"
 expect 400 status 2 POST /swarm/unlock "{\"UnlockKey\":\"$wrong\"}"
@@ -102,7 +102,7 @@ expect_match 'swarm is not locked' eval "stock 1 swarm unlock <<<$key"
 expect_match 'swarm is not locked' eval "at 1 swarm unlock <<<$key"
 expect 409 status 1 POST /swarm/unlock "{\"UnlockKey\":\"$key\"}"
 
-# The right one: in the same daemon, with the same containers, and the cluster as it was.
+# The right key unlocks it, with the daemon, containers and cluster unchanged.
 daemon=$(skepd_pid 2)
 stock 2 swarm unlock <<<"$key" >/dev/null
 expect active state 2
@@ -115,7 +115,7 @@ expect "$containers_before" here 2
 expect "$daemon" skepd_pid 2
 echo "the key unlocks it where it stands"
 
-# Another key: the old one opens nothing any more, on the whole cluster after a power cut.
+# After a key rotation and a cluster-wide power cut, the old key unlocks nothing.
 declare -A file_before
 for node in 1 2 3; do file_before[$node]=$(md5sum <"$(disk $node)/pki/node.pem"); done
 old=$key
@@ -137,8 +137,8 @@ wait_until 30 sees 3 2 Reachable
 expect "$containers_before" eval 'for node in 1 2 3; do here $node; done'
 echo "a rotated key takes the old one's place"
 
-# Away while the key changes, and cut off between its two files before that: what its log needs opens both,
-# and then it follows.
+# A manager crashes between writing its two key files, then misses a rotation. Its log's key unlocks both, and it
+# catches up.
 playground kill 3
 old=$key
 key=$(stock 1 swarm unlock-key --rotate -q)
@@ -149,7 +149,7 @@ expect locked state 3
 expect_match 'invalid key' eval "at 3 swarm unlock <<<$key"
 at 3 swarm unlock <<<"$old"
 wait_until 20 ready 1 3
-# The log's keys change while the certificate's is sealed with both.
+# The log's keys change while the certificate's key is encrypted with both unlock keys.
 followed() { sealed 3 && [[ $(md5sum <"$(disk 3)/raft.key") != "$log_keys" ]]; }
 wait_until 10 followed
 restart 3
@@ -159,7 +159,7 @@ wait_until 20 ready 1 3
 wait_until 20 sees 1 2 Reachable
 echo "who was away opens with the old key, and follows"
 
-# A new certificate has a new key, which is as secret.
+# A new certificate's key is encrypted too.
 at 1 swarm ca --rotate >/dev/null
 for node in 1 2 3; do
   sealed $node || fail "the renewed key of node $node is not sealed"
@@ -167,7 +167,7 @@ for node in 1 2 3; do
     fail "the certificate of node $node is the old one"
 done
 
-# Nothing to read: neither what the cluster holds nor the key, on the disk or in the daemon's words.
+# Neither cluster data nor the key appears in plaintext on disk or in the daemon's output.
 for word in a-word-of-ours 'BEGIN PRIVATE KEY' "$key" "$old"; do
   for node in 1 2 3; do
     ! grep -rqaF -- "$word" "$(disk $node)"/raft.* "$(disk $node)/snapshots" "$(disk $node)/pki" \
@@ -175,7 +175,7 @@ for word in a-word-of-ours 'BEGIN PRIVATE KEY' "$key" "$old"; do
   done
 done
 
-# Workers are never locked, and who is promoted is sealed from the first byte of its log on.
+# Workers are never locked. A promoted node's log is encrypted from the first byte.
 has_log 3 || fail "node 3 is a manager and has no log"
 wait_until 10 at 1 node demote "$(name 3)"
 wait_until 30 is false eval "api 3 /info | jq .Swarm.ControlAvailable"
@@ -193,7 +193,7 @@ at 3 swarm unlock <<<"$key"
 wait_until 20 ready 1 3
 echo "workers are never locked, promoted ones are at once"
 
-# Off again: nobody is asked for a key.
+# With autolock off again, no manager needs a key.
 expect_match '^Swarm updated' at 1 swarm update --autolock=false
 expect_match 'no unlock key is set' at 3 swarm unlock-key
 for node in 1 2 3; do wait_until 10 open $node; done
@@ -202,7 +202,7 @@ wait_until 10 is active state 2
 wait_until 20 ready 1 3
 echo "unlocked for good"
 
-# A swarm that is born locked, and left without its key.
+# Create a swarm with autolock, and leave it without the key.
 wait_until 10 at 1 node demote "$(name 3)"
 wait_until 30 is false eval "api 3 /info | jq .Swarm.ControlAvailable"
 at 3 swarm leave >/dev/null
@@ -214,7 +214,7 @@ expect locked state 3
 stock 3 swarm unlock <<<"$(grep -oE 'SWMKEY-1-[A-Za-z0-9+/]{43}' <<<"$shown")" >/dev/null
 expect "$(name 3)" at 3 node ls --format '{{.Hostname}}'
 wait_until 10 ready 3 1
-# Begun anew with a sealed log, it stays sealed.
+# The log stays encrypted after --force-new-cluster.
 at 3 swarm init --force-new-cluster >/dev/null
 sealed 3 || fail "a group that was begun anew is not sealed"
 wait_until 10 ready 3 1

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What a person or a program can get wrong: a clear sentence, the right status code, everything as before.
+# Bad input gets a clear error message and the right status code, and changes nothing.
 #
-# `bad NODE STATUS SENTENCE METHOD PATH [BODY]` states one such mistake, and that the store did not move.
+# `bad NODE STATUS SENTENCE METHOD PATH [BODY]` checks one bad request, and that the store is unchanged.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 
@@ -120,7 +120,7 @@ services() {
   bad 1 400 "invalid filter 'dangling=\\[yes\\]'" GET '/volumes?filters=%7B%22dangling%22:%5B%22yes%22%5D%7D'
   bad 1 404 '^get a/b: no such volume$' DELETE /volumes/a/b
 
-  # 100 MB: refused with a sentence, and the daemon did not keep it.
+  # 100 MB is rejected with an error message and isn't buffered.
   local before answer
   before=$(state)
   answer=$(head -c 100000000 /dev/zero | tr '\0' ' ' | call 1 POST /services/create --data-binary @- -H 'Expect:' -w '\n%{http_code}')
@@ -168,7 +168,7 @@ ports_and_networks() {
   expect '' call 1 DELETE /networks/front
 }
 
-# Accepted, and then told by the tasks why it can't be.
+# These specs are accepted, and their tasks report why they can't run.
 tasks_that_can_not_run() {
   local id
   id=$(create "$(service picky httpd ',"Placement":{"Constraints":["node.labels.disk==none"]}')")
@@ -187,7 +187,7 @@ containerd_away() {
   node=${node#"$SKEP_PLAYGROUND_PREFIX"}
   local containerd
   containerd=$(playground pids "$node" | sed -n 's/^containerd //p')
-  # Away: a new task of that node waits and says why. The playground starts containerd again when asked.
+  # While containerd is down, a new task on the node waits and says why. The playground restarts containerd on request.
   kill -9 "$containerd"
   create "$(service late busybox:1.28.3 ",\"Placement\":{\"Constraints\":[\"node.hostname==$SKEP_PLAYGROUND_PREFIX$node\"]}")" >"$answers"
   wait_until 10 task_says "$(cat "$answers")" 'containerd'
@@ -197,7 +197,7 @@ containerd_away() {
   wait_until 20 task_says "$(cat "$answers")" '^(complete|running|starting)'
 }
 
-# skepd itself: what it refuses to start with.
+# Configurations that skepd refuses to start with.
 configuration() {
   local config=$answers.toml
   refused() {
@@ -213,7 +213,7 @@ configuration() {
   refused '/nonexistent/gone.so'
   printf 'this is not toml\n%s\n' "$good" >"$config"
   refused "$config:1"
-  # A library that is no driver, and a driver of another ABI: refused by their notes, before any code runs.
+  # A non-driver library and a driver for another ABI are rejected by their notes, before any code runs.
   local fakes=$tree/tests/fakes/plugins
   local -a compile=("${CC:-gcc}" -shared -fPIC -I"$tree/sdk/include" -DFAKE_MUST_NOT_LOAD)
   printf '%s\n[plugins.odd]\npath = "%s"\n' "$good" "$answers.so" >"$config"

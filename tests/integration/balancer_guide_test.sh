@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The chapter on balancers does what it says: its driver builds outside the tree against an installed SDK, and
-# carries the conformance kit's traffic.
+# Tests the balancer guide: its driver builds out of tree against an installed SDK and carries the conformance kit's
+# traffic.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in cmake python3 c++ ip nsenter; do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The cluster changes its root of trust while it works: a service goes on, a node that is down holds
-# the change up and is taken along when it is back, and a removed node's certificate is worth nothing.
+# Tests live root CA rotation. A service keeps running, a down node blocks the rotation until it returns, and a removed
+# node's certificate is rejected.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 playground_up --nodes 3
@@ -20,7 +20,7 @@ wait_until 10 is "${p}1 Ready;${p}2 Ready;${p}3 Ready;" trust_of
 before_tasks=$(tasks) before_daemons=$(daemon) old_root=$(root)
 old_token=$(at 1 swarm join-token -q worker)
 
-# Everybody there: it ends by itself, nothing restarts, the tokens are of the new root.
+# With all nodes up, the rotation completes, nothing restarts, and the tokens use the new root.
 at 1 swarm ca --rotate | tail -30
 expect false going_on
 expect "${p}1 Ready;${p}2 Ready;${p}3 Ready;" trust_of
@@ -30,7 +30,7 @@ expect "${p}1 Ready;${p}2 Ready;${p}3 Ready;" trust_of
 expect "$before_tasks" tasks
 expect "$before_daemons" daemon
 
-# A node that is away holds it up; back again, it is taken along.
+# A down node blocks the rotation, and catches up when it returns.
 second_root=$(root)
 playground kill 3
 wait_until 20 is down at 1 node inspect ${p}3 --format '{{.Status.State}}'
@@ -45,13 +45,13 @@ wait_until 30 is false going_on
 wait_until 10 is "${p}1 Ready;${p}2 Ready;${p}3 Ready;" trust_of
 [[ $(root) != "$second_root" ]] || fail "the root is the old one"
 
-# What is on disk is good: all of them come back with it.
+# All nodes restart with their persisted certificates.
 for n in 1 2 3; do playground kill $n; done
 for n in 1 2 3; do playground start $n; done
 wait_until 30 is "${p}1 Ready;${p}2 Ready;${p}3 Ready;" trust_of
 wait_until 30 is 6 running
 
-# Removed: its connection ends, and its certificate opens nothing any more.
+# A removed node is disconnected and its certificate is rejected.
 at 1 node rm --force ${p}3 >/dev/null
 wait_until 15 expect_match 'removed from the cluster' at 3 info --format '{{.Swarm.LocalNodeState}} {{.Swarm.Error}}'
 expect_match '^error' at 3 info --format '{{.Swarm.LocalNodeState}}'

@@ -1,12 +1,11 @@
-"""Thirty times a daemon is killed without warning, while services are created, scaled and removed.
+"""Kills a daemon thirty times while services are created, scaled and removed.
 
-Two users work all the time, each on services of its own, and keep a book of what they were promised:
-an answered request happened, a refused one did not, an unanswered one is looked up later and either way is
-right. Daemons come back within 2 s, which is less than a lease, so no death may be noticed: in the end each
-service has exactly its replicas, in tasks and in real containers, not one task has failed, and whatever
-exists on a node belongs to a task. When the users then remove everything, nothing at all is left.
+Two users continuously change their own services and track the expected state. An acknowledged request took effect
+and a rejected one didn't. An unanswered one may go either way and is looked up later. Daemons restart within 2 s,
+less than a lease, so no node may be marked down. Finally each service must have exactly its replicas, as tasks and
+as containers, with no failed tasks and no orphans. After the users remove everything, nothing may remain.
 
-A seed fixes whom, when and what; how the kernel interleaves it is not repeatable.
+The seed determines the targets, times and faults, but not the kernel's interleaving.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -25,12 +24,12 @@ USERS = 2
 SERVICES_PER_USER = 4
 REPLICAS_MAX = 4
 SETTLE_S = 60
-LEASE_SAFE_S = 1.7  # a lease of 3 s, less the beat that may be due and the way back into a session
+LEASE_SAFE_S = 1.7  # the 3 s lease, minus a heartbeat and the time to reconnect
 FAILED_STATES = ("failed", "rejected", "orphaned")
 
 
 class User(threading.Thread):
-    """Works until told to stop. `book`: {name: replicas} as acknowledged; `wrong`: the first lie it was told."""
+    """Runs until stopped. `book`: acknowledged {name: replicas}. `wrong`: the first inconsistent reply."""
 
     def __init__(self, number, seed):
         super().__init__(daemon=True)
@@ -72,7 +71,7 @@ class User(threading.Thread):
         return engine().call("POST", f"/services/{service['ID']}/update?version={version}", spec)
 
     def attempt(self, name, replicas, request):
-        """One request; `replicas` is what the book says if it is acknowledged, None: the service is gone."""
+        """Sends one request. `replicas` is the expected state if it is acknowledged; None means removed."""
         try:
             status, answer = request()
         except Lost:
@@ -81,7 +80,7 @@ class User(threading.Thread):
             return
         if status >= 300:
             self.counts["refused"] += 1
-            # Nobody else touches this name, so the only right refusal would be a lost race with ourselves.
+            # No other user touches this name, so only a race with ourselves could justify a rejection.
             raise AssertionError(f"{name}, {self.book.get(name)} -> {replicas}: {status} {answer}")
         self.counts["acknowledged"] += 1
         if replicas is None:
@@ -106,13 +105,13 @@ class User(threading.Thread):
 
 
 class Watcher(threading.Thread):
-    """Looks at the nodes all the time; a manager that is away itself says nothing of them."""
+    """Polls the node states. There is no data while the manager is down."""
 
     def __init__(self):
         super().__init__(daemon=True)
         self.over = threading.Event()
         self.looks = 0
-        self.deaths = 0  # each change of a node from another state to down
+        self.deaths = 0  # transitions of a node to down
 
     def run(self):
         down = set()
@@ -128,7 +127,7 @@ class Watcher(threading.Thread):
 
 
 def kill_daemons(seed, rounds, users):
-    """Gives how often a busy machine brought a daemon back too late for its lease."""
+    """Returns how often machine load delayed a restart beyond the lease."""
     chance = random.Random(f"{seed} killer")
     late = 0
     for round_number in range(1, rounds + 1):
@@ -149,8 +148,7 @@ def kill_daemons(seed, rounds, users):
 
 
 def complaint(book, may_fail=False):
-    """What is not yet as the book says; every claim is checked against the machine. `may_fail`: machines died, so
-    tasks may have failed with them."""
+    """Describes how the machines differ from the expected state. `may_fail`: machines died, so tasks may have failed."""
     services = {service["ID"]: service["Spec"]["Name"] for service in engine().get("/services")}
     if sorted(services.values()) != sorted(book):
         return f"services {sorted(services.values())}, promised {sorted(book)}"

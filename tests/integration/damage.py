@@ -1,4 +1,4 @@
-"""Damage done to one node's network by hand, and the sentence that must name it.
+"""Kinds of manual damage to a node's network, and the message expected for each.
 
 lb_ebpf/repair_test.py tries each kind on the drivers, net_repair.py some of them on whole nodes.
 SPDX-License-Identifier: Apache-2.0
@@ -27,7 +27,7 @@ flush() { keys "$@" | while read -r key; do bpftool map delete "$@" key $key; do
 zeros() { printf '0 %.0s' $(seq $1); }
 """
 
-# kind: (script, a regular expression for the sentence)
+# kind: (script, a regular expression for the message)
 KINDS = {
     "neighbour deleted": ("overlay ip neighbour del $PEER dev $(vxlan)", r"neighbour \S+ is missing"),
     "neighbour wrong": ("overlay ip neighbour replace $PEER lladdr 02:00:00:00:00:01 dev $(vxlan)",
@@ -114,6 +114,6 @@ class Victim:
         return subprocess.check_output(["nsenter", f"--net={self.node}", "sh", "-ec", self.prelude + script], text=True)
 
     def state(self):
-        """Lines that describe the kernel's state, without what a new link has differently or gets with a delay."""
+        """Describes the kernel's state, omitting details that differ or lag on a recreated link."""
         incidental = r"^\d+: |@\w+|<.*>|qdisc \w+|state \w+|link-netns.*|link/ether.*|linkdown"
         return {line.strip() for line in re.sub(incidental, "", self.run(STATE), flags=re.M).splitlines()}

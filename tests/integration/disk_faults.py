@@ -1,14 +1,13 @@
-"""Three managers, of which one at a time has trouble with the disk of its log, while a user writes.
+"""Injects log disk faults into one of three managers at a time, while a user writes.
 
-The user creates services through managers that are well, and keeps what was acknowledged and what was refused.
-Each case brings one fault about and states what docs/storage.md promises for it: what the manager says, in its
-own log and in `info`, how it comes back, and how long nobody could write. In the end every manager has every
-service that was acknowledged, none that was refused, and no container has been touched.
+The user creates services through healthy managers and records the outcomes. Each case injects one fault and checks
+what docs/storage.md promises: the manager's log messages and `info`, its recovery, and how long writes stalled.
+Finally every manager must have all acknowledged services and no rejected ones, and no container may be affected.
 
-`disk_faults.py alone` does the same, in short, to the only manager of a cluster, which nobody can stand in for.
+`disk_faults.py alone` runs a shorter version on a single-manager cluster, which can't fail over.
 
-Faults of a running daemon come from tests/fakes/disk, loaded into it by LD_PRELOAD; damage is done to the
-files of a daemon that was killed.
+Faults in a running daemon come from tests/fakes/disk, via LD_PRELOAD. Files are corrupted only after their daemon is
+killed.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -21,13 +20,13 @@ import raft_files
 from playground import NODES, PREFIX, Lost, Reality, engine, folder, playground, service_spec, wait_until
 
 REPLICAS = 3
-# An election and a little patience of the machine's: longer than this nobody may be without an answer.
+# The longest acceptable stall: one election, plus slack for a slow machine.
 STANDSTILL_MAX_S = 8.0
 BACK_S = 30
 
 
 class Writer(threading.Thread):
-    """Creates services, each once; asks any manager that is not `avoid`."""
+    """Creates services, one attempt each, through any manager except `avoid`."""
 
     def __init__(self):
         super().__init__(daemon=True)
@@ -35,7 +34,7 @@ class Writer(threading.Thread):
         self.avoid = None
         self.acknowledged, self.refused, self.unknown = [], [], []
         self.last = time.monotonic()
-        self.longest = 0.0  # seconds between two acknowledgements, since it was last asked for
+        self.longest = 0.0  # longest gap in seconds between acknowledgements, since last read
 
     def run(self):
         count = 0
@@ -58,7 +57,7 @@ class Writer(threading.Thread):
             self.last = now
 
     def standstill(self):
-        """The longest time without an acknowledgement since the last call; ends when one has come."""
+        """Waits for an acknowledgement, then returns the longest gap since the last call."""
         count = len(self.acknowledged)
         wait_until(STANDSTILL_MAX_S, "an acknowledgement", lambda: "" if len(self.acknowledged) > count else "none")
         longest, self.longest = self.longest, 0.0
@@ -70,7 +69,7 @@ TROUBLE_LOG = {}  # node: how far its log was read
 
 
 def said(node, *sentences):
-    """A complaint unless the daemon has logged them since the case began; twice, what is there twice."""
+    """Complains unless the daemon logged the messages during this case. A message listed twice must appear twice."""
     with open(os.path.join(folder(node), "skepd.log"), encoding="utf-8", errors="replace") as log:
         log.seek(TROUBLE_LOG[node])
         text = log.read()
@@ -106,7 +105,7 @@ def a_follower():
 
 
 def complaint_if_not_whole():
-    """All managers are of the group and answer, as each of them sees it."""
+    """Every manager must see all managers as reachable members."""
     for node in NODES:
         state = swarm(node)
         if state["LocalNodeState"] != "active" or not state["ControlAvailable"] or state["Error"]:
@@ -163,7 +162,7 @@ def finished(began, victim):
     print(f"  well after {time.monotonic() - began:.1f} s; the writer waited {stood:.2f} s at most", flush=True)
 
 
-# --- faults of a disk under a daemon that runs --------------------------------------------
+# --- disk faults in a running daemon ------------------------------------------------------
 
 
 def failed_flush(victim, role):
@@ -177,7 +176,7 @@ def failed_flush(victim, role):
 
 
 def failing_disk():
-    """The disk refuses every flush for a while: the pauses grow, and `info` says what is the matter."""
+    """Every write fails for a while. The backoff grows, and `info` reports the problem."""
     victim = a_follower()
     began = case(victim, "every write is refused for some seconds, follower")
     fault(victim, "full raft.db")
@@ -243,7 +242,7 @@ def torn_tail():
 
 
 def refuses_its_log(victim, began, *sentences):
-    """It says what is damaged, is a worker in deeds, and is made a manager again by demoting and promoting."""
+    """The node reports the damage and acts as a worker. Demoting and promoting makes it a manager again."""
     playground("start", victim)
     wait_until(20, "its state", info_says(victim, "error", *sentences, "not taken up again", "demote and promote"))
     wait_until(5, "what it says", lambda: said(victim, *sentences))
@@ -285,7 +284,7 @@ def flipped_in_log():
 
 def flipped_in_entry():
     victim, began = killed("a bit flips in an entry")
-    # A start moves the write-ahead log into the database.
+    # Startup checkpoints the write-ahead log into the database.
     playground("start", victim)
     all_well()
     playground("kill", victim)
@@ -328,7 +327,7 @@ def truncated_snapshot():
     refuses_its_log(victim, began, f"of the snapshot file {newest} is cut short")
 
 
-# --- the whole ------------------------------------------------------------------------------
+# --- the full run ---------------------------------------------------------------------------
 
 
 def processes():
@@ -357,7 +356,7 @@ def begin_case(node):
 
 
 def kept_by_one(book, possible):
-    """What one manager acknowledged is there; of what it did not answer anything may be."""
+    """A single manager keeps all acknowledged writes. Unanswered ones may go either way."""
     def check():
         there = {service["Spec"]["Name"] for service in engine(1).get("/services")} - {"web"}
         if not set(book) <= there <= set(book) | set(possible):

@@ -6,7 +6,7 @@ library=${SKEP_FAULT_DISK:-$tree/out/build/tests/fakes/disk/skep_fault_disk.so}
 [[ -e $library ]] || skip "$library is not built"
 playground_up
 
-# From here on every skepd has the faulty disk between itself and its log; it does nothing until told.
+# From here on every skepd preloads the fault library, which is inactive until a fault is requested.
 bin=$SKEP_PLAYGROUND_DIR/bin
 cp "$library" "$bin/fault_disk.so"
 mv "$bin/skepd" "$bin/skepd.real"

@@ -1,10 +1,9 @@
-"""A manager's disk fills up: first until it is nearly full, then to the last byte, then there is room again.
+"""Fills a manager's disk, first nearly and then completely, and frees it again.
 
-Node 1 has its data on a small ext4 of its own (see disk_full_test.sh), which others fill: a big file beside
-the log. At first it is the only manager: it turns read-only in good time, goes on noting what nodes report,
-starts again on a disk with no free byte, and takes writes again by itself. Then there are three managers: a
-leader on a full disk hands over, and when not even its ballast is left it stops acknowledging, and comes back
-by itself when there is room. What was acknowledged is there in the end.
+Node 1's data is on a small ext4 (see disk_full_test.sh), which a large file next to the log fills. As the only
+manager, it turns read-only early, keeps recording node reports, restarts on a full disk, and resumes writes
+automatically. With three managers, a leader on a full disk hands over leadership. Once its ballast is used up it
+stops acknowledging, and it recovers when space is freed. No acknowledged write is lost.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -16,7 +15,7 @@ from playground import NODES, PREFIX, Lost, Reality, engine, folder, playground,
 DATA = os.path.join(folder(1), "data")
 MIB = 1 << 20
 BALLAST = 64 * MIB
-# The storage thread looks at the disk every five seconds, and after each piece of work.
+# The storage thread checks free space every five seconds and after each job.
 NOTICED_S = 12
 BIG_LABEL = "x" * 50_000
 
@@ -40,7 +39,7 @@ def fill(name, leave):
 
 
 def fill_to_the_last_byte():
-    """What fallocate leaves over (the map of a big file takes blocks, too) goes to small ones."""
+    """Small files use up what fallocate leaves (a large file's block map needs space too)."""
     playground("exec", 1, "--", "sh", "-c", f"""
       fallocate -l $(($(stat -f -c %a {DATA}) * 4096)) {DATA}/filler.$$ 2>/dev/null
       dd if=/dev/zero of={DATA}/filler.rest.$$ bs=4k 2>/dev/null; sync; true""")
@@ -75,7 +74,7 @@ def tolerant(check):
 
 
 def accepted(node, name):
-    """A complaint unless a new service is accepted; refusals must be for the disk's sake."""
+    """Complains unless a new service is accepted. Only a full disk may cause a rejection."""
     def check():
         status, text = create(node, name)
         if status != 201 and "read-only" not in text:
@@ -126,7 +125,7 @@ def full():
     wait_until(20, "the state after a start on a full disk",
                lambda: tolerant(lambda: equal(services(1), {"web", "before"})))
     expect(state_of(3), "down", "node 3 after a start on a full disk")
-    # The ballast that the start gave up is room for a while; others take it as well.
+    # Startup released the ballast. Fill that space too.
     fill_to_the_last_byte()
     wait_until(NOTICED_S, "read-only", lambda: "" if "read-only" in swarm(1)["Error"] else str(swarm(1)))
     print("full: it notes what nodes report, and starts again")
@@ -172,7 +171,7 @@ def leader_on_a_full_disk():
 
 
 def to_the_last_byte():
-    """Entries go on coming until the full manager has no room for them, and neither has its ballast."""
+    """Keep writing until the full manager has used up even its ballast's space."""
     fill_to_the_last_byte()
     count = 0
 

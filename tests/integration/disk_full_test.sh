@@ -6,8 +6,7 @@ for tool in mkfs.ext4 losetup fallocate; do command -v $tool >/dev/null || skip 
 losetup -f >/dev/null 2>&1 || skip "no loop devices here"
 playground_up
 
-# The mount is in the node's own namespace, and the loop device is let go of with it: when the node dies,
-# however that comes, nothing of it is left.
+# The mount is in the node's namespace and the loop device is released with it, so nothing leaks however the node dies.
 playground kill 1
 on 1 sh -ec "
   cd $SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1

@@ -1,8 +1,8 @@
-"""One service's life through docker-py: list, create, scale, update, look inside, remove.
+"""A service's lifecycle through docker-py: list, create, scale, update, inspect, remove.
 
-The playground is up already, made by docker_py_test.sh. Everything goes through the client's own methods and
-types, so that each request is spelled as docker-py spells it: {"replicated": {"Replicas": 2}} for the mode,
-limit=-1 for "no limit", filters as lists, True for a query's boolean.
+docker_py_test.sh has already started the playground. The test uses the client's own methods and types, so requests
+have docker-py's spelling: {"replicated": {"Replicas": 2}} for the mode, limit=-1 for "no limit", filters as lists,
+True for a query's boolean.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -49,7 +49,7 @@ def create_network(client):
 
 
 def endpoints(service, network):
-    """What create() asked for, after the updates that sent it back."""
+    """The settings from create() survive the updates' round trips."""
     expect([{"Target": network.id, "Aliases": ["www"]}], service.attrs["Spec"]["TaskTemplate"]["Networks"])
     port = {"Protocol": "udp", "TargetPort": 53, "PublishMode": "ingress"}
     expect([port], service.attrs["Spec"]["EndpointSpec"]["Ports"])
@@ -90,7 +90,7 @@ def change(service):
     assert service.scale(3)
     wait_until(30, "a third task", lambda: running(service, 3))
     service.reload()
-    # Service.update() sends a new spec from its arguments alone; this one changes the spec that is there.
+    # Service.update() builds a new spec from its arguments only. This call modifies the current spec.
     service.client.api.update_service(service.id, service.version, labels={"Team": "b"}, fetch_current_spec=True)
     service.reload()
     expect({"Team": "b"}, service.attrs["Spec"]["Labels"])
@@ -100,7 +100,7 @@ def change(service):
 
 
 def wait_for_an_update(service):
-    """As scripts do it: by the events."""
+    """Follow the update through events, as scripts do."""
     begun = int(time.time())
     template = dict(service.attrs["Spec"]["TaskTemplate"], ForceUpdate=1)
     service.client.api.update_service(service.id, service.version, task_template=template, fetch_current_spec=True)

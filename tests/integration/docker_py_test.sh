@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The Engine API as docker-py speaks it: Python's client, and what Ansible's Docker modules stand on.
+# Tests the Engine API with docker-py, the Python client behind Ansible's Docker modules.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
-# Debian's own, which sees Debian's packages; another one may come first on PATH.
+# Debian's Python sees Debian's packages. Another one may come first on PATH.
 python=/usr/bin/python3
 "$python" -c 'import docker' 2>/dev/null || skip "Debian's python3-docker is not installed"
 

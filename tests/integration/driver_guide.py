@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Runs the commands of a guide, exactly as they stand in its text, and compares what they print.
+"""Runs a guide's commands verbatim and checks their output.
 
-A block fenced as ```console is one part of a single session of bash. A line that begins with "$ " is a
-command, with the lines it goes on for (a backslash at the end, a here-document); the lines below it, if
-there are any, are its output. In those, a line "..." stands for any number of lines, and "..." inside a
-line for any text. A command has to succeed; the last one of a block marked `fails` must not.
+All ```console blocks run in one bash session. A line that begins with "$ " is a command, including its continuation
+lines (trailing backslash or here-document). Any lines below it are its output. There, a line "..." matches any
+number of lines, and "..." within a line matches any text. Every command must succeed, except that the last one in a
+block marked `fails` must fail.
 
-Words behind `console` choose blocks: of `c` and `cpp`, of `gcc` and `clang`, those that --with does not name
-are left out. `eventually` repeats the block's last command until it prints what is shown.
+Words after `console` select blocks: those marked `c`, `cpp`, `gcc` or `clang` run only if --with names the word.
+`eventually` retries the block's last command until its output matches.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -26,7 +26,7 @@ COMMAND_S = 300
 
 
 class GuideError(Exception):
-    """What the guide promised and the machine did not do."""
+    """A mismatch between the guide and the actual behaviour."""
 
 
 class Block:
@@ -86,7 +86,7 @@ def parse_guide(text):
 
 
 def matches(wanted, got):
-    """Whether the lines that were printed are those that were promised."""
+    """Whether the output matches the expected lines."""
     if not wanted:
         return not got
     if wanted[0].strip() == "...":
@@ -110,7 +110,7 @@ class Session:
         """(exit code, lines printed)"""
         self.count += 1
         mark = f"@@end of command {self.count}@@"
-        # Its input is nothing, or the command would read the session's next ones.
+        # Redirect stdin, or the command would consume the following commands.
         self.shell.stdin.write(f"{{ {command}\n}} </dev/null\nprintf '\\n%s %s\\n' '{mark}' $?\n")
         self.shell.stdin.flush()
         lines = []

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The guide to drivers does what it says: its commands, run outside the tree against an installed SDK, in C and
-# C++, with gcc and clang, from an empty folder to a driver that serves containers and is killed.
+# Tests the driver guide by running its commands out of tree against an installed SDK, in C and C++, with gcc and clang.
+# It goes from an empty folder to a driver that serves containers and is killed.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 clang=clang-16
@@ -10,16 +10,16 @@ for tool in cmake ninja python3 readelf patch gcc g++ $clang; do
 done
 ((EUID == 0)) || skip "the playground needs root"
 
-# Not in /tmp alone: its name becomes part of socket paths, which are short.
+# The name becomes part of socket paths, so it must be short.
 scratch=$(mktemp -d /var/tmp/guide-XXXXXX)
 guide=$scratch/README.md
 sed "s/\bclang\(\(++\)\?\)-16/clang\1-${clang#*-}/g" "$tree/docs/drivers/README.md" >"$guide"
-# As the guide has it.
+# The same folder as in the guide.
 export SKEP_PLAYGROUND_DIR=/var/tmp/my-playground
 trap 'playground down >&2; rm -rf "$scratch"' EXIT
 playground down >/dev/null
 
-# The first command is the only one that is given in the tree.
+# Only the first command runs in the source tree.
 get_sdk=$(sed -n '/^## 1\./,/^## 2\./ { /^```sh$/,/^```$/ { /^```/!p } }' "$guide")
 [[ $get_sdk == './dev sdk '* ]] || fail "section 1 of the guide begins with \"$get_sdk\""
 (cd "$tree" && HOME=$scratch bash -c "$get_sdk") >"$scratch/sdk.log" 2>&1 ||
@@ -36,7 +36,7 @@ for compiler in gcc clang; do
     began=$SECONDS
     follow --folder "$home" --with $compiler --with $language || fail "the guide, $compiler and $language"
     echo "  in $((SECONDS - began)) s"
-    # Every program has pieces of gcc's in it; clang says its name too.
+    # Every binary contains objects from gcc; clang adds its own name.
     by=gcc
     if grep -q 'clang version' <<<"$(readelf -p .comment "$home/my-disk/build/my-disk.so")"; then by=clang; fi
     [[ $by == "$compiler" ]] || fail "built with $by, wanted $compiler"

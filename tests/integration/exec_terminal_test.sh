@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# `exec -it` in a real terminal, with skep and (where it is) docker: size, resize, Ctrl-C, exit status.
+# Tests `exec -it` in a real terminal, with skep and (if installed) docker: size, resize, Ctrl-C, exit status.
 #
-# tmux is the terminal: what is typed and what is seen goes through it, nothing is decided by its prompt.
+# tmux is the terminal, for all input and output. No check depends on the prompt.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 command -v tmux >/dev/null || skip "there is no tmux to be the terminal"
 
 scratch=$(mktemp -d)
-# A server for each program: a new client may still find the last one, which is on its way out.
+# One server per program, or a new client might reach the previous server as it exits.
 terminal() { env -u TMUX tmux -S "$scratch/of-${program##*/}" "$@"; }
 keys() { terminal send-keys -t window "$@"; }
 screen_has() { terminal capture-pane -p -t window | grep -Eq -- "$1"; }
@@ -39,7 +39,7 @@ for program in "$SKEP" "$(command -v docker || true)"; do
   shows '^status=130'
   keys 'exit 9' Enter
   shows '^left=9'
-  # The terminal is as it was: it echoes, edits lines and turns keys into signals.
+  # The terminal is restored: echo, line editing and signal keys work.
   keys 'stty -a | tr " " "\n" | grep -cx -e echo -e icanon -e isig' Enter
   shows '^3$'
   terminal kill-server

@@ -1,10 +1,9 @@
-# What every integration script shares: a playground that is always taken down, and loud checks.
+# Shared by the integration scripts: a playground that is always torn down, and assertions.
 #
-# A script sources this file, calls `playground_up`, and then states facts with `expect` and waits for
-# states with `wait_until`. Nothing sleeps for a guessed time. The first fact that does not hold ends the
-# script with its line; the trap takes the playground away in any case. SKEP names the program
-# (default: out/bin/skep of this tree), SKEP_PLAYGROUND_DIR the folder, SKEP_PLAYGROUND_PREFIX what the
-# nodes' names begin with. tests/isolated.sh lets several run on one machine.
+# A script sources this file, calls `playground_up`, asserts with `expect` and waits with `wait_until`. Nothing sleeps
+# for a guessed time. The first failed assertion prints its line and exits; a trap always removes the playground. SKEP
+# names the program (default: this tree's out/bin/skep), SKEP_PLAYGROUND_DIR the folder, and SKEP_PLAYGROUND_PREFIX the
+# prefix of node names. tests/isolated.sh lets several run on one machine.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 
@@ -14,11 +13,11 @@ SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/tmp/skep-test}
 SKEP_PLAYGROUND_PREFIX=${SKEP_PLAYGROUND_PREFIX:-node}
 export SKEP SKEP_PLAYGROUND_DIR SKEP_PLAYGROUND_PREFIX
 
-# The reason a test can't run here; 77 is what ctest is told to read as "skipped".
+# Prints why the test can't run here. ctest treats 77 as "skipped".
 skip() { echo "SKIP: $*"; exit 77; }
 
 fail() {
-  # Of the script, whether it called fail itself or one of the checks below did.
+  # Report the script's line, whether it called fail directly or through a check below.
   local depth=1
   [[ ${FUNCNAME[1]} == main ]] || depth=2
   local where=${BASH_SOURCE[$depth]##*/}
@@ -45,10 +44,10 @@ expect_match() {
 # expect_failure COMMAND...: it must not succeed.
 expect_failure() { if "$@" >/dev/null 2>&1; then fail "\`$*\` succeeded"; fi; }
 
-# For an outage of a given length; what is waited for has a state to look at.
+# Only for outages of a fixed length. To wait for something, poll its state.
 pause() { read -rt "$1" <> <(:) || true; }
 
-# wait_until DEADLINE_S COMMAND...: tries quickly until it succeeds; the last output tells why not.
+# wait_until DEADLINE_S COMMAND...: retries until it succeeds; prints the last output on timeout.
 wait_until() {
   local deadline=$((SECONDS + $1)) got
   shift
@@ -71,18 +70,18 @@ on() {
   playground exec "$node" -- "$@"
 }
 
-# at NODE ARGUMENTS...: the skep command line, speaking to that node's daemon.
+# at NODE ARGUMENTS...: runs the skep CLI against that node's daemon.
 at() {
   local node=$1
   shift
   DOCKER_HOST=$(playground env "$node" | sed 's/^export DOCKER_HOST=//') "$SKEP" "$@"
 }
 
-# web NODE-ADDRESS-AND-PATH: what a machine beside the nodes gets over HTTP.
+# web NODE-ADDRESS-AND-PATH: an HTTP GET from another machine on the nodes' network.
 web() { ip netns exec skep-net curl -sS --max-time 3 "http://$1"; }
 
-# After a failure the nodes' logs go to the folder SKEP_KEEP_LOGS, if it is set. cp says which could not be
-# copied; the test's own outcome stays.
+# After a failure, copies the nodes' logs to SKEP_KEEP_LOGS, if set. Copy errors are printed but don't change the test's
+# result.
 keep_logs() {
   local node
   [[ $1 != 0 && -n ${SKEP_KEEP_LOGS:-} ]] || return 0
@@ -92,7 +91,7 @@ keep_logs() {
   done
 }
 
-# playground_up OPTIONS...: made afresh, and gone when the script ends, however it ends.
+# playground_up OPTIONS...: creates a fresh playground that is removed on any exit.
 playground_up() {
   ((EUID == 0)) || skip "the playground needs root"
   trap 'keep_logs $?; playground down >&2' EXIT

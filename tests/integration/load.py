@@ -1,9 +1,8 @@
-"""A cluster under load: fifty containers start at once, and no node is taken for dead meanwhile.
+"""Starts fifty containers at once and checks that no node is marked down.
 
-One watcher asks for the nodes all the time, and any state but ready is a failure: a daemon that is busy
-starting containers still has to send its beats. Going back to one and to none must leave nothing. Then a
-worker's power is cut, three times: all its replicas run elsewhere within 5 s, of which the lease is 3; the
-median counts, as the machine may be busy with something else once.
+A watcher polls the nodes and fails on any state but ready: a busy daemon must still send heartbeats. Scaling to one
+and to zero must leak nothing. Then a worker loses power, three times. Its replicas must run elsewhere within 5 s,
+including the 3 s lease. The median counts, to tolerate one slow run.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -24,7 +23,7 @@ START_LIMIT_S = 120
 
 
 class Watcher(threading.Thread):
-    """Every state of a node that was not ready, and how long the slowest answer took."""
+    """Records every node state other than ready, and the slowest reply."""
 
     def __init__(self):
         super().__init__(daemon=True)
@@ -69,7 +68,7 @@ def scale(name, replicas):
 
 
 def running(without=None):
-    """Tasks that should run and do, on nodes other than `without`."""
+    """Tasks whose desired and actual state is running, on nodes other than `without`."""
     return [task for task in engine().get("/tasks")
             if task["DesiredState"] == task["Status"]["State"] == "running" and task.get("NodeID") != without]
 
@@ -121,7 +120,7 @@ def many():
     wait_until(60, "empty nodes", complaint_if_anything_is_left)
     watcher.end()
     print(f"no node but ready in {watcher.looks} looks; the slowest answer took {watcher.slowest_s * 1000:.0f} ms")
-    # Connections of the API come and go; what fifty containers would leak is more.
+    # Allow for transient API connections. A leak from fifty containers would be larger.
     after = descriptors()
     print(f"descriptors of the daemons: {before} before, {after} after")
     if any(late > early + 10 for early, late in zip(before, after)):
@@ -145,7 +144,7 @@ def heal():
         playground("start", victim)
         wait_until(20, f"{name} ready", lambda: "" if all(
             one["Status"]["State"] == "ready" for one in engine().get("/nodes")) else "a node is down")
-        # New replicas go where there are fewest, so the node that came back gets its share.
+        # New replicas go to the node with the fewest, so the restarted node gets its share.
         scale("heal", 1)
         wait_for_replicas(1)
         scale("heal", REPLICAS)

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Three managers: any of them takes writes, one may die, and nodes become managers and workers again.
+# Tests three managers: writes through any of them, the loss of one, promotion and demotion.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
 
 name() { echo "$SKEP_PLAYGROUND_PREFIX$1"; }
 api() { curl -sS --max-time 15 --unix-socket "$SKEP_PLAYGROUND_DIR/$(name "$1")/skep.sock" "http://skep/v1.41$2"; }
-# NODE sees this many managers in these words.
+# NODE sees this many managers with a matching status.
 sees() { [[ $(at "$1" node ls --format '{{.ManagerStatus}}' | grep -cxE "$3") == "$2" ]]; }
 leader() { at "$1" node ls --format '{{.Hostname}} {{.ManagerStatus}}' | sed -n "s/^$SKEP_PLAYGROUND_PREFIX\([0-9]*\) Leader$/\1/p"; }
 has_leader_beside() { [[ $(leader "$1") =~ ^[0-9]+$ && $(leader "$1") != "$2" ]]; }
@@ -20,7 +20,7 @@ ready() { [[ $(api "$1" /nodes | jq '[.[] | select(.Status.State == "ready")] | 
 
 playground_up >/dev/null
 
-# One joins with the manager's token, one is promoted: both are of the group.
+# One node joins with the manager token and one is promoted. Both become members.
 at 2 swarm leave >/dev/null
 address=$(api 1 /nodes | jq -r '.[] | select(.ManagerStatus.Leader).ManagerStatus.Addr')
 at 2 swarm join --token "$(at 1 swarm join-token -q manager)" "$address" | grep -q 'as a manager' || fail "node 2 is no manager"
@@ -34,7 +34,7 @@ done
 expect 3 eval "api 3 /info | jq .Swarm.Managers"
 echo "joined with the token, and promoted: three managers"
 
-# What is written anywhere is read everywhere at once.
+# A write through any manager is immediately visible on all.
 leads=$(leader 1)
 follower=$((leads % 3 + 1))
 other=$((follower % 3 + 1))
@@ -44,8 +44,8 @@ wait_until 60 running $other 6
 expect_match 'already exists' at $other service create --detach --name web httpd:2.4.34
 echo "a follower takes writes"
 
-# The leader's daemon dies: another one leads, nobody's tasks take notice. Back before the lease that
-# the new leader grants has run out, the old one finds its place and its containers.
+# The leader's daemon dies. Another takes over and no task is affected. The old leader returns before its new lease
+# expires, rejoins and adopts its containers.
 tasks_before=$(tasks $follower)
 containers_before=$(containers)
 playground kill "$leads"
@@ -62,7 +62,7 @@ unmoved() { [[ $(containers) == "$containers_before" ]]; }
 wait_until 20 unmoved
 echo "a dead leader costs nobody a task"
 
-# Upgraded, a leader's daemon stops in good order and is away for longer than a lease. The next leader knows.
+# As in an upgrade, the leader shuts down gracefully and stays down longer than a lease. The next leader knows about it.
 stopped() { ! playground pids "$1" | grep -q '^skepd '; }
 leads=$(leader $follower)
 follower=$((leads % 3 + 1))
@@ -77,7 +77,7 @@ wait_until 20 same $follower
 wait_until 20 unmoved
 echo "a leader's upgrade costs nobody a task"
 
-# Two of three are not to be had: no writes, no reads, and the third one says why; then all is well again.
+# With two of three down, the third rejects reads and writes and says why. Then the cluster recovers.
 a=$((leads % 3 + 1)) b=$(((leads + 1) % 3 + 1))
 playground kill $a
 playground kill $b
@@ -89,7 +89,7 @@ wait_until 20 running "$leads" 6
 wait_until 20 sees "$leads" 2 Reachable
 echo "no quorum, no answer; with one all is as it was"
 
-# Demoted, the leader hands over first; a worker is no manager, and its tasks go on.
+# A demoted leader hands over first. It stops acting as a manager, and its tasks keep running.
 leads=$(leader 1)
 other=$((leads % 3 + 1))
 running_there=$(on "$leads" ctr -n k8s.io tasks ls | awk 'NR > 1 {print $1, $2, $3}' | sort)
@@ -106,7 +106,7 @@ wait_until 60 sees $other 2 Reachable
 wait_until 10 control "$leads" true
 echo "demoted and promoted again"
 
-# The guards: no manager is removed, and no two of three go while the third one is away.
+# Safety checks: a manager can't be removed, and neither of two managers can leave while the third is down.
 expect_match 'must be demoted' at $other node rm --force "$(name "$leads")"
 playground kill "$leads"
 wait_until 20 sees $other 1 Unreachable

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What a node forgets: its agent's database, the reader of an exec, and, with its power, all that ran.
+# Tests a node that loses its agent database, an exec's reader, or all its processes in a power cut.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in jq nsenter; do command -v $tool >/dev/null || skip "$tool is not installed"; done
@@ -16,7 +16,7 @@ before=$(here)
 addresses_before=$(addresses | sort)
 [[ $(wc -l <<<"$addresses_before") == 3 ]] || fail "three addresses wanted: $addresses_before"
 
-# A lost database: what runs stays, keeps its address, and is known again.
+# After losing the database, running containers are adopted and keep their addresses.
 playground kill 2
 rm "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}2"/data/agent.db*
 playground start 2 >/dev/null
@@ -30,7 +30,7 @@ wait_until 30 is_running web 6
 [[ -z $(comm -23 <(echo "$before") <(here)) ]] || fail "a container was replaced: $before; now $(here)"
 echo "lost database: no container restarted, no address given twice"
 
-# The reader of an exec goes with its daemon; the process goes on.
+# An exec's reader dies with the daemon, but the process keeps running.
 container=$(head -1 <<<"$before" | cut -d' ' -f1)
 at 2 exec "$container" sh -c 'n=0; while :; do cat /proc/self/maps /proc/self/maps; n=$((n+1)); echo $n > /beat; done' >/dev/null 2>&1 &
 reader=$!
@@ -47,7 +47,7 @@ seen=$(beat)
 wait_until 10 beats
 echo "exec: the process goes on without its reader"
 
-# A power cut: the tasks say what happened instead of an exit code that nobody saw.
+# After a power cut, tasks report the restart instead of a made-up exit code.
 playground crash 2
 playground start 2 >/dev/null
 wait_until 40 is_running web 6

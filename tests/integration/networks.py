@@ -1,4 +1,4 @@
-"""Published ports, virtual IPs and names on three real nodes, seen by clients.
+"""Tests published ports, virtual IPs and names on three real nodes, from the clients' view.
 
 The steps share one set of services and run in order. `web` has two replicas, none of them on node 1; `client`
 has one on each node. Numbers in parentheses name public reports about Docker Swarm.
@@ -83,7 +83,7 @@ def echo_through(node, servers):
 
 @step
 def ports_come_and_go_without_a_restart():
-    """TCP and UDP of one number (moby 27390); the old port answers all the time (docker/cli 2274)."""
+    """TCP and UDP on the same port number (moby 27390). The old port keeps serving (docker/cli 2274)."""
     before = replicas("web")
     with Load.connections(8080, rate=100) as load, contextlib.ExitStack() as stack:
         # busybox has no UDP server, so the replicas' sockets are ours.

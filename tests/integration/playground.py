@@ -1,9 +1,8 @@
-"""What the Python tests share: a client of the Engine API, and a look at what really is on a node.
+"""Shared by the Python tests: an Engine API client, and inspection of a node's actual state.
 
-The playground is up already, made by lib.sh, which exports SKEP and SKEP_PLAYGROUND_DIR; nothing in here
-starts or ends one. `Reality` asks the machine itself (containerd, the kernel, the disk), never skepd, so a
-test can hold the two against each other. A task's container has a name that everybody can work out: the
-SHA-256 of the task's id.
+lib.sh starts and stops the playground and exports SKEP and SKEP_PLAYGROUND_DIR. `Reality` queries the machine
+(containerd, the kernel, the disk), never skepd, so a test can compare the two. A container's name is the SHA-256 of
+its task's id.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -43,7 +42,7 @@ def pid_of(node, label):
 
 
 def wait_until(limit_s, what, check):
-    """Looks until `check` gives no complaint; the last complaint is told when time is up."""
+    """Polls until `check` returns no complaint. Reports the last complaint on timeout."""
     deadline = time.monotonic() + limit_s
     while True:
         complaint = check()
@@ -55,11 +54,11 @@ def wait_until(limit_s, what, check):
 
 
 class Lost(Exception):
-    """The answer did not come: what was asked for may have happened or not."""
+    """No reply arrived: the request may or may not have taken effect."""
 
 
 class Engine(http.client.HTTPConnection):
-    """One request per connection: a daemon that was killed leaves nothing to be confused by."""
+    """Uses one connection per request, so a killed daemon leaves no stale connection."""
 
     def __init__(self, path, timeout=10):
         super().__init__("skep", timeout=timeout)
@@ -71,7 +70,7 @@ class Engine(http.client.HTTPConnection):
         self.sock.connect(self.path)
 
     def call(self, method, path, body=None):
-        """(status, answer); `Lost` when the connection broke, or a manager could not tell."""
+        """Returns (status, answer). Raises `Lost` if the connection broke or the outcome is unknown."""
         status, text = self.exchange(method, path, body)
         answer = json.loads(text) if text.strip() else {}
         if status >= 500:
@@ -116,7 +115,7 @@ def container_id(task_id):
     return hashlib.sha256(task_id.encode()).hexdigest()
 
 
-# One shell per look: entering the node is the costly part. Each line: a kind, then what it is.
+# One shell per inspection, because entering the node is slow. Each line has a kind, then the object.
 LOOK = r"""
 ctr -n k8s.io containers ls -q | sed 's/^/container /'
 ctr -n k8s.io tasks ls | awk 'NR > 1 {print "process", $1, $3, $2}'
@@ -138,7 +137,7 @@ true
 
 
 class Reality:
-    """What exists on one node, by kind: {"container": {...}, "namespace": {...}, ...}."""
+    """The objects on one node, by kind: {"container": {...}, "namespace": {...}, ...}."""
 
     def __init__(self, node):
         place = folder(node)
@@ -164,7 +163,7 @@ class Reality:
         return f"left behind: {left}" if left else ""
 
 
-# `playground.py empty`: whether no container has left anything on any node.
+# `playground.py empty` checks all nodes for container leftovers.
 if __name__ == "__main__" and sys.argv[1:] == ["empty"]:
     complaints = [f"node {node}: {left}" for node in NODES if (left := Reality(node).complaint_if_not_empty())]
     sys.exit("\n".join(complaints) or 0)

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 
-# Everything on the machine that a playground could leave behind, by its names: something else may work
-# here at the same time. Zombies that only wait for the host's init don't count.
+# Lists everything a playground could leak, by name, since other work may share the machine. Ignores zombies that wait
+# for the host's init.
 traces() {
   ls /run/netns 2>/dev/null | grep -E '^skep-(net|node[0-9]+)$' || true
   cut -d' ' -f5 /proc/self/mountinfo | grep -E "^$SKEP_PLAYGROUND_DIR|^/run/netns/skep-" | sort || true
@@ -65,8 +65,8 @@ expect_failure web 10.77.0.12/who
 playground resume 2
 wait_until 5 web 10.77.0.12/who
 
-# A power cut ends every process; the disk remains, the containers' cgroups go at the next start.
-# One may be frozen just then: runc does so for a moment, and under cgroups v1 killing alone doesn't end it.
+# A power cut kills every process. The disk remains, and container cgroups are removed at the next start. A container
+# may be frozen at that moment: runc does that briefly, and under cgroups v1 a kill alone doesn't end it.
 pids=$(playground pids 2 | cut -d' ' -f2)
 frozen=$(awk -F: '$2 == "freezer" {print $3}' "/proc/$(pid_of 2 container:web)/cgroup")
 [[ $frozen != /skep/* ]] || echo FROZEN >"/sys/fs/cgroup/freezer$frozen/freezer.state"
@@ -79,7 +79,7 @@ on 2 ctr container rm web
 run_web 2
 wait_until 5 web 10.77.0.12/who
 
-# Up a second time changes nothing that runs; and it brings back what is missing.
+# A second `up` leaves running processes alone and restarts missing ones.
 containerd=$(pid_of 1 containerd)
 kill -9 "$(pid_of 3 containerd)" "$(pid_of 2 init)"
 playground up --no-skepd >/dev/null
@@ -88,7 +88,7 @@ for node in 2 3; do [[ -n $(pid_of $node containerd) ]] || fail "node$node has n
 
 expect_match 'was made without --shared-volumes|--shared-volumes needs' playground up --no-skepd --shared-volumes
 
-# Killed half-way, at several places: up completes it, down clears it.
+# Kill `up` at several points. Another `up` must finish the job, and `down` must clean up.
 for moment in 0.02 0.05 0.1 0.2 0.3 0.4; do
   playground down >/dev/null
   { timeout -s KILL "$moment" "$SKEP" playground up --no-skepd --dir "$SKEP_PLAYGROUND_DIR" >/dev/null || true; } 2>/dev/null

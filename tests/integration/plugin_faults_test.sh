@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# A driver's process may die as often as it likes: what runs goes on running, and is still looked after.
+# Containers keep running and stay supervised however often their driver's process dies.
 #
-# Node 2 has its runtime driver in a process of its own. It is killed several times, then five times in a
-# row, which is given up; a reload heals it.
+# Node 2's runtime driver runs out of process. It is killed several times, then five times in a row, which opens the
+# circuit breaker. A reload recovers it.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
@@ -14,7 +14,7 @@ plugins() { curl -sS --max-time 5 --unix-socket "$(socket 2)" "http://skep/skep/
 post() { curl -sS --max-time 60 -X POST --unix-socket "$(socket 2)" "http://skep/skep/v1/plugins$1" -d "${2:-}"; }
 runtime() { plugins /runtime-containerd | jq -r "$1"; }
 is() { [[ $(runtime "$1") == "$2" ]]; }
-# Its process, as seen from here: one of the node's helpers, which are named after their plugins.
+# The driver's pid in our namespace. Helper processes are named after their plugins.
 helper() {
   local pid
   for pid in $(playground pids 2 | sed -n 's/^process:skep-plugin-host //p'); do
@@ -23,7 +23,7 @@ helper() {
 }
 losses() { runtime .recent_losses; }
 lost() { [[ $(losses) == "$1" ]]; }
-# Only one that serves: what dies while it starts counts as well, but can't be told from here.
+# Kills only a serving helper. A death during startup counts too, but can't be observed from here.
 kill_helper() {
   wait_until 40 is .state serving
   local before
@@ -54,7 +54,7 @@ wait_until 20 gone
 playground start 2 >/dev/null
 wait_until 10 is .isolation process
 wait_until 10 is .state serving
-# It says at its start that it is not connected yet, and is asked again long before the usual ten seconds.
+# At startup the driver reports that it isn't connected, and is probed again well before the usual ten seconds.
 wait_until 5 is .probe.state ready
 expect in-process eval 'plugins /net-bridge | jq -r .isolation'
 at 1 service create --detach --name web --replicas 4 --constraint "node.hostname==${SKEP_PLAYGROUND_PREFIX}2" \
@@ -72,7 +72,7 @@ done
 expect 3 runtime .restarts
 unmoved "killed three times"
 
-# What ends is noticed by the process that came after.
+# The restarted driver notices a container's exit.
 victim=$(head -n 1 <<<"$containers_before" | cut -d ' ' -f 2)
 on 2 kill -KILL "$victim"
 wait_until 20 failed 1
@@ -80,14 +80,14 @@ wait_until 60 running 4
 tasks_before=$(tasks)
 containers_before=$(containers)
 
-# An operator's reload: the objects move to a new process. It forgets the losses.
+# A reload moves the objects to a new process and resets the crash count.
 before=$(helper)
 expect serving eval 'post /runtime-containerd/reload | jq -r .state'
 [[ $(helper) != "$before" ]] || fail "a reload kept the process"
 expect 0 runtime .recent_losses
 unmoved "reloaded"
 
-# Five more in a row: given up, and said so; nothing new is placed there.
+# After five more in a row, the driver is reported unhealthy and the node gets no new tasks.
 for _ in 1 2 3 4 5; do
   kill_helper
 done

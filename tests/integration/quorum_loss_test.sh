@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Two of three managers are gone for good: the third begins the group anew, and everything else goes on.
+# Two of three managers are lost permanently. The third forces a new cluster, and everything else keeps running.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
@@ -44,7 +44,7 @@ at 3 service scale --detach web=10 >/dev/null
 wait_until 60 running 3 10
 echo "one manager is the group; services, tokens and containers are as they were"
 
-# The change is on the disk: a restart finds it.
+# The change survives a restart.
 playground kill 3
 playground start 3 >/dev/null
 wait_until 30 is 3 3 ManagerStatus Leader
@@ -52,7 +52,7 @@ wait_until 20 is 3 4 Status Ready
 wait_until 60 running 3 10
 contains 4 "$far" || fail "a container of the worker was touched by the restart"
 
-# Both lost ones come back, a majority of what once was. They are shut out, and become workers.
+# Both lost managers return, a majority of the old group. They are fenced off and become workers.
 playground start 1 >/dev/null
 playground start 2 >/dev/null
 for node in 1 2; do
@@ -66,7 +66,7 @@ at 3 service scale --detach web=6 >/dev/null
 wait_until 60 running 3 6
 echo "the old managers are shut out, and are workers of the new group"
 
-# And they may be managers again: promoted, or by leaving and joining.
+# They can become managers again, by promotion or by leaving and rejoining.
 at 3 node promote "$(name 1)" >/dev/null
 wait_until 60 is 3 1 ManagerStatus Reachable
 at 2 swarm leave --force >/dev/null

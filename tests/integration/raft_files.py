@@ -1,7 +1,7 @@
-"""The files of a manager's raft log, as a test damages them; the daemon that owns them is dead meanwhile.
+"""Corrupts a manager's raft log files while its daemon is down.
 
-The layout is SQLite's (a write-ahead log: a header of 32 bytes, then frames of 24 bytes and a page; frames of
-the present run carry the header's two salts) and ours for the names.
+The file names are ours and the layout is SQLite's. A write-ahead log has a 32-byte header, then frames of 24 bytes
+plus a page. Current frames carry the header's two salts.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -15,7 +15,7 @@ FRAME_HEADER = 24
 
 
 def log_frames(path):
-    """(offset, whether it ends a transaction) of each frame of the present run, and the size of a frame."""
+    """Returns (offset, whether it ends a transaction) for each current frame, and the frame size."""
     with open(path, "rb") as file:
         content = file.read()
     page = struct.unpack_from(">I", content, 8)[0]
@@ -42,7 +42,7 @@ def flip_bit(path, offset):
 
 
 def tear_tail(path):
-    """A transaction that was being written when the power went: the first half of its frame is there."""
+    """Simulates a transaction torn by a power cut: only the first half of its frame is written."""
     frames, size = log_frames(path)
     with open(path, "r+b") as file:
         file.seek(16)
@@ -52,7 +52,7 @@ def tear_tail(path):
 
 
 def flip_in_log(path):
-    """A bit of a frame that others, made durable later, follow. Which one: they count from 1."""
+    """Flips a bit in a frame that is followed by durable frames. Returns its number, from 1."""
     frames, size = log_frames(path)
     if sum(ends for _, ends in frames) < 4:
         raise AssertionError(f"{path} holds {len(frames)} frames: too few to damage one in the middle")
@@ -62,14 +62,14 @@ def flip_in_log(path):
 
 
 def flip_in_entry(path):
-    """A bit of an entry that rests in the database; the entry's index."""
+    """Flips a bit in an entry in the database file. Returns the entry's index."""
     database = sqlite3.connect(f"file:{path}?immutable=1", uri=True)
     rows = database.execute("SELECT idx, bytes FROM entries WHERE length(bytes) > 40 ORDER BY idx").fetchall()
     database.close()
     with open(path, "rb") as file:
         content = file.read()
     for index, sealed in rows[len(rows) // 2:]:
-        at = content.find(sealed)  # one that overflows its page is not in one piece
+        at = content.find(sealed)  # an entry with overflow pages isn't contiguous
         if at >= 0:
             flip_bit(path, at + len(sealed) // 2)
             return index

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# The daemon is not the workload: killed, stopped or cut off, it comes back to containers that never noticed.
+# Containers are unaffected when their daemon is killed, stopped or partitioned.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
 
 api() { curl -sS --max-time 5 --unix-socket "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1/skep.sock" "http://skep/v1.41$1"; }
 skepd_pid() { playground pids "$1" | sed -n 's/^skepd //p'; }
-# Tasks with their states and nodes; containers with their processes: what must not change.
+# These must not change: tasks with their states and nodes, and containers with their processes.
 tasks() { api /tasks | jq -r '.[] | [.ID, .NodeID, .DesiredState, .Status.State] | @tsv' | sort; }
 here() { on "$1" ctr -n k8s.io tasks ls | awk -v node="$1" 'NR > 1 {print node, $1, $2, $3}' | sort; }
 containers() { for node in 1 2 3; do here $node; done; }
@@ -16,7 +16,7 @@ running() {
   [[ $(api /tasks | jq '[.[] | select(.DesiredState == "running" and .Status.State == "running")] | length') == "$1" ]]
 }
 
-# Any state of a node but ready, each time it is seen. A manager that is away says nothing of nodes.
+# Records every node state other than ready. There is no data while the manager is down.
 watch_nodes() {
   local seen
   while [[ -e $watching ]]; do
@@ -26,7 +26,7 @@ watch_nodes() {
   done
 }
 
-# A task that only this node may run does run: its daemon has a session, whatever the manager remembers.
+# Proves that the node has a session by running a task pinned to it. The manager's view may be stale.
 in_session() {
   at 1 service create --detach --name probe --constraint "node.hostname==$SKEP_PLAYGROUND_PREFIX$1" httpd:2.4.34 >/dev/null
   wait_until 10 running 10
@@ -34,10 +34,10 @@ in_session() {
 }
 as_many() { [[ $(tasks | wc -l) == "$1" ]]; }
 
-# What is the same before and after, once every daemon has a session again.
+# Checks that nothing has changed, once every daemon has a session again.
 unmoved() {
   for each in 1 2 3; do in_session $each; done
-  # A probe that was stopped before it could heed the signal takes its whole grace of 10 s.
+  # A probe stopped before it can handle the signal takes the full 10 s grace period.
   wait_until 20 as_many 9
   wait_until 10 nodes_are ready 3
   wait_until 10 running 9
@@ -67,7 +67,7 @@ for node in 2 3 1; do
   unmoved "SIGKILL of node $node's daemon, back after 1.5 s"
 done
 
-# In good order the lease is extended, so the daemon may be away for longer than one.
+# A graceful shutdown extends the lease, so the daemon may stay down longer.
 stopped() { [[ -z $(skepd_pid "$1") ]]; }
 for node in 2 1; do
   kill -TERM "$(skepd_pid $node)"
@@ -79,7 +79,7 @@ done
 rm "$watching"
 wait $watcher
 
-# A machine that was renamed finds its containers again. Seen before: they ran on, and were started once more.
+# A renamed machine adopts its containers. Regression: they kept running and were started again.
 renamed() { api /nodes | jq -e 'any(.[]; .Description.Hostname == "renamed" and .Status.State == "ready")' >/dev/null; }
 node_config=$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}3/skepd.toml
 cp "$node_config" "$node_config.before"
@@ -100,21 +100,21 @@ playground start 3 >/dev/null
 in_session 3
 wait_until 20 as_many 9
 
-# Cut off, a node is given up by the managers; what runs on it goes on until it hears otherwise.
+# The managers mark a partitioned node down. Its containers run until it reconnects.
 cut_off=$(here 3)
 playground cut 3
 wait_until 10 nodes_are down 1
 wait_until 20 running 9
 expect "$cut_off" here 3
 echo "cut off: its containers run on, and all replicas run elsewhere"
-# Those that ended stay for their logs.
+# Exited containers are kept for their logs.
 empty() { ! here "$1" | grep -q RUNNING; }
 playground heal 3
 wait_until 20 nodes_are ready 3
 wait_until 20 empty 3
 wait_until 10 running 9
 
-# What a daemon's return finds and nobody wants any more is removed, to the last trace.
+# A restarted daemon completely removes the tasks that are no longer assigned.
 at 1 service create --detach --name more --replicas 9 httpd:2.4.34 >/dev/null
 wait_until 30 running 18
 if empty 3; then fail "node 3 got no task"; fi

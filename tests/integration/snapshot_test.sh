@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The whole cluster in a file: saved on-line, and restored on an empty machine when all managers are gone.
+# Saves a running cluster to a file, and restores it on an empty machine after all managers are lost.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in curl jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
@@ -25,7 +25,7 @@ wait_until 60 running 1 6
 tokens() { at "$1" swarm join-token -q worker; at "$1" swarm join-token -q manager; }
 cluster=$(api 1 /swarm | jq -r .ID) given=$(tokens 1)
 
-# Saved from any manager, whole or not at all; from nobody else.
+# Any manager can save a snapshot, atomically. Other nodes can't.
 expect_match 'Saved the cluster' at 2 snapshot save --passphrase-file "$phrase" "$file"
 [[ $(stat -c %a "$file") == 600 && ! -e $file.new ]] || fail "$(ls -l "$file"*)"
 ! grep -qa 'PRIVATE KEY' "$file" || fail "the root's key can be read"
@@ -44,7 +44,7 @@ kept=$(containers 3)
 address=$(api 1 /nodes | jq -r '.[] | select(.ManagerStatus.Leader).ManagerStatus.Addr')
 playground kill 2
 at 1 swarm leave --force >/dev/null
-# Nothing that is wrong with a file leaves anything behind.
+# Restoring a bad file leaves nothing behind.
 restore() { at 1 snapshot restore --advertise-addr "${address%:*}" "$@"; }
 echo 'wrong' >"$phrase.wrong"
 head -c -20 "$file" >"$file.short"
@@ -64,12 +64,12 @@ expect web at 1 service ls --format '{{.Name}}'
 expect yes at 1 service inspect --format '{{.Spec.Labels.kept}}' web
 wait_until 30 is 1 3 Status Ready
 wait_until 60 running 1 6
-# What the worker ran of the saved state it still runs; what came later is not known any more.
+# The worker keeps running the tasks in the snapshot. Later changes are lost.
 still=$(comm -12 <(echo "$kept") <(containers 3) | wc -l)
 ((still >= 2)) || fail "the worker's containers were replaced: $kept; now $(containers 3)"
 echo "restored: the worker is back without joining"
 
-# The other manager of old comes back: its quorum is gone, and so is its part.
+# The other old manager returns. It has no quorum and loses its role.
 playground start 2 >/dev/null
 wait_until 60 is 1 2 Status Ready
 expect '' at 1 node ls --filter "name=$(name 2)" --format '{{.ManagerStatus}}'

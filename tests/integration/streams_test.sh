@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What goes in and out of a container, with skep and (where it is) docker: an exec ends when its program does, however
-# much input is left, and a long line of the log is one line.
+# Tests container I/O with skep and (if installed) docker. An exec ends when its program exits, however much input is
+# left, and a long log line isn't split.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 
@@ -12,7 +12,7 @@ wait_until 20 says_end
 container=$(at 1 ps -q -f name=talker)
 eval "$(playground env 1)"
 
-# with_much_input COMMAND...: its output and exit code when nobody reads most of what it is given.
+# with_much_input COMMAND...: runs it with far more input than it reads, keeping its output and exit code.
 with_much_input() {
   yes | head -c 50000000 | timeout 10 "$@"
   return "${PIPESTATUS[2]}"

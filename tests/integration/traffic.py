@@ -1,4 +1,4 @@
-"""What the network tests share: requests and lookups from inside namespaces, steady load, and the kernel's state.
+"""Shared by the network tests: requests and lookups from inside namespaces, steady load, and the kernel's state.
 
 A socket stays in the namespace in which it was made, so this process can act as an outside client, as a process
 of a node or as a task without starting a program for each request. Every socket is made in a namespace of the
@@ -45,10 +45,10 @@ def namespace_of(node):
     return f"/run/netns/skep-{PREFIX}{node}"
 
 
-# ---- the cluster, as its manager tells it ----
+# ---- the manager's view of the cluster ----
 
 def skep(command, *words, node=1, check=True):
-    """The output of the command line. `command` is split at blanks, `words` are not."""
+    """Returns the CLI's output. `command` is split at spaces; `words` are not."""
     done = subprocess.run([SKEP, *command.split(), *words], text=True, capture_output=True, timeout=120,
                           env={**os.environ, "DOCKER_HOST": f"unix://{folder(node)}/skep.sock"})
     if check and done.returncode != 0:
@@ -84,7 +84,7 @@ def replicas(service):
 
 
 def converged(service, limit_s=60):
-    """The replicas, once as many run as the service asks for and no update is under way."""
+    """Returns the replicas once all are running and no update is in progress."""
     def complaint():
         found = engine().get(f"/services/{service}")
         if (found.get("UpdateStatus") or {}).get("State") == "updating":
@@ -171,7 +171,7 @@ def lookup(replica, name):
         return type(error).__name__
 
 
-# So many requests for each replica miss one of them by chance once in 500 million times.
+# With this many requests per replica, the odds of missing one are 1 in 500 million.
 TRIES_PER_REPLICA = 20
 
 
@@ -198,7 +198,7 @@ def wrong_names(clients, service, network, serving):
 
 
 def wrong_virtual_ip(clients, service, serving):
-    """Asked by name and by a real process of each client."""
+    """A real process in each client requests the service by name."""
     script = (f"for _ in $(seq {TRIES_PER_REPLICA * len(serving)}); do "
               f"wget -qO- http://{service}/who || {{ echo failed; break; }}; done")
     for client in clients:
@@ -210,7 +210,7 @@ def wrong_virtual_ip(clients, service, serving):
 
 # ---- load ----
 
-# Times are of time.monotonic(); `connected` is None if the connection never came about.
+# Times are from time.monotonic(). `connected` is None if the connection was never established.
 Failure = collections.namedtuple("Failure", "target begun connected reason")
 
 
@@ -317,7 +317,7 @@ def kernel_objects(node):
 
 
 def remove_everything():
-    """Removes all services and overlays, and expects every node to end up with nothing of them."""
+    """Removes all services and overlays, and expects no leftovers on any node."""
     skep("service rm", *skep("service ls -q").split())
     skep("network prune -f")
     expect("overlays", skep("network ls --filter driver=overlay --format {{.Name}}").split(), ["ingress"])

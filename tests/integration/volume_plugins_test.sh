@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Docker volume plugins that come late, refuse, hang, lie and forget: each gets a sentence and leaves nothing mounted.
+# Tests Docker volume plugins that start late, refuse, hang, lie and forget. Each case must report an error and leave
+# nothing mounted.
 #
 # The plugin is tests/fakes/docker_volume_plugin.py. Each case has a service and a volume of the same name, so that the
 # cases run side by side.

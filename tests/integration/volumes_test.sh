@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Volumes in use, with the stock docker command and with skep: data outlives its tasks and every daemon.
+# Tests volumes with the stock docker CLI and with skep: data outlives tasks and daemons.
 #
-# Each part ends with nothing of it left: no volume, no folder, no mount.
+# Each part must leave no volume, folder or mount behind.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 for tool in docker jq; do command -v $tool >/dev/null || skip "$tool is not installed"; done
@@ -13,7 +13,7 @@ docker_at() {
   shift
   DOCKER_HOST=$(playground env "$node" | sed 's/^export DOCKER_HOST=//') docker "$@"
 }
-# both NODE ARGUMENTS...: what the two programs say is the same; it is printed once.
+# both NODE ARGUMENTS...: checks that both CLIs give the same output, and prints it once.
 both() {
   local node=$1 stock own
   shift
@@ -98,7 +98,7 @@ by_hand() {
   refused 'volume prune has been cancelled' eval 'echo n | at 1 volume prune'
   expect more docker_at 1 volume create more
   expect 2 eval "at 1 volume prune -af | sed -n '2,3p' | wc -l"
-  # Each of the four is an event; docker's command asks for those before the second that runs.
+  # Each of the four emits an event. The docker CLI only requests events before the current second.
   wait_until 5 prunes_told 4
   expect "" docker_at 1 volume ls -q
   echo "by hand: ok"
@@ -175,7 +175,7 @@ restarts() {
     expect $'fast\nsite' docker_at 1 volume ls -q
     echo "SIG$way of the daemon: mounts and counts as before"
   done
-  # The driver alone dies: it is started again, and finds its mounts and their holders as they were.
+  # Only the driver dies. It restarts and recovers its mounts and their holders.
   local driver
   driver=$(pgrep -P "$(skepd_pid 1)" -f ' volume-local$') || fail "volume-local has no process of its own"
   kill -KILL "$driver"

@@ -1,9 +1,9 @@
-# A user's way through skep, as a person types it: form a cluster, run a service, reach it, find it, change it,
-# keep its data, leave.
+# A user's walkthrough of skep: form a cluster, run a service, reach it, discover it, update it, persist its data,
+# leave.
 #
-# Sourced by one script per command: `program` is docker or skep, `command_folder` has it. Nothing here
-# knows which one it is, so whatever holds for the stock command holds for ours. `type N WORDS...` types a
-# line at node N. Cutting node 2's power stands for `shutdown -r now`.
+# Sourced by one script per CLI: `program` is docker or skep, located in `command_folder`. The steps don't depend on
+# which, so both must behave the same. `type N WORDS...` types a line at node N. Cutting node 2's power simulates
+# `shutdown -r now`.
 # SPDX-License-Identifier: Apache-2.0
 
 prefix=$SKEP_PLAYGROUND_PREFIX
@@ -38,7 +38,7 @@ exit_code() {
   echo $code
 }
 node_shows() { type 1 node ls | grep -Eq "$1"; }
-# The nodes of the replicas that run and should, one per line, sorted.
+# The nodes of the replicas whose desired and actual state is running, one per line, sorted.
 places() {
   type 1 service ps -f desired-state=running --format '{{.Node}} {{.CurrentState}}' web_server |
     sed -n 's/ Running .*//p' | sort
@@ -78,7 +78,7 @@ form_the_cluster() {
   done
 }
 
-# A service that no node may run shows 0/1 for as long as one wants to look.
+# An unschedulable service stays at 0/1.
 watch_a_deployment() {
   type 1 service create -d --name picky --constraint node.labels.disk==fast httpd >/dev/null
   says '^picky replicated 0/1 httpd:latest$' type 1 service ls --format '{{.Name}} {{.Mode}} {{.Replicas}} {{.Image}}'
@@ -190,7 +190,8 @@ in_test() {
   node=$(node_of test)
   type "$node" exec "$(type "$node" ps -aq -f name=test.1)" "$@"
 }
-# The addresses that a name has for the service `test`, sorted. The resolver's own comes before the first name.
+# Resolves a name from the service `test` and sorts the addresses. Skips the resolver's address, which precedes the
+# first name.
 addresses_of() { in_test nslookup "$1" | sed -n '/^Name:/,$s/^Address[ 0-9]*:\s*\([0-9.]*\).*/\1/p' | sort; }
 replica_addresses() {
   local task
@@ -219,7 +220,7 @@ find_it() {
   says ' network create .*name=myapp_net' type 1 events --since 10m --until "$(date +%s)"
 }
 
-# The images of the replicas of my_web that run and should, counted: "3 httpd:2.4.35".
+# Counts my_web's replicas whose desired and actual state is running, by image: "3 httpd:2.4.35".
 images_of_my_web() {
   type 1 service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' my_web |
     sed -n 's/ Running .*//p' | sort | uniq -c | awk '{print $1, $2}' | xargs
@@ -260,7 +261,7 @@ change_it() {
 # in_my_web NODE COMMAND...: runs in that node's replica.
 in_my_web() { type "$1" exec "$(type "$1" ps -q -f name=my_web)" "${@:2}"; }
 
-# The playground's driver "rexray" is rclone. Moving a volume away from a dead node is not built.
+# The playground's driver "rexray" is rclone. Moving a volume off a dead node isn't implemented.
 keep_its_data() {
   local htdocs=/usr/local/apache2/htdocs first second node
   says 'converged$' type 1 service update --publish-rm 80 web_server

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The walkthrough, typed with skep in the place of docker.
+# Runs the walkthrough with skep instead of docker.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 

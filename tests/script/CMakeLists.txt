@@ -1,5 +1,5 @@
-# Transcripts of the core: command, `----`, expected output. `script_raft --rewrite FILE...` writes
-# what the core says now into the files, to be reviewed as a diff.
+# Transcripts of the core: command, `----`, expected output. `script_raft --rewrite FILE...` writes the current output
+# into the files, for review as a diff.
 add_executable(script_raft transcript.cpp raft_commands.cpp raft_group.cpp raft_show.cpp)
 target_link_libraries(script_raft PRIVATE skep_raft)
 add_executable(script_update transcript.cpp update_commands.cpp ../unit/planner/world.cpp)

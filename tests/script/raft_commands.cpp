@@ -6,8 +6,8 @@
 //   state
 //   group ...            several members from here on; their commands are those of raft_group.hpp
 //
-// `persisted` also writes the batch to the disk that the next `start` finds; a persist that was not
-// answered is lost, as in a power cut.
+// `persisted` also writes the batch to the disk that the next `start` reads. An unconfirmed persist
+// is lost, as in a power cut.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <memory>

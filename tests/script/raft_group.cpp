@@ -11,7 +11,7 @@ namespace skep::script {
 namespace {
 
 const model::ClusterId kCluster{{1, 1}};
-// Small, so that a snapshot of a few lines takes several.
+// Small, so that even a short snapshot needs several chunks.
 constexpr size_t kChunkBytes = 16;
 
 std::vector<raft::RaftId> ids_of(const std::string& list) {
@@ -38,7 +38,7 @@ bool fits(const raft::Message& message, const std::string& pair) {
          pair == std::to_string(message.from.value) + ">" + std::to_string(message.to.value);
 }
 
-// Each line with the member's number before it.
+// Prefixes each line with the member's number.
 std::string by(uint64_t id, const std::string& lines) {
   std::string text;
   std::istringstream in(lines);
@@ -233,7 +233,7 @@ std::string RaftGroup::campaign(uint64_t id) {
 
 std::string RaftGroup::deliver(const std::string& pair, Detail detail) {
   std::string text;
-  // What is sent meanwhile lies behind and waits for the next command.
+  // Messages sent meanwhile are queued for the next command.
   for (size_t left = on_the_way_.size(); left > 0; --left) {
     raft::Message message = std::move(on_the_way_.front());
     on_the_way_.pop_front();

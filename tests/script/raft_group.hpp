@@ -1,20 +1,20 @@
-// Several members in one transcript: their messages lie on the way until a command moves them.
+// Several members in one transcript. Messages stay in flight until a command delivers them.
 //
-//   group voters=1,2,3 [learners=4] [count=5]    those in neither begin as joiners
-//   N campaign            its clock runs until it asks for votes
+//   group voters=1,2,3 [learners=4] [count=5]    unlisted members start as joiners
+//   N campaign            ticks N until it requests votes
 //   N tick T | N propose ID BYTES | N read ID | N change ID voters=.. learners=.. | N transfer TO
-//   N persisted           its disk answers
-//   N snapshot keep=K     of everything it has applied
-//   N crash | N restart   what its disk has not answered is lost
-//   deliver [A>B]         what is on the way now, or of it only what goes from A to B
-//   drop [A>B]            the same is lost
-//   cut A B | heal        nothing passes between the two; all passes again
-//   settle                messages, disks and chunks move until nothing is left to move
-//   run T                 T ticks of everybody, each followed by settle
+//   N persisted           completes N's disk write
+//   N snapshot keep=K     snapshots everything N has applied
+//   N crash | N restart   loses unconfirmed writes
+//   deliver [A>B]         delivers the messages in flight, or only those from A to B
+//   drop [A>B]            drops them instead
+//   cut A B | heal        partitions the two; removes all partitions
+//   settle                runs messages, disks and chunks until idle
+//   run T                 ticks all members T times, settling after each
 //   messages | state
 //
-// Commands that move one thing print the messages it sends; settle and run print only what the
-// members tell their callers.
+// Single-step commands print the messages sent. settle and run print only what the members report
+// to their callers.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,7 +32,7 @@ namespace skep::script {
 
 class RaftGroup {
  public:
-  // `words`: what stands behind "group".
+  // `words`: the arguments of "group".
   explicit RaftGroup(std::istream& words);
 
   std::string run(const std::string& command);

@@ -1,5 +1,5 @@
-// How the core's words are printed in transcripts: stable, one thing a line, nothing left out that
-// a reader would need to follow what happens.
+// Formats the core's output for transcripts: stable, one item per line, with everything a reader
+// needs to follow along.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,9 +17,9 @@ std::string show(const raft::HardState& state);
 // "1>2 append-request term=1 ..."
 std::string show(const raft::Message& message);
 
-// What is asked for; without the messages and the disk work that make a step move on by itself.
+// The output without messages and disk work.
 std::string show_news(const raft::Output& out);
-// The same and the persist, as one member by itself sees it.
+// The same plus the persist, for single-member transcripts.
 std::string show(const raft::Output& out);
 
 }  // namespace skep::script

@@ -5,8 +5,8 @@
 //   ----
 //   persist #3 term=1 ...
 //
-// A block ends at an empty line. The runner knows nothing of what it runs: a program hands in a
-// function from command to output.
+// A block ends at an empty line. The runner is generic: each program supplies a function from
+// command to output.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,8 +20,8 @@ namespace skep::script {
 // "ok", so that no block is empty.
 using Runner = std::function<std::string(const std::string& command)>;
 
-// main() of a transcript program: [--rewrite] FILE... `fresh` makes the runner for one file.
-// Returns 0 if every block said what was expected, 1 if not, 2 for a file that can't be read.
+// main() of a transcript program: [--rewrite] FILE... `fresh` creates the runner for one file.
+// Returns 0 if all output matches, 1 if not, and 2 for an unreadable file.
 int run_transcripts(int argc, char** argv, const std::function<Runner()>& fresh);
 
 }  // namespace skep::script

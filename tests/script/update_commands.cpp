@@ -1,15 +1,15 @@
 // The commands of update transcripts: one service, its nodes, and time.
 //
-//   nodes N                            before anything else
-//   history N                          how many ended tasks a slot keeps
-//   create KEY=VALUE...                the service; the keys are those of kSettings below
+//   nodes N                            must come first
+//   history N                          how many terminated tasks a slot keeps
+//   create KEY=VALUE...                creates the service; see kSettings for the keys
 //   update KEY=VALUE... | rollback     as an administrator would
-//   report SLOT STATE                  the node of the slot's newest wanted task says so
-//   old SLOT STATE                     the same for the oldest task that has not ended
-//   stopped SLOT                       ... which has been stopped
-//   obey                               every node does what is wanted of its tasks, step by step
-//   lose N | regain N | drain N        what becomes of a node
-//   pass DURATION                      time goes on
+//   report SLOT STATE                  reports a state for the slot's newest wanted task
+//   old SLOT STATE                     the same for its oldest unterminated task
+//   stopped SLOT                       reports that task as stopped
+//   obey                               all nodes step their tasks to the desired state
+//   lose N | regain N | drain N        changes a node's state
+//   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
@@ -203,7 +203,7 @@ class UpdateScript {
     return {};
   }
 
-  // Until nobody has anything left to do at this moment.
+  // Runs until all agents are idle.
   std::string obey() {
     uint64_t entries = 0;
     do {

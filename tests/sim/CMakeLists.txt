@@ -1,5 +1,5 @@
-# The simulator: managers on virtual time, with seeded faults. What it runs is the core as it is
-# shipped. It is built with optimisation, unlike the other tests: its worth is in the number of seeds.
+# The simulator runs the shipped core as managers on virtual time, with seeded faults. Unlike the other tests it is
+# optimised, to cover more seeds.
 set_property(DIRECTORY PROPERTY COMPILE_OPTIONS -O2)
 set(SKEP_HEADERS std)
 skep_library(skep_sim_parts
@@ -23,10 +23,10 @@ skep_warnings(test_sim)
 
 add_test(NAME sim_parts COMMAND test_sim)
 add_test(NAME sim_updates COMMAND skep_sim_updates --seeds 2000)
-# A stop-first update, then a start-first one, put two replicas on a node that may have one.
+# Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)
-# Fresh seeds each time; the base is printed. Each is run twice, to see that it is one run.
+# Uses fresh seeds and prints the base. Each seed runs twice to check determinism.
 add_test(NAME sim_fresh_seeds COMMAND skep_sim --seeds 200 --steps 2000 --twice)
-# The daemon's own log store below, which costs most of the time: fewer ticks.
+# Uses the daemon's real log store, which dominates the run time, hence fewer ticks.
 add_test(NAME sim_sqlite_seeds COMMAND skep_sim --sqlite --seeds 200 --steps 400)
 set_tests_properties(sim_fresh_seeds sim_sqlite_seeds PROPERTIES RUN_SERIAL ON)

@@ -1,7 +1,7 @@
-// Numbers as bytes and back, and the two checksums of the simulator.
+// Number serialisation and the simulator's two checksums.
 //
-// CRC-32 guards what lies on a disk or travels in a chunk; `mix` chains what was seen into one
-// number, to compare histories. Neither needs to withstand an enemy.
+// CRC-32 protects data on disk and in chunks. `mix` chains values into one hash, to compare
+// histories. Neither is cryptographic.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

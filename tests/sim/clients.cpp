@@ -1,4 +1,4 @@
-// Asking, repeating, giving up; see the header.
+// Requests, retries and timeouts; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/clients.hpp"
 
@@ -9,7 +9,7 @@
 namespace skep::sim {
 namespace {
 
-constexpr uint64_t kPatienceUs = 1000 * kMillisecond;  // with one try
+constexpr uint64_t kPatienceUs = 1000 * kMillisecond;  // per attempt
 constexpr uint64_t kTriesMax = 8;
 
 }  // namespace
@@ -22,7 +22,7 @@ void Clients::begin() {
   for (Client& client : clients_) rest(client);
 }
 
-// Sets the client's next turn after a pause; whatever turn it had before does not count any more.
+// Schedules the client's next turn after a pause, invalidating any earlier one.
 void Clients::rest(Client& client) {
   client.turn += 1;
   world_.after(1 + world_.random().below(world_.profile().think_max_us),
@@ -33,7 +33,7 @@ void Clients::due(const ClientDue& due) {
   Client& client = clients_[due.client];
   if (due.turn != client.turn) return;
   if (client.busy && client.tries >= kTriesMax && !finishing_) {
-    // Given up: it may have happened, or may yet.
+    // Abandoned: the operation may have taken effect, or still may.
     client.busy = false;
   }
   if (client.busy) return ask(client, std::nullopt);
@@ -68,7 +68,7 @@ void Clients::ask(Client& client, std::optional<int> host) {
   world_.after(kPatienceUs, ClientDue{client.number, client.turn});
 }
 
-// In the end nobody asks a host that has no process: only patience would be tested.
+// When finishing, skip hosts that are down: that would only test timeouts.
 int Clients::any_host() {
   const int first = world_.any_host();
   for (int i = 0; finishing_ && i < world_.hosts(); ++i) {

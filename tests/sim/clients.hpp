@@ -1,8 +1,8 @@
-// Clients that read and write registers, repeat what they got no answer to, and remember all of it.
+// Clients that read and write registers, retry unanswered requests, and record a history.
 //
-// A client does one thing at a time. It asks any host; what is refused, unknown or unanswered is
-// asked again under the same sequence number, elsewhere. In the safety phase a client may give up:
-// the outcome then stays unknown for ever. What was seen becomes the histories, one for each key.
+// A client runs one operation at a time, on any host. After a refusal, unknown outcome or timeout
+// it retries elsewhere with the same sequence number. In the safety phase it may give up, leaving
+// the outcome unknown forever. There is one history per key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,9 +23,9 @@ class Clients {
   void begin();
   void due(const ClientDue& due);
   void answered(const Answer& answer);
-  // From now on nothing new is begun and nothing given up.
+  // From now on clients neither start nor abandon operations.
   void finish() { finishing_ = true; }
-  // Each client does a write and a read more, which have to succeed.
+  // Each client does one more write and read, which must succeed.
   void last_round();
   bool idle() const;
   // nullopt: every history is linearizable.
@@ -36,11 +36,11 @@ class Clients {
   struct Client {
     uint64_t number = 0;
     uint64_t sequence = 0;
-    uint64_t turn = 0;  // of the due event that counts
+    uint64_t turn = 0;  // identifies the valid event
     bool busy = false;
     Request request;
     uint64_t tries = 0;
-    size_t history = 0;  // place in the key's history
+    size_t history = 0;  // index in the key's history
     uint64_t left_in_last_round = 0;
   };
 
@@ -52,7 +52,7 @@ class Clients {
   World& world_;
   std::vector<Client> clients_;
   std::array<std::vector<HistoryEntry>, kKeys> histories_;
-  uint64_t moment_ = 0;  // of the histories' clock
+  uint64_t moment_ = 0;  // the histories' clock
   uint64_t values_ = 0;
   uint64_t attempts_ = 0;
   bool finishing_ = false;

@@ -1,4 +1,4 @@
-// Sectors and what becomes of them; see the header.
+// Sector writes and losses; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/device.hpp"
 
@@ -40,10 +40,10 @@ Result<std::string_view> Device::read(uint64_t file) const {
 
 void Device::lose_power(Random& random) {
   for (auto& [number, file] : files_) {
-    // All, none, or any of them: the first two would be rare if each sector were drawn alone.
+    // Lose all, none or a random subset. Independent draws would make the first two rare.
     const uint64_t fate = random.below(4);
     while (!file.unsafe.empty()) {
-      // Newest first, so that a sector written twice ends as it was at first.
+      // Newest first, so that a sector written twice reverts to its original content.
       const Unsafe& one = file.unsafe.back();
       const bool lost = fate == 0 || (fate != 1 && random.below(2) == 0);
       if (lost) file.bytes.replace(one.offset, kSectorBytes, one.before);

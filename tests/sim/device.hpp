@@ -1,9 +1,9 @@
 // A block device that forgets: what was written but not flushed may be lost in a power cut, sector
 // by sector, in any combination.
 //
-// Files are numbered and grow as they are written; a sector that never was written reads as zeros.
-// Flushing makes a file's sectors safe. All faults of the disk that do not need knowledge of
-// what lies on it are here: flushes that fail, no room, bits that flip at rest.
+// Files are numbered and grow on write. Unwritten sectors read as zeros. A flush makes a file's
+// sectors durable. This class has all content-independent disk faults: failed flushes, a full disk
+// and bit rot.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,21 +21,21 @@ namespace skep::sim {
 inline constexpr size_t kSectorBytes = 512;
 
 struct DeviceFaults {
-  uint32_t failing_flushes = 0;  // so many flushes fail, then it is well again
+  uint32_t failing_flushes = 0;  // the next N flushes fail
   bool dead = false;             // nothing is read, written or flushed
   bool full = false;             // a file may not grow
 };
 
 class Device {
  public:
-  // Requires: offset is at a sector's start. Shorter writes are filled up with zeros.
+  // Requires: offset is sector-aligned. Partial sectors are padded with zeros.
   Status write(uint64_t file, uint64_t offset, std::string_view bytes);
   Status flush(uint64_t file);
-  // What a reader sees now; empty for a file that is not there.
+  // The current content; empty for a missing file.
   Result<std::string_view> read(uint64_t file) const;
   void remove(uint64_t file) { files_.erase(file); }
 
-  // Each sector that was not flushed is as it was before, or as it was written.
+  // Each unflushed sector keeps either its old or its new content.
   void lose_power(Random& random);
   // Requires: inside the file.
   void flip_bit(uint64_t file, uint64_t offset, int bit);

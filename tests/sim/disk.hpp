@@ -1,9 +1,8 @@
-// What a simulated manager keeps on its disk, as its process sees it.
+// A simulated manager's disk, as seen by its process.
 //
-// The seam for other logs than the simulator's own journal: whatever can keep a Persist behind a
-// device that loses unflushed writes fits here. Work is begun (bytes are on their way), then
-// advanced until it says that all is flushed; between any two of these calls the power may go. One
-// piece of work at a time. The first failure is final for the process: it has to load again.
+// Any log that can store a Persist on a device that loses unflushed writes can implement this. A
+// job is begun, then advanced until it is durable. The power may fail between any two calls. Only
+// one job runs at a time. After the first failure the process must load again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,34 +31,34 @@ class Disk {
  public:
   virtual ~Disk() = default;
 
-  // Makes the log of a new member, flushed when this returns.
+  // Creates and flushes a new member's log.
   virtual Status format(raft::RaftId member, raft::Incarnation incarnation,
                         const raft::SnapshotPointer& first) = 0;
-  // What a starting process finds; nullopt on a blank disk. A record that was torn at the end goes;
-  // damage anywhere else is ErrorKind::internal, and a disk that can't be read now `unavailable`.
+  // Reads the state at startup; nullopt on a blank disk. A torn last record is dropped. Other
+  // damage is ErrorKind::internal, and a temporarily unreadable disk is `unavailable`.
   virtual Result<std::optional<Contents>> load() = 0;
 
-  // Requires: load or format came before.
+  // Requires: load or format was called.
   virtual Status begin(const raft::Persist& batch) = 0;
   virtual Status begin(const SaveSnapshot& snapshot) = 0;
-  // True: all of what was begun is durable. False: a part of it; call again.
+  // Returns true once the whole job is durable. Otherwise call again.
   virtual Result<bool> advance() = 0;
 
-  // A snapshot on its way in; lost with the process.
+  // Stores part of an incoming snapshot, which is lost in a crash.
   virtual raft::ChunkStored store(const raft::StoreChunk& chunk) = 0;
-  // At most `bytes_max` bytes of the snapshot that stands.
+  // Reads at most `bytes_max` bytes of the current snapshot.
   virtual raft::ChunkRead read(const raft::ReadChunk& wanted, size_t bytes_max) = 0;
-  // What a snapshot that was installed holds. Requires: a snapshot at that index stands.
+  // The installed snapshot's content. Requires: a snapshot at that index exists.
   virtual const std::string& state() const = 0;
 
   virtual void lose_power(Random& random) = 0;
   virtual void wipe() = 0;
-  // Flips a bit in a record that has whole ones behind it. False: there is no such record.
+  // Flips a bit in a record that is followed by intact ones. Returns false if there is none.
   virtual bool rot(Random& random) = 0;
   virtual DeviceFaults& faults() = 0;
 };
 
-// What a state's bytes end in, so that a whole snapshot can be told from a damaged one.
+// Appends a checksum to a state, so that a damaged snapshot can be detected.
 std::string sealed(std::string state);
 bool is_sound(std::string_view sealed_state);
 

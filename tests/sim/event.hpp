@@ -1,6 +1,6 @@
-// What may be due in a simulated world, and what clients and managers say to each other.
+// The simulator's events, and the messages between clients and managers.
 //
-// An event for a process names its run: one that a crash has outlived is thrown away.
+// An event for a process names its run, and is discarded if that run has crashed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,9 +20,9 @@ struct Request {
 
 enum class AnswerKind : uint8_t {
   done,
-  refused,    // it did not happen and will not: ask again
+  refused,    // it will never take effect: retry
   unknown,    // it may have happened
-  overtaken,  // a later operation of the same client was there first
+  overtaken,  // superseded by the client's later operation
 };
 
 struct Answer {
@@ -54,7 +54,7 @@ struct RequestArrival {
 struct AnswerArrival {
   Answer answer;
 };
-// The client's turn: to ask something, or to give an attempt up.
+// The client's turn to send a request or time out an attempt.
 struct ClientDue {
   uint64_t client;
   uint64_t turn;
@@ -62,12 +62,12 @@ struct ClientDue {
 struct RestartDue {
   int host;
 };
-// The host is as it was before its disk or clock trouble.
+// Ends a host's disk or clock fault.
 struct TroubleOver {
   int host;
   uint64_t trouble;
 };
-// The network lets everything through again.
+// Ends a network partition.
 struct CutOver {
   uint64_t cut;
 };

@@ -136,7 +136,7 @@ void Faults::trouble_disk() {
   world_.after(length, TroubleOver{victim, ++troubles_});
 }
 
-// An earlier trouble of the same host may end this one; that only makes it shorter.
+// The expiry of an earlier fault on the host may end this one early, which is harmless.
 void Faults::over(const TroubleOver& trouble) {
   Host& host = world_.host(trouble.host);
   host.disk().faults().dead = false;
@@ -144,7 +144,7 @@ void Faults::over(const TroubleOver& trouble) {
   host.disk_max_us = world_.profile().disk_max_us;
 }
 
-// Found when the process reads its disk again, so it is crashed.
+// Corruption is detected on load, so crash the process.
 void Faults::rot_one() {
   const int victim = world_.any_host();
   Host& host = world_.host(victim);
@@ -153,7 +153,7 @@ void Faults::rot_one() {
   world_.restart_later(victim);
 }
 
-// The daemon is refused its old id when its log is gone; this one does not ask.
+// A real daemon can't reuse its id after losing its log. This one skips that check.
 void Faults::wipe_one() {
   const int victim = world_.any_host();
   Host& host = world_.host(victim);

@@ -1,8 +1,7 @@
-// The hand that breaks things, at times and in ways the seed decides.
+// The fault injector. The seed determines the times and kinds of faults.
 //
-// Each kind of fault comes back at random distances around its mean. The trouble it makes ends by
-// itself after a while, except for a disk that has rotted or was wiped; heal() ends all of it at
-// once.
+// Each kind recurs at random intervals around its mean. Faults expire after a while, except for
+// corrupted or wiped disks. heal() ends all of them at once.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +18,7 @@ class Faults {
   void begin();
   void due(FaultKind kind);
   void over(const TroubleOver& trouble);
-  // No fault from now on; whatever is broken is mended and whoever is down is started.
+  // Stops injecting faults, repairs everything and restarts the hosts that are down.
   void heal();
 
  private:

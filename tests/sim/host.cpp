@@ -1,4 +1,4 @@
-// The process around the core: outputs in their order, disk work in its; see the header.
+// The process around the core, which runs outputs and disk jobs in order; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/host.hpp"
 
@@ -9,7 +9,7 @@
 namespace skep::sim {
 namespace {
 
-// The whole state is hashed at these indexes only; the store's hash costs an encoding of it all.
+// Hash the state only at this interval, because hashing encodes the whole store.
 constexpr uint64_t kHashEvery = 32;
 
 }  // namespace
@@ -58,7 +58,7 @@ void Host::start() {
   if (process_ || lost_ || !member_) return;
   Result<std::optional<Contents>> found = disk_->load();
   if (!found) {
-    // What can't be read now may be read later; what is damaged stays so.
+    // A read error may be transient. Damage is permanent.
     lost_ = found.error().kind == ErrorKind::internal;
     world_.note(What::disk_fault, number_, {lost_}, "does not load");
     if (!lost_) world_.after(2 * kSecond, RestartDue{number_});
@@ -231,7 +231,7 @@ void Host::carry_out(raft::Output out) {
     if (!part_done()) return;
     world_.send(number_, std::move(message));
   }
-  // Any work for the disk may begin what waited before it, fail there and end the process.
+  // Adding a disk job may start a queued one, which may fail and kill the process.
   for (raft::ReadChunk& chunk : out.read_chunks) {
     if (process_) add(std::move(chunk));
   }
@@ -419,7 +419,7 @@ void Host::end_job() {
   if (process_ && process_->run == run_ && !process_->disk_busy) begin_job();
 }
 
-// As the daemon does: the core is told, and the process ends soon after.
+// As in the daemon, the core is notified and the process exits soon after.
 void Host::fail_job(const Error& why) {
   Process& p = *process_;
   p.disk_broken = true;

@@ -1,8 +1,8 @@
-// One machine: a disk, a clock of its own, and a manager process while there is one.
+// One machine: a disk, a clock and, while it is up, a manager process.
 //
-// The process is to core/raft what the daemon is: it carries out each Output in its order, keeps
-// one piece of disk work going at a time, applies what is committed, takes snapshots and answers
-// clients. It may be cut off anywhere in between. The disk survives it.
+// The process drives core/raft as the daemon does. It executes each Output in order, runs one disk
+// job at a time, applies committed entries, takes snapshots and answers clients. It may crash at
+// any point; the disk survives.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,18 +26,18 @@ class Host {
   Host(World& world, int number);
   ~Host();
 
-  // A blank disk becomes that of a new member; its process starts.
+  // Formats a blank disk for a new member and starts its process.
   void found(raft::RaftId member, raft::Incarnation incarnation,
              const raft::SnapshotPointer& first);
-  // Starts the process on what the disk holds. Nothing happens on a blank or a lost one.
+  // Starts the process from the disk. Does nothing if the disk is blank or lost.
   void start();
-  // The process ends, the disk keeps what it flushed and some of the rest.
+  // Kills the process. The disk keeps all flushed and some unflushed data.
   void crash();
-  // The process ends and the disk is blank.
+  // Kills the process and erases the disk.
   void wipe();
-  // The same, and a process under the old id starts on a new log.
+  // Like wipe(), then starts a process with the old id and a new log.
   void come_back_blank(raft::Incarnation incarnation);
-  // The next output is carried out up to this many of its parts; then the process crashes.
+  // Crashes the process after this many parts of the next output.
   void crash_within(uint64_t parts) { parts_left_ = parts; }
 
   void tick(uint64_t run);
@@ -48,17 +48,17 @@ class Host {
   void transfer(raft::RaftId to);
 
   bool running() const { return process_ != nullptr; }
-  // Blank: nobody's.
+  // True if the host holds no member.
   bool blank() const { return !member_; }
   // Its disk was found damaged, or never had a log: it will not run again as this member.
   bool lost() const { return lost_; }
-  // It will be found damaged when it is read again.
+  // Corrupts the disk. The next load detects it.
   void rot();
-  // It has another disk than the member whose id it goes by: nobody may heed it.
+  // True if it uses a member's id with a different disk. All members must ignore it.
   bool impostor() const { return impostor_; }
   bool is_well() const { return member_ && !lost_ && !rotten_ && !impostor_; }
   raft::RaftId member() const { return member_; }
-  // Whether the log says on which disk that member is; of one that has left, nobody has to.
+  // Whether the log records that member's disk. Not required for a member that has left.
   bool knows_disk_of(raft::RaftId member) const;
   // Requires: running().
   const raft::Raft& raft() const;
@@ -68,10 +68,10 @@ class Host {
 
   // Percent of the true rate; takes effect with the next tick.
   uint64_t clock_percent = 100;
-  // Nothing is done before that time; the clock may run on meanwhile or not.
+  // The process is paused until then. Its clock may or may not keep running.
   uint64_t paused_until_us = 0;
   bool clock_runs_on = false;
-  // The disk answers nothing before that time.
+  // The disk hangs until then.
   uint64_t disk_hangs_until_us = 0;
   uint64_t disk_max_us = 0;
 

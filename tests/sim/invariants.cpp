@@ -44,7 +44,7 @@ const raft::Configuration* Checker::configuration_of(raft::RaftId id) const {
 }
 
 void Checker::forget(raft::RaftId id) {
-  // What it had acknowledged still counts for what was committed by it, so only its end is marked.
+  // Its acknowledgements still count towards earlier commits, so only mark it as gone.
   member(id).known = false;
 }
 
@@ -121,7 +121,7 @@ void Checker::asked(raft::RaftId id, const raft::Persist& batch, const raft::Raf
   if (batch.hard_state.commit.value >= of.log.size()) {
     fail(who(id) + " writes a commit index above its log (6)");
   }
-  // The log in memory goes when the installation is durable; until then it is the old one.
+  // The in-memory log is replaced only once the installation is durable.
   if (!batch.install) check_configuration(of, raft);
 }
 
@@ -151,7 +151,7 @@ void Checker::append(Member& to, raft::RaftId id, const raft::Entry& entry) {
   }
 }
 
-// (9) Only where the disk has been asked for all that is in memory can the two be compared.
+// (9) The two are comparable only when the whole in-memory log has been submitted to the disk.
 void Checker::check_configuration(const Member& of, const raft::Raft& raft) {
   if (of.log.size() - 1 != raft.last_index().value) return;
   if (of.configurations.back().second != raft.configuration()) {
@@ -159,7 +159,7 @@ void Checker::check_configuration(const Member& of, const raft::Raft& raft) {
   }
 }
 
-// (10) No quorum of one misses a quorum of the other.
+// (10) All quorums of the two configurations intersect.
 void Checker::check_configurations(const raft::Configuration& before,
                                    const raft::Configuration& after) {
   std::vector<raft::RaftId> everyone = before.members();
@@ -270,7 +270,7 @@ void Checker::stepped(const raft::Raft& raft, const raft::Output& out) {
   for (const raft::Committed& one : out.committed) check_handed_out(of, raft, one.entry);
 }
 
-// (4) Whatever was committed in an earlier term is in its log.
+// (4) A new leader's log has every entry committed in earlier terms.
 void Checker::check_new_leader(const raft::Raft& raft) {
   leaders_.emplace(raft.term(), raft.self());
   raft::Index last = read_floor();
@@ -278,7 +278,7 @@ void Checker::check_new_leader(const raft::Raft& raft) {
   if (raft.last_index() < last) {
     return fail(who(raft.self()) + " leads without the committed " + at(last) + " (4)");
   }
-  // Committed, but nobody has handed it out yet: nothing to compare with.
+  // A committed entry that no member has output yet can't be compared.
   last = std::min(last, committed());
   const std::optional<raft::Term> term = raft.log().term_at(last);
   if (last && term && *term != truth_[last.value].term) {
@@ -291,7 +291,7 @@ void Checker::check_commit(const raft::Raft& raft) {
   const raft::Index index = raft.commit();
   const std::optional<raft::Term> term = raft.log().term_at(index);
   commit_terms_.resize(index.value + 1, raft.term());
-  // A follower learned of it from a leader, who knew it first and was looked at then.
+  // A follower learns of a commit from a leader, which was already checked.
   if (!raft.is_leader() || !term) return;
   if (*term != raft.term()) {
     fail(who(raft.self()) + " counts " + at(index) + " of the earlier " + in(*term) + " (4)");

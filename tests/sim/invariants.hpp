@@ -1,10 +1,8 @@
-// What must hold whatever happens, looked at after every step. Each has a number, and its
-// comment here says it in words.
+// The safety invariants, checked after every step. Each has a number and a comment that states it.
 //
-// The checker sees what a member asks its disk for and what it hands out, never its memory. For
-// each member it keeps the log that its disk holds, as a chain of hashes: two logs that agree at an
-// index agree below it. One more chain is the truth: entry by entry, whatever was first handed out
-// as committed by anybody.
+// The checker sees a member's disk requests and outputs, never its memory. It mirrors each member's
+// durable log as a hash chain, so two logs that agree at an index agree below it. One more chain,
+// the truth, holds the first entry that any member output as committed at each index.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,31 +26,31 @@ class Checker {
   void fail(std::string what);
   const std::optional<std::string>& failure() const { return failure_; }
 
-  // A process found this on its disk: nothing of what it had been told is durable may miss.
+  // A process loaded this from disk. It must include everything that was reported durable.
   void started(const Contents& found);
   // The member's disk is gone for good.
   void forget(raft::RaftId member);
-  // Its disk is gone, and what goes by its id from now on is not of the group: it is not looked at,
-  // but must never lead. What the disk had counts for what was committed by it.
+  // The member's disk is lost, and any process with its id is now an impostor. That process isn't
+  // checked, except that it must never lead. The old disk still counts towards earlier commits.
   void disown(raft::RaftId member) { disowned_.insert(member); }
   void asked(raft::RaftId member, const raft::Persist& batch, const raft::Raft& raft);
   void durable(raft::RaftId member, const raft::Persist& batch);
   void sent(const raft::Message& message);
   void stepped(const raft::Raft& raft, const raft::Output& out);
-  // The member's own state machine said `applied` (null: not an operation), and has this hash
-  // (nullopt: not computed for this index).
+  // Reports the member's result `applied` (null: not an operation) and its state hash (nullopt: not
+  // computed for this index).
   void applied(raft::RaftId member, raft::Index index, const Applied* applied,
                std::optional<uint64_t> state_hash);
   void loaded(raft::RaftId member, const raft::SnapshotPointer& at, uint64_t state_hash);
 
   void refused(uint64_t attempt);
   void acknowledged(const Operation& operation);
-  // Nothing older may be read by who begins to read now.
+  // A read that starts now must see at least this index.
   raft::Index read_floor() const { return {commit_terms_.size() - 1}; }
 
   raft::Index committed() const { return {truth_.size() - 1}; }
   uint64_t leaders() const { return leaders_.size(); }
-  // The configuration that a member's log ends in; nullptr: never started.
+  // The last configuration in a member's log; nullptr if it never started.
   const raft::Configuration* configuration_of(raft::RaftId member) const;
 
  private:
@@ -94,7 +92,7 @@ class Checker {
   std::optional<std::string> failure_;
   std::vector<Member> members_;
   std::vector<Truth> truth_;
-  std::vector<raft::Term> commit_terms_;  // by index: of whoever was first to know it committed
+  std::vector<raft::Term> commit_terms_;  // by index: the term it was first seen committed in
   std::vector<std::map<raft::Term, uint64_t>> chains_;  // by index: of every entry ever written
   std::map<raft::Term, raft::RaftId> leaders_;
   std::map<std::pair<raft::RaftId, raft::Term>, raft::RaftId> votes_;

@@ -29,7 +29,7 @@ std::string framed(uint64_t generation, uint64_t sequence, std::string_view payl
   return std::move(out.bytes());
 }
 
-// The record at the start of `bytes`, or nothing valid.
+// The record at the start of `bytes`, if valid.
 struct Found {
   uint64_t generation = 0;
   uint64_t sequence = 0;
@@ -162,7 +162,7 @@ Result<std::optional<Contents>> JournalDisk::load() {
   if (image_.generation == 0) return std::optional<Contents>();
   SKEP_TRY_ASSIGN(const std::string_view file, device_.read(image_.generation));
   SKEP_TRY(replay(image_, file));
-  // What was read may still be on its way to the disk; nothing rests on it before it is safe.
+  // The data just read may not be durable yet. Flush before relying on it.
   SKEP_TRY(device_.flush(kNameFile));
   SKEP_TRY(device_.flush(image_.generation));
   return std::optional<Contents>(image_.contents);
@@ -202,7 +202,7 @@ Status JournalDisk::write_record(Image& image, std::string payload) {
 Status JournalDisk::write_generation(Image next) {
   next.sequence = 0;
   next.end = 0;
-  device_.remove(next.generation);  // left by a crash: its records must not be found behind ours
+  device_.remove(next.generation);  // a crash may have left stale records there
   SKEP_TRY(write_record(next, head_payload(next.contents)));
   if (!next.contents.restored.entries.empty()) {
     SKEP_TRY(write_record(next, batch_payload(next.contents.restored.hard_state, {},
@@ -272,7 +272,7 @@ Result<bool> JournalDisk::advance() {
       SKEP_TRY(device_.flush(kNameFile));
       if (image_.generation != 0) device_.remove(image_.generation);
       image_ = std::move(next_);
-      // One that is on its way in stays, unless this one is as new.
+      // Keep an incoming snapshot only if it is newer than this one.
       if (incoming_ && incoming_->at.index <= image_.contents.restored.snapshot.index) {
         incoming_.reset();
       }
@@ -322,12 +322,12 @@ void JournalDisk::wipe() {
 }
 
 bool JournalDisk::rot(Random& random) {
-  // Which generation is in force is not sure before it is looked up: a crash may have come between.
+  // Reload: a crash may have changed the active generation.
   const Result<std::optional<Contents>> found_now = load();
   if (!found_now || !*found_now) return false;
   const Result<std::string_view> file = device_.read(image_.generation);
   if (!file) return false;
-  // Starts of the records that have a whole one behind them.
+  // Offsets of the records that are followed by an intact one.
   std::vector<uint64_t> records;
   uint64_t at = 0;
   while (at < file->size()) {

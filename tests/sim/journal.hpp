@@ -1,15 +1,15 @@
 // A small journal on a Device: records with length and checksum, each at the start of a sector.
 //
-//   file 0:  two sectors; the valid one with the higher generation names the journal in force
-//   file g:  record 1: who, hard state and snapshot with its state; record 2..: batches
+//   file 0:  two sectors; the valid one with the higher generation names the active journal
+//   file g:  record 1: identity, hard state and snapshot with its state; record 2..: batches
 //
-// Saving or installing a snapshot writes the next generation whole, flushes it, and only then names
-// it: snapshot, hard state and log change together or not at all. A batch is one record, and the
-// next comes only after its flush, so at most the last record can be torn. A bad record with a good
-// one behind it is therefore damage to what was acknowledged, and the journal refuses to load.
-// Generation and sequence stand in each record's checksum: an old record is never taken for new.
+// Saving or installing a snapshot writes and flushes the whole next generation before activating
+// it, so snapshot, hard state and log change atomically. Each batch is one record, flushed before
+// the next, so only the last record can be torn. A bad record followed by a good one means that
+// acknowledged data is damaged, and loading fails. Each checksum covers generation and sequence, so
+// a stale record is never accepted.
 //
-// Not told apart: a last record that was torn from one that rotted. No log can, with one flush.
+// A torn last record is indistinguishable from a corrupted one, as in any log with a single flush.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,7 +36,7 @@ class JournalDisk final : public Disk {
   DeviceFaults& faults() override { return device_.faults; }
 
  private:
-  // A journal in force, as the process knows it.
+  // The process's view of an active journal.
   struct Image {
     uint64_t generation = 0;
     uint64_t sequence = 0;  // of the last record

@@ -1,4 +1,4 @@
-// The journal keeps what was flushed, cuts what was torn, and refuses what has rotted.
+// The journal keeps flushed records, truncates torn ones and rejects corrupt ones.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/journal.hpp"
 
@@ -24,7 +24,7 @@ void finish(JournalDisk& disk) {
 
 }  // namespace
 
-TEST_CASE("what was flushed survives any loss of power, and a torn record goes whole") {
+TEST_CASE("flushed records survive a power cut, and a torn record is dropped entirely") {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
     JournalDisk disk;
@@ -76,7 +76,7 @@ TEST_CASE("a power cut while a snapshot is saved leaves the old log or the new o
   CHECK(old_ones < 180);
 }
 
-TEST_CASE("a bit that flips in the middle is found, and nothing is cut") {
+TEST_CASE("a flipped bit in the middle is detected, and nothing is truncated") {
   for (uint64_t seed = 1; seed <= 200; ++seed) {
     Random random(seed);
     JournalDisk disk;
@@ -90,7 +90,7 @@ TEST_CASE("a bit that flips in the middle is found, and nothing is cut") {
   }
 }
 
-TEST_CASE("a flush that fails is told, and a full disk refuses to grow") {
+TEST_CASE("a failed flush is reported, and a full disk refuses to grow") {
   JournalDisk disk;
   REQUIRE(disk.format({1}, {9}, {{0}, {0}, {{{1}}, {}, {}}}));
   disk.faults().failing_flushes = 1;
@@ -101,7 +101,7 @@ TEST_CASE("a flush that fails is told, and a full disk refuses to grow") {
   CHECK_FALSE(disk.begin(batch_of(1, 10)));
 }
 
-TEST_CASE("a snapshot comes in by chunks; damaged and foreign ones count for nothing") {
+TEST_CASE("a snapshot arrives in chunks, and damaged or foreign ones are ignored") {
   JournalDisk disk;
   REQUIRE(disk.format({1}, {9}, {}));
   JournalDisk sender;

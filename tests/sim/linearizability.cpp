@@ -1,4 +1,4 @@
-// Places and what stands there; see the header.
+// Assigns operations to positions; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/linearizability.hpp"
 
@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kNever = std::numeric_limits<uint64_t>::max();
 
-// After so many writes: the write that made it so, and the reads that saw it.
+// Position N: the N-th write and the reads that saw it.
 struct Place {
   const HistoryEntry* write = nullptr;
   uint64_t last_call = 0;
@@ -53,7 +53,7 @@ class Order {
     return true;
   }
 
-  // What was seen says whose write stands there, also of one that has no outcome of its own.
+  // An observed value identifies the position's write, even if that write's outcome is unknown.
   bool put_write(uint64_t number, const HistoryEntry& seen) {
     const auto found = writes_.find(seen.result.value);
     if (found == writes_.end()) return false;
@@ -68,7 +68,7 @@ class Order {
   }
 
   bool is_in_time() const {
-    std::vector<uint64_t> later(places_.size(), kNever);  // the first return behind the place
+    std::vector<uint64_t> later(places_.size(), kNever);  // first return at a later position
     for (size_t i = places_.size() - 1; i > 0; --i) {
       later[i - 1] = std::min(later[i], places_[i].first_return);
     }
@@ -90,7 +90,7 @@ class Order {
 
   const std::vector<HistoryEntry>& history_;
   std::map<uint64_t, const HistoryEntry*> writes_;  // by value
-  std::map<const HistoryEntry*, uint64_t> placed_;  // looked up only, never walked
+  std::map<const HistoryEntry*, uint64_t> placed_;  // never iterated
   std::vector<Place> places_;
 };
 

@@ -1,12 +1,11 @@
-// Could this have happened one after another? Decides it for the history of one register.
+// Checks one register's history for linearizability.
 //
-// In general that takes a search which is exponential in what overlaps, and one that gives up has
-// not passed. But each register counts its writes, and each outcome tells the count: so it is known
-// at which place in the order an operation stands, and only two things are left to see. Nobody may
-// have finished before somebody at an earlier place began; and places whose write told nobody its
-// outcome are filled with writes that have none, each of which may have happened at any time after
-// it began, or never. For the latter the earliest are taken first: a place further on accepts
-// whatever one before it does.
+// The general search is exponential in the number of concurrent operations, and giving up proves
+// nothing. But each register counts its writes and each result includes the count, so every
+// operation's position is known. Two checks remain. First, no operation may finish before one at an
+// earlier position starts. Second, positions without a known write must be filled by writes of
+// unknown outcome, which may take effect any time after they start, or never. The earliest are used
+// first, since a later position accepts any write that an earlier one does.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,15 +19,15 @@ namespace skep::sim {
 
 struct HistoryEntry {
   bool is_write = false;
-  uint64_t called = 0;               // any clock on which no two moments of a history are equal
+  uint64_t called = 0;               // any clock whose timestamps are unique in a history
   std::optional<uint64_t> returned;  // nullopt: the outcome is not known
-  uint64_t written = 0;              // of a write: another value than any other's, and not zero
-  Register result;                   // the register that was seen; of a write: just after it
+  uint64_t written = 0;              // a write's value: unique and non-zero
+  Register result;                   // the register as read, or just after the write
 };
 
 enum class Verdict { linearizable, impossible };
 
-// The register begins as {0, 0}. Reads without an outcome are passed over.
+// The register starts as {0, 0}. Reads without an outcome are ignored.
 Verdict check(const std::vector<HistoryEntry>& history);
 
 }  // namespace skep::sim

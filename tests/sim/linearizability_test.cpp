@@ -1,5 +1,4 @@
-// The checker against histories whose answer is known, and against a slow one that tries all
-// orders.
+// Tests the checker against known histories and a brute-force checker.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/linearizability.hpp"
 
@@ -64,12 +63,12 @@ TEST_CASE("a read that began after a write ended must not miss it") {
   CHECK(check({wrote(1, 2, 7, 1), saw(3, 4, 0, 0)}) == Verdict::impossible);
 }
 
-TEST_CASE("a read beside a write may see either side") {
+TEST_CASE("a read concurrent with a write may see either value") {
   CHECK(check({wrote(1, 4, 7, 1), saw(2, 3, 0, 0)}) == Verdict::linearizable);
   CHECK(check({wrote(1, 4, 7, 1), saw(2, 3, 7, 1)}) == Verdict::linearizable);
 }
 
-TEST_CASE("two reads beside a write must not go back in time") {
+TEST_CASE("two reads concurrent with a write must not go back in time") {
   CHECK(check({wrote(1, 6, 7, 1), saw(2, 3, 7, 1), saw(4, 5, 0, 0)}) == Verdict::impossible);
 }
 
@@ -77,7 +76,7 @@ TEST_CASE("a write that was applied twice shows in the count") {
   CHECK(check({wrote(1, 2, 7, 1), saw(3, 4, 7, 2)}) == Verdict::impossible);
 }
 
-TEST_CASE("a lost write shows") {
+TEST_CASE("a lost write is detected") {
   CHECK(check({wrote(1, 2, 7, 1), wrote(3, 4, 8, 1)}) == Verdict::impossible);
 }
 
@@ -88,25 +87,25 @@ TEST_CASE("a write of unknown outcome happens late, or never, but not before it 
   CHECK(check({maybe_wrote(1, 7), saw(2, 3, 7, 1), saw(4, 5, 0, 0)}) == Verdict::impossible);
 }
 
-TEST_CASE("a read without an outcome says nothing") {
+TEST_CASE("a read without an outcome is ignored") {
   CHECK(check({{false, 1, std::nullopt, 0, {}}, wrote(2, 3, 7, 1)}) == Verdict::linearizable);
 }
 
-TEST_CASE("places that nobody saw are filled with writes of unknown outcome, each once") {
+TEST_CASE("unobserved positions are filled with writes of unknown outcome, each used once") {
   std::vector<HistoryEntry> history;
   for (uint64_t i = 0; i < 24; ++i) history.push_back(maybe_wrote(i, i + 1));
   history.push_back(wrote(100, 101, 99, 25));
   CHECK(check(history) == Verdict::linearizable);
   history.back().result.count = 26;
   CHECK(check(history) == Verdict::impossible);
-  // Two of them began too late to stand before what was seen at 30.
+  // Two of them started too late to precede the result seen at 30.
   CHECK(check({maybe_wrote(1, 1), wrote(20, 30, 9, 3), maybe_wrote(40, 2), maybe_wrote(41, 3)}) ==
         Verdict::impossible);
   CHECK(check({maybe_wrote(1, 1), wrote(20, 30, 9, 3), maybe_wrote(25, 2), maybe_wrote(41, 3)}) ==
         Verdict::linearizable);
 }
 
-TEST_CASE("small random histories: the same answer as trying every order") {
+TEST_CASE("the checker agrees with brute force on small random histories") {
   Random random(4711);
   int possible = 0;
   for (int round = 0; round < 20'000; ++round) {
@@ -123,7 +122,7 @@ TEST_CASE("small random histories: the same answer as trying every order") {
       one.result = {one.is_write ? i + 1 : random.below(6), random.below(4)};
       history.push_back(one);
     }
-    // Reads without an outcome are no part of the history for either.
+    // Both checkers ignore reads without an outcome.
     std::erase_if(history, [](const HistoryEntry& e) { return !e.is_write && !e.returned; });
     const bool expected = slowly(history);
     possible += expected ? 1 : 0;

@@ -1,4 +1,4 @@
-// skep_sim: runs seeds of the simulator, many at once, and says how to see a failure again.
+// skep_sim runs simulator seeds in parallel and prints how to reproduce a failure.
 //
 //   skep_sim SEED [--trace]            one run; with --trace every event of it
 //   skep_sim --seeds N [--from BASE]   many; BASE is drawn and printed if it is not given
@@ -6,8 +6,8 @@
 //   --twice     each seed twice, to compare the traces' hashes
 //   --sqlite    on the daemon's own log store; slower, and not repeatable to the bit
 //
-// Every worker is a process of its own with its trace in shared memory: when the core under test
-// ends in a failed assertion, or never ends, the parent still has the seed and what came before.
+// Each worker is a process with its trace in shared memory. If the core fails an assertion or
+// hangs, the parent still has the seed and the trace.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 #include <sys/mman.h>
@@ -35,10 +35,10 @@ namespace {
 
 using namespace skep::sim;
 
-constexpr time_t kSecondsPerSeedMax = 60;  // of work; a run takes a few tens of milliseconds
+constexpr time_t kSecondsPerSeedMax = 60;  // CPU time; a run takes tens of milliseconds
 constexpr size_t kTailLines = 60;
-constexpr int kLookEveryMs = 5;        // at the workers
-constexpr uint64_t kFailuresMax = 10;  // more would only be more of the same
+constexpr int kLookEveryMs = 5;        // polls workers
+constexpr uint64_t kFailuresMax = 10;  // more would be repetitive
 
 struct Arguments {
   bool single = false;
@@ -51,10 +51,10 @@ struct Arguments {
   uint64_t jobs = 2;
 };
 
-// Of one worker; lives in memory shared with it.
+// One worker's state, in shared memory.
 struct Shared {
   TraceRing ring;
-  std::array<char, 8192> failure{};  // ends in a zero
+  std::array<char, 8192> failure{};  // NUL-terminated
 };
 
 struct Totals {
@@ -117,15 +117,14 @@ RunResult run_one(const Arguments& arguments, uint64_t seed, bool trace, TraceRi
   return World({seed, arguments.steps, trace, arguments.sqlite}, ring).run();
 }
 
-// By the time that the process has worked, not by the clock on the wall: one that was stopped for a
-// while, or shares its core with many, does not hang.
+// Uses CPU time, not wall time, so a suspended or starved process doesn't count as hung.
 void watch() {
   itimerval limit{};
   limit.it_value.tv_sec = kSecondsPerSeedMax;
   setitimer(ITIMER_PROF, &limit, nullptr);
 }
 
-// In the worker. False: a seed failed, and Shared::failure says how.
+// Runs in the worker. Returns false if a seed failed; see Shared::failure.
 bool work(const Arguments& arguments, Shared& shared, Totals& totals) {
   while (true) {
     const uint64_t number = totals.next++;
@@ -159,7 +158,7 @@ void start(const Arguments& arguments, Worker& worker, Totals& totals) {
   std::fflush(nullptr);
   worker.pid = fork();
   if (worker.pid != 0) return;
-  prctl(PR_SET_PDEATHSIG, SIGKILL);  // nobody is left to hear of it
+  prctl(PR_SET_PDEATHSIG, SIGKILL);  // exit with the parent
   const bool good = work(arguments, *worker.shared, totals);
   std::fflush(nullptr);
   _exit(good ? 0 : 1);
@@ -194,7 +193,7 @@ void tell_progress(const Totals& totals, uint64_t failures, double seconds) {
   std::fflush(stdout);
 }
 
-// What the seeds went through: a fault that never happens tests nothing.
+// Prints event counts: a fault that never happens tests nothing.
 void tell_happened(const Totals& totals) {
   std::printf("what happened:");
   for (size_t i = 0; i < totals.happened.size(); ++i) {

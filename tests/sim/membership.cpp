@@ -1,4 +1,4 @@
-// Who shall be a member; see the header.
+// Chooses membership changes; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/membership.hpp"
 
@@ -10,7 +10,7 @@
 namespace skep::sim {
 namespace {
 
-// An answer that does not come by then is lost with the leader that owed it.
+// After this time, assume that the reply was lost with the leader.
 constexpr uint64_t kAnswerWithinUs = 20 * kSecond;
 constexpr uint64_t kVotersMin = 1;
 
@@ -54,7 +54,7 @@ bool Membership::is_safe(const raft::Configuration& configuration) const {
 
 bool Membership::may_lose(raft::RaftId member) const {
   if (pending_) return false;
-  // Any configuration that stands in any log may come into force again.
+  // Any configuration in any log may take effect again.
   for (uint64_t id = 1; id <= last_member_; ++id) {
     const raft::Configuration* one = world_.checker().configuration_of({id});
     if (one == nullptr || one->voters.empty()) continue;
@@ -72,7 +72,7 @@ bool Membership::is_known_by_disk(raft::RaftId member) const {
   return true;
 }
 
-// A member that never came in, or that left without our hearing of it, still holds its host.
+// A member that never joined, or that left unnoticed, still occupies its host.
 void Membership::reclaim() {
   const std::optional<int> host = leader();
   if (!host) return;
@@ -104,7 +104,7 @@ std::optional<raft::Configuration> Membership::next(const raft::Configuration& n
   Random& random = world_.random();
   raft::Configuration to{now.voters, now.learners, {}, {}};
   const auto any = [&](const std::vector<raft::RaftId>& of) { return of[random.below(of.size())]; };
-  // Damaged members go first: they are of no use to anybody.
+  // Remove damaged members first, since they are useless.
   for (const raft::RaftId id : now.members()) {
     if (is_well(id) || random.below(2) == 0) continue;
     take(to.voters, id);
@@ -139,7 +139,7 @@ std::optional<raft::Configuration> Membership::next(const raft::Configuration& n
       return to;
     }
     default: {
-      // Every learner for as many voters.
+      // Swap each learner for a voter.
       for (const raft::RaftId id : now.learners) {
         if (to.voters.size() > 1) take(to.voters, any(to.voters));
         take(to.learners, id);
@@ -186,7 +186,7 @@ void Membership::changed(raft::ProposalId id, const raft::Entry& entry) {
     return world_.checker().fail("a change of members is answered with another entry");
   }
   if (!pending_ || pending_->id != id) return;
-  // Some go at once, some linger as members that nobody told.
+  // Some stop at once. Others linger, unaware of their removal.
   for (const raft::RaftId gone : pending_->removed) {
     if (now->contains(gone)) {
       world_.checker().fail("a member that was removed is still there");

@@ -1,8 +1,9 @@
-// The operator: makes members, promotes, demotes, removes and replaces them, one change at a time.
+// The simulated operator adds, promotes, demotes, removes and replaces members, one change at a
+// time.
 //
-// It asks whoever leads, and knows what became of it from the answer. It keeps the rule that a
-// careful operator keeps: no change that leaves a group without a majority of members whose disks
-// are well. The same rule bounds how many disks the faults may destroy.
+// It sends each change to the leader and learns the outcome from the reply. Like a careful
+// operator, it always keeps a majority of members with healthy disks. The same rule limits how many
+// disks faults may destroy.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,19 +20,18 @@ class Membership {
  public:
   explicit Membership(World& world) : world_(world) {}
 
-  // The first members, each with a blank disk before.
+  // Creates the initial members on blank disks.
   void found();
   void change();
   void transfer();
   void changed(raft::ProposalId id, const raft::Entry& entry);
   void dropped(raft::ProposalId id, const Error& why);
-  // Takes a member off its host, if it still lives there and no configuration that a leader has
-  // names it.
+  // Removes a member from its host, if it is still there and in no leader's configuration.
   void retire(int host, raft::RaftId member);
-  // Whether a group could still decide if this member's disk were gone too.
+  // Whether the group would keep its quorum without this member's disk.
   bool may_lose(raft::RaftId member) const;
-  // Whether each log that names this member says which disk is its own: one that never was a voter
-  // has promised nothing, and may come in with another disk.
+  // Whether every log that names this member records its disk. A member that was never a voter has
+  // promised nothing and may join with another disk.
   bool is_known_by_disk(raft::RaftId member) const;
   bool change_is_pending() const { return pending_.has_value(); }
   raft::Incarnation next_incarnation() { return {++last_incarnation_}; }

@@ -1,4 +1,4 @@
-// Chance on the way; see the header.
+// Random network faults; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/network.hpp"
 

@@ -1,7 +1,7 @@
-// How messages get from host to host: late, twice, in another order, or not at all.
+// The simulated network delays, duplicates, reorders and drops messages.
 //
-// Members are found by an address book that knows on which host each raft id lives or last lived,
-// so a message for a member that is gone reaches whoever lives there now.
+// An address book maps each raft id to its current or last host. So a message for a removed member
+// reaches that host's new member.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,12 +23,12 @@ class Network {
   explicit Network(World& world) : world_(world) {}
 
   void send(int from, raft::Message message);
-  // Cuts some hosts off from some others; a cut that is in force is replaced.
+  // Creates a partition, replacing any current one.
   void cut();
   void cut_over(uint64_t cut);
-  // No trouble any more: nothing is lost, doubled, slow or cut.
+  // Ends all loss, duplication, slowness and partitions.
   void heal();
-  // A delay of the kind that messages have now; nullopt: lost.
+  // Draws a message delay for the current conditions; nullopt: lost.
   std::optional<uint64_t> delay();
   void moved(raft::RaftId member, int host);
   int host_of(raft::RaftId member) const { return hosts_[member.value]; }
@@ -36,7 +36,7 @@ class Network {
  private:
   static constexpr size_t kOldMessages = 64;
 
-  // Sends what would do harm if it were believed, from where nobody may be believed.
+  // Sends a harmful message from a source that members must reject.
   void send_foreign(raft::Message message, uint64_t delay);
   bool is_cut(int from, int to) const { return cut_[from][to]; }
 
@@ -48,7 +48,7 @@ class Network {
   std::deque<raft::Message> old_;
 };
 
-// A record of the message: `other` is who it goes to, or comes from.
+// Traces the message. `other` is its recipient or sender.
 void trace(World& world, What what, int host, raft::RaftId other, const raft::Message& message);
 
 }  // namespace skep::sim

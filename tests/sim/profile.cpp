@@ -1,11 +1,11 @@
-// The draws; see the header.
+// Draws a profile; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/profile.hpp"
 
 namespace skep::sim {
 namespace {
 
-// Off, or somewhere between the two.
+// Zero (disabled), or a value between `low` and `high`.
 uint64_t sometimes(Random& random, uint64_t low, uint64_t high) {
   return random.below(2) == 0 ? 0 : random.between(low, high);
 }

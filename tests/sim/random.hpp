@@ -1,7 +1,7 @@
-// Where all chance of a run comes from: one generator, and bounded draws of our own.
+// A run's only source of randomness: one generator with our own bounded draws.
 //
-// The distributions of the standard library differ between its makers, so none is used; a seed
-// gives the same run everywhere. Modulo is biased by less than one in 2^40 for the bounds here.
+// Standard distributions differ between libraries, so none is used, and a seed gives the same run
+// everywhere. The modulo bias is below one in 2^40 for the bounds used here.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,9 +24,9 @@ class Random {
   }
   // Both ends included.
   uint64_t between(uint64_t low, uint64_t high) { return low + below(high - low + 1); }
-  // True in `parts` of a thousand cases.
+  // True with probability `parts` / 1000.
   bool per_mille(uint64_t parts) { return below(1000) < parts; }
-  // A generator that shares nothing with this one from here on.
+  // Returns an independent generator.
   std::mt19937_64 fork() { return std::mt19937_64(engine_()); }
 
  private:

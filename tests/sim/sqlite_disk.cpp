@@ -1,4 +1,4 @@
-// The seam's calls as the log store's; see the header.
+// Adapts the log store to the Disk interface; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/sqlite_disk.hpp"
 
@@ -35,7 +35,7 @@ class SqliteDisk final : public Disk {
     auto found = open_and_load();
     const bool troubled = std::exchange(troubled_, false);
     heal();
-    // What a sick disk does not give now, it may give later.
+    // A read error on a faulty disk may be transient.
     if (!found && troubled) return fail(ErrorKind::unavailable, found.error().message);
     if (!found) return fail(ErrorKind::internal, found.error().message);
     if (!*found) return std::optional<Contents>();
@@ -80,12 +80,12 @@ class SqliteDisk final : public Disk {
   }
   const std::string& state() const override { return state_; }
 
-  // In the middle of what was begun, if something was.
+  // Interrupts the current job, if any.
   void lose_power(Random& random) override {
     const uint64_t operations = random.below(kOperationsBeforeCutMax);
     if (store_ && (batch_ || saving_)) {
       disk_->cut_power_after(operations);
-      // It may yet end well; nobody hears of it.
+      // The job may still succeed, but is never acknowledged.
       const Status unheard = do_work();
       static_cast<void>(unheard);
     }
@@ -177,7 +177,7 @@ class SqliteDisk final : public Disk {
 
   uint64_t seed_;
   std::unique_ptr<FaultyDisk> disk_;
-  std::unique_ptr<storage::LogStore> store_;  // null: nobody has it open
+  std::unique_ptr<storage::LogStore> store_;  // null while closed
   std::optional<raft::Persist> batch_;        // begun
   std::optional<SaveSnapshot> saving_;        // begun
   raft::SnapshotPointer at_;

@@ -1,13 +1,12 @@
-// The daemon's own log store below the simulated managers, on a disk in memory that fails.
+// Runs the daemon's real log store under the simulated managers, on a faulty in-memory disk.
 //
-// What the journal is a model of, here is the real thing: SqliteLogStore on a FaultyDisk, which is
-// a SQLite VFS and a file system at once. A process that is killed while a batch or a snapshot is
-// on its way is killed at any of the disk's operations in between, and what was not flushed is lost
-// sector by sector.
+// The journal is only a model. This is SqliteLogStore on a FaultyDisk, which is both a SQLite VFS
+// and a file system. A crash while writing a batch or snapshot can hit any disk operation, and
+// unflushed data is lost per sector.
 //
-// Slow, and not repeatable to the bit: SQLite and the keys draw their own random numbers. So a seed
-// that fails says where to look, not always how to see it again. Damage at rest is not played here;
-// the store's own tests flip every bit.
+// It is slow and not fully deterministic, because SQLite and key generation use their own random
+// numbers. So a failing seed may not reproduce. Bit rot isn't simulated here; the store's own tests
+// flip every bit.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

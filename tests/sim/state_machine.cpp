@@ -1,4 +1,4 @@
-// The part that both machines share, and the plain one.
+// The code shared by both state machines, and the plain one.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/state_machine.hpp"
 

@@ -1,12 +1,12 @@
-// What the simulated managers replicate: eight registers, each with a count of the writes to it.
+// The replicated state: eight registers, each with a write count.
 //
-// The count makes a write that was applied twice visible to whoever reads. Every operation names
-// its client and a sequence number of that client; the table of the last one of each client, with
-// its result, is replicated state and part of every snapshot. An operation that comes again gets
-// the first result; one that was overtaken by a later one of its client is not applied at all.
+// The count lets readers detect a write that was applied twice. Every operation has a client and a
+// sequence number. Each client's last operation and result are replicated and included in
+// snapshots. A repeated operation gets its first result. An operation superseded by a later one
+// from its client isn't applied.
 //
-// Two machines: one that is nothing but that, and one whose registers are rows of the daemon's own
-// store, written by transactions in their own codec.
+// There are two implementations: a plain one, and one that keeps the registers as rows in the
+// daemon's store, using its transactions and codec.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,8 +25,8 @@ inline constexpr uint64_t kKeys = 8;
 
 struct Operation {
   uint64_t client = 0;
-  uint64_t sequence = 0;  // of the client, rising
-  uint64_t attempt = 0;   // unique in a run: the same operation is proposed under several
+  uint64_t sequence = 0;  // increases per client
+  uint64_t attempt = 0;   // unique in a run; each retry gets a new one
   uint64_t key = 0;
   uint64_t value = 0;  // unique in a run
 };
@@ -40,7 +40,7 @@ struct Register {
 struct Applied {
   Operation operation;
   bool effective = false;  // this entry changed the register
-  bool overtaken = false;  // a later operation of the client was there first
+  bool overtaken = false;  // superseded by the client's later operation
   Register result;         // the register after the operation, now or when it was effective
 };
 
@@ -51,18 +51,18 @@ class StateMachine {
   virtual std::string encode(const Operation& operation) const = 0;
   virtual Result<Operation> decode(std::string_view bytes) const = 0;
 
-  // Bytes that were encoded by the same kind of machine. Error: they were not.
+  // Fails unless `bytes` were encoded by the same kind of machine.
   Result<Applied> apply(uint64_t index, std::string_view bytes);
   Register read(uint64_t key) const;
 
-  // Sealed bytes; and back. `index` is the last applied.
+  // Converts to and from checksummed bytes. `index` is the last applied index.
   std::string dump() const;
   Status load(uint64_t index, std::string_view bytes);
   // Equal states have equal hashes, on every machine.
   virtual uint64_t hash() const;
 
  protected:
-  // The operation that apply() found new. `bytes` are those of its entry.
+  // Applies a new, non-duplicate operation. `bytes` are its entry's.
   virtual Status put(uint64_t index, const Operation& operation, std::string_view bytes) = 0;
   virtual uint64_t value_of(uint64_t key) const = 0;
   virtual std::string dump_values() const = 0;

@@ -1,8 +1,8 @@
 // The registers as rows of the daemon's store, written through its transactions and their codec.
 //
-// A write of key k puts the label "value" of node k. Beside it a service with its spec and a task
-// come into being, and those of an earlier write of the same key go, so that erasing, counting of
-// specs and every index take part. The answered request that rides along carries who asks.
+// Writing key k sets node k's label "value". It also creates a service, spec and task, and removes
+// those of an earlier write to the key. That exercises erasure, spec reference counts and every
+// index. The transaction's answered request identifies the client.
 // SPDX-License-Identifier: Apache-2.0
 #include <charconv>
 

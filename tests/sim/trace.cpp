@@ -1,4 +1,4 @@
-// Records in, lines out; what the words of each kind mean stands in the table below.
+// Formats records. The table below names the words of each kind.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/trace.hpp"
 

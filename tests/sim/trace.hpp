@@ -1,9 +1,8 @@
-// What happened, in order: a hash over all of it and the last few thousand records.
+// The event trace: a hash of all records, and the last few thousand of them.
 //
-// A record is plain words, turned into text only when somebody reads it, so that tracing costs
-// nanoseconds and is always on. Two runs of a seed are the same run if their hashes are equal. The
-// ring may lie in memory shared with a parent process: the tail then outlives a run that ends in a
-// failed assertion.
+// Records are raw words, formatted only when read, so tracing costs nanoseconds and is always on.
+// Two runs of a seed are identical if their hashes match. The ring may be in memory shared with a
+// parent process, so that it survives a failed assertion.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,7 +44,7 @@ struct Record {
   What what = What::phase;
   int32_t host = -1;
   std::array<uint64_t, 5> words{};  // meaning: by `what`, see trace.cpp
-  std::array<char, 40> note{};      // cut to fit; ends in a zero
+  std::array<char, 40> note{};      // truncated; NUL-terminated
 };
 
 struct TraceRing {
@@ -63,7 +62,7 @@ class Trace {
   void add(uint64_t time_us, What what, int host, std::array<uint64_t, 5> words = {},
            std::string_view note = {});
   uint64_t hash() const { return hash_; }
-  // How often each kind of thing happened.
+  // The number of events of each kind.
   const WhatCounts& counts() const { return counts_; }
 
  private:
@@ -73,7 +72,7 @@ class Trace {
   WhatCounts counts_{};
 };
 
-// One line, without its end.
+// One line, without the newline.
 std::string text(const Record& record);
 // The newest `count` records, oldest first.
 std::string tail(const TraceRing& ring, size_t count);

@@ -1,14 +1,13 @@
-// skep_sim_updates: rolling updates under everything that may come between, on virtual time.
+// skep_sim_updates simulates rolling updates with faults, on virtual time.
 //
 //   skep_sim_updates SEED [--trace]          one run
 //   skep_sim_updates [--seeds N] [--from BASE]
 //
-// A run is one service on a few nodes. Users change it, nodes die, return and drain, tasks fail or
-// take long, leaders are replaced, some of them with a decision that is never committed. In a calm
-// run nothing fails, and it is checked that enough replicas serve at any time. In every run no more
-// slots change at once than the parallelism allows, no slot has more than two tasks, and no node
-// more replicas than its limit. At the end the trouble stops; then every task has to get the spec
-// that was asked for last.
+// A run has one service on a few nodes. Users change it; nodes die, return and drain; tasks fail or
+// are slow; leaders are replaced, sometimes losing an uncommitted decision. A calm run has no
+// failures and checks that enough replicas always serve. Every run checks the parallelism limit,
+// the per-node replica limit, and that no slot has more than two tasks. Finally the faults stop,
+// and every task must converge to the last requested spec.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -45,7 +44,7 @@ class Run {
     draw_config(*spec.update);
     draw_config(*spec.rollback);
     if (!calm_ && random_.per_mille(300)) {
-      // Room for all, and at times for none beside them.
+      // Enough room for all replicas, sometimes with none to spare.
       const uint64_t full = (spec.replicas + world_.nodes() - 1) / world_.nodes();
       spec.task.placement.emplace().max_replicas_per_node = full + random_.below(2);
     }
@@ -55,7 +54,7 @@ class Run {
     service_ = world_.create(spec);
   }
 
-  // What went wrong; nullopt: nothing.
+  // Returns the failure, if any.
   std::optional<std::string> run() {
     settle();
     for (int step = 0; step < kStepsMax && !failure_; ++step) {
@@ -93,7 +92,7 @@ class Run {
     return *(back ? spec()->rollback : spec()->update);
   }
 
-  // A node does one step for one of its tasks, or time goes on.
+  // Advances one task by a step, or advances time.
   void work() {
     std::vector<store::Row<Task>> tasks;
     for (const auto& task : world_.tasks(service_)) {
@@ -182,14 +181,14 @@ class Run {
     std::set<uint64_t> changing;  // slots whose new task doesn't run yet
     std::set<uint64_t> prepared;  // ... but is ready to
     std::map<uint64_t, size_t> wanted;
-    std::map<uint64_t, size_t> made;  // by updates to the present image
+    std::map<uint64_t, size_t> made;  // by updates to the current image
     std::set<uint64_t> begun;
     for (const auto& task : world_.tasks(service_)) {
       TaskState& desired = desired_[task->id];
       if (task->desired < desired) {
         return fail_with("a task of slot " + std::to_string(task->slot) + " is wanted again");
       }
-      if (task->node) desired = task->desired;  // before that nobody has heard of it
+      if (task->node) desired = task->desired;  // until then no node knows of it
       const bool is_new = seen_.insert(task->id).second;
       const bool fresh = task->by_update && task->spec_version == service()->spec_version;
       const bool same_image =
@@ -201,16 +200,16 @@ class Run {
       if (fresh && task->status.state == TaskState::ready) prepared.insert(task->slot);
       if (fresh && is_new) begun.insert(task->slot);
     }
-    // Where there was no old task there is nothing to lose. Such a task may wait long for a node.
+    // A slot without an old task has nothing to lose, and may wait a long time for a node.
     std::erase_if(changing,
                   [&](uint64_t slot) { return wanted[slot] < 2 && !prepared.contains(slot); });
-    // Only a slot that still has its old task was begun by the update; an empty one was restarted,
-    // and so was one where a node was lost, or that a failed update to the same had begun.
+    // The update began only the slots that still have their old task. These are restarts instead:
+    // an empty slot, one that lost its node, and one begun by a failed update to the same spec.
     std::erase_if(begun, [&](uint64_t slot) { return wanted[slot] < 2 || made[slot] > 1; });
     check_hand_overs();
     check_limit_per_node();
     const model::UpdateConfig config = this->config();
-    // Users may lower the parallelism under way, so only a new beginning is judged.
+    // Users may lower the parallelism mid-update, so check only when a slot begins.
     if (!begun.empty() && config.parallelism > 0 && changing.size() > config.parallelism) {
       return fail_with(std::to_string(changing.size()) + " slots change at once, allowed are " +
                        std::to_string(config.parallelism));
@@ -229,8 +228,8 @@ class Run {
     }
   }
 
-  // Old tasks that serve are stopped for prepared ones: never in more slots at once than the
-  // parallelism says, however many are prepared.
+  // However many replacements are prepared, the parallelism limits how many serving tasks are
+  // stopped at once.
   void check_hand_overs() {
     const uint64_t at_once = config().parallelism;
     std::set<uint64_t> serve;
@@ -286,7 +285,7 @@ class Run {
     if (!failure_) failure_ = what + ": " + state();
   }
 
-  // Everybody does what is wanted until nothing changes.
+  // Runs the agents until nothing changes.
   void settle() {
     uint64_t entries = 0;
     do {
@@ -355,7 +354,7 @@ class Run {
   std::optional<std::string> failure_;
 };
 
-// For the handler of a failed assertion, which can't be handed anything.
+// Global, because the handler for failed assertions takes no context.
 char current_seed[64];  // NOLINT
 
 void tell_seed(int) {

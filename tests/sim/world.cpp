@@ -1,4 +1,4 @@
-// The queue of what is due, and the safety phase; see the header.
+// The event queue and the safety phase; see the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/world.hpp"
 
@@ -182,14 +182,14 @@ std::optional<int> World::likely_leader() const {
 
 namespace {
 
-// All of it generous: a group that keeps these is alive, one that is late by a tick is not broken.
+// These limits are generous: they test liveness, not speed.
 constexpr uint64_t kLeaderWithinUs = 20 * raft::kElectionTicksMax * kTickUs;
 constexpr uint64_t kAnswersWithinUs = 60 * kSecond;
 constexpr uint64_t kAgreementWithinUs = 60 * kSecond;
 
 }  // namespace
 
-// (16) Once nothing fails any more, the group must come to terms by itself.
+// (16) Once faults stop, the group must converge on its own.
 void World::run_liveness() {
   note(What::phase, -1, {}, "liveness");
   faults_are_on_ = false;
@@ -203,7 +203,7 @@ void World::run_liveness() {
     return checker_.fail("a client got no answer, though nothing fails any more (16)" +
                          what_is_missing());
   }
-  // Looked at once a tick: it walks over all hosts.
+  // Check only once per tick, because it visits all hosts.
   const uint64_t end = now_us_ + kAgreementWithinUs;
   while (!checker_.failure() && now_us_ < end) {
     run_until(now_us_ + kTickUs, [] { return false; });

@@ -1,9 +1,9 @@
-// A group of managers, its clients, its operator and its misfortunes, on virtual time.
+// Simulates a group of managers with clients, an operator and faults, on virtual time.
 //
-// Everything that happens is an event; they happen one at a time, in order of time and, at the same
-// time, of being planned. Nothing else moves the world: no thread, no clock, no chance but the
-// seed's. A run is a safety phase with faults, checked after every step, and then a liveness phase
-// without, in which the group has to find a leader, answer everybody and agree.
+// Events run one at a time, ordered by time and then by scheduling order. There are no threads or
+// real clocks, and all randomness comes from the seed. A run has a safety phase with faults,
+// checked after every step. In the fault-free liveness phase that follows, the group must elect a
+// leader, answer all clients and converge.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,7 +29,7 @@ struct WorldOptions {
   uint64_t seed = 0;
   uint64_t ticks = 2000;  // of virtual time, in the safety phase
   bool print_trace = false;
-  bool sqlite = false;  // the daemon's log store, not the model of one
+  bool sqlite = false;  // use the real log store, not the journal
 };
 
 struct RunResult {
@@ -49,7 +49,7 @@ class World {
 
   RunResult run();
 
-  // For the parts of the world.
+  // For the simulator's components.
   uint64_t now_us() const { return now_us_; }
   void after(uint64_t delay_us, Event event);
   Random& random() { return random_; }
@@ -84,11 +84,11 @@ class World {
     }
   };
 
-  // Until then, or a failure, or `enough` says so. False: not enough.
+  // Runs until `at_us`, a failure, or `enough`. Returns false if `enough` didn't hold.
   template <class Enough>
   bool run_until(uint64_t at_us, const Enough& enough);
   void handle(Event event);
-  // When the host of this event can take it; nullopt: now.
+  // When the event's host can handle it; nullopt: now.
   std::optional<uint64_t> held_until(const Event& event) const;
   void handle_membership();
   void handle_transfer();

@@ -1,7 +1,7 @@
 """New connections from outside, through all nodes, while the service is scaled, updated, drained and moved.
 
-No request may fail. Then a node loses its power and the others are asked: a request may fail only if it was
-connected when the power went. Each change is printed with the clock that failures carry.
+No request may fail. Then one node loses power while requests go to the others. A request may fail only if it was
+connected at that moment. Changes and failures are printed with the same clock.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,9 +1,9 @@
-"""Random power cuts, killed daemons, cut links, scaling and updates; then everything must be right again.
+"""Applies random power cuts, daemon kills, partitions, scaling and updates, then checks that the networks converge.
 
-Right means: on every node each name, port and virtual IP leads to exactly the running replicas, no overlay
-knows an address that has gone, and nothing is left once the services are removed. One client is tied to each
-node, so all nodes can be asked; the service `lone` has a network of its own, which moves with it. The seed
-repeats the choices, not their timing.
+On every node, each name, port and virtual IP must lead to exactly the running replicas. No overlay may hold a stale
+address, and nothing may remain after the services are removed. One client is pinned to each node, so all nodes can
+be checked. The service `lone` has its own network, which moves with it. The seed repeats the choices, not their
+timing.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,14 +1,14 @@
-"""Three managers and a worker of the first release get the present programs, one node after the other, under load.
+"""Upgrades three managers and a worker from the first release to the current build, node by node, under load.
 
-`upgrade.py FOLDER` takes the new programs from FOLDER. The users are those of managers_chaos.py: they ask any
-manager, whatever it runs, and what they were promised is held against the machines in the end.
+`upgrade.py FOLDER` takes the new programs from FOLDER. The users come from managers_chaos.py. They call managers of
+any version, and their acknowledged state is finally compared with the machines.
 
-Then every daemon is restarted once more, as the next upgrade will do it, and a service that nobody touches must keep
-its very processes. In the first round that can't be asked for: a leader of the first release doesn't tell the next one
-which nodes are expected back (decisions/0006), so a daemon that is away for longer than a lease loses its tasks.
+Then every daemon is restarted again, as in a future upgrade, and an untouched service must keep its processes. The
+first round can't require that: a first-release leader doesn't tell its successor which nodes are expected back
+(decisions/0006), so a daemon that is down for longer than a lease loses its tasks.
 
-What the managers may write rises with the last of them: until then no service's tasks can be changed, from then on
-they can, and a node with the old program can't become a manager any more. So the worker is upgraded last.
+The feature level rises when the last manager is upgraded. Only then can a service's tasks be changed, and an old
+node can no longer become a manager. So the worker is upgraded last.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -28,11 +28,11 @@ from playground import DIR, NODES, PREFIX, Reality, container_id, engine, pid_of
 
 WORKER = 4
 STEADY = 4  # replicas of the service that is left alone
-MIXED_S = 3  # users work so long with each mixture
+MIXED_S = 3  # load time for each mix of versions
 
 
 def install(programs):
-    """Over the old ones, as a package does: what runs keeps its file until it is started again."""
+    """Replaces the files as a package does: a running process keeps its old file until it restarts."""
     for name in ("skepd", "skep-dns", "skep-plugin-host"):
         target = os.path.join(DIR, "bin", name)
         shutil.copy(os.path.join(programs, name), target + ".new")
@@ -56,7 +56,7 @@ def accepted(status, answer):
 
 
 def refused(status, answer):
-    """Not only for want of a leader, which an upgrade may leave for a moment."""
+    """A missing leader, which is briefly possible in an upgrade, doesn't count as a refusal."""
     if status < 400:
         sys.exit("FAIL: the tasks of a service were changed though a manager has the old program")
     if b"does not have a leader" in answer:
@@ -66,7 +66,7 @@ def refused(status, answer):
 
 
 def steady_processes():
-    """{container: its process} of the service that nobody touches; fewer while it starts."""
+    """{container: its process} of the untouched service; incomplete while it starts."""
     tasks = engine(1).get('/tasks?filters={"service":["steady"],"desired-state":["running"]}')
     wanted = {container_id(task["ID"]) for task in tasks if task["Status"]["State"] == "running"}
     found = {}
@@ -83,13 +83,13 @@ def steady_is_there():
 
 
 def stop_in_good_order(node):
-    """As a package's upgrade does: the cluster then waits for the node (decisions/0006)."""
+    """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
     os.kill(pid_of(node, "skepd"), signal.SIGTERM)
     wait_until(20, f"the end of node {node}'s daemon", lambda: unless(not pid_of(node, "skepd"), "it runs"))
 
 
 def restart(node, users, wanted):
-    """The daemon comes back as version `wanted`, and no user has anything to complain of."""
+    """Restarts the daemon, and checks that it runs version `wanted` and that no user saw an inconsistency."""
     asked = next(other for other in MANAGERS if other != node)
     stopped = time.monotonic()
     stop_in_good_order(node)
@@ -109,7 +109,7 @@ def restart(node, users, wanted):
 
 
 def change_tasks(asked, name):
-    """Asks for other tasks of the service: (status, answer)."""
+    """Requests a change to the service's tasks. Returns (status, answer)."""
     service = engine(asked).get(f"/services/{name}")
     spec = service["Spec"]
     spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["UPGRADED=yes"]
@@ -136,7 +136,7 @@ def main():
     new = subprocess.run([os.path.join(sys.argv[1], "skepd"), "--version"], text=True, check=True,
                          stdout=subprocess.PIPE).stdout.split()[-1]
     for node in MANAGERS:
-        # By an old leader because it can't, by a new one because the old ones couldn't read it.
+        # An old leader doesn't support the change. A new one refuses because old managers couldn't read it.
         wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*change_tasks(MANAGERS[0], "changed"))))
         restart(node, users, new)
     wait_until(20, "a change of tasks", lambda: tolerant(lambda: accepted(*change_tasks(MANAGERS[0], "changed"))))

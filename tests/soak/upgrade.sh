@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# A cluster of the release before feature levels is upgraded node by node while users go on working: see upgrade.py.
-# Its programs are built from the history, once, in out/old. SKEP_OLD names a finished build of them instead: a
-# folder with bin/ and lib/.
+# Upgrades a cluster from the release before feature levels, node by node, under load: see upgrade.py. The old programs
+# are built once from git history, in out/old. SKEP_OLD names an existing build instead: a folder with bin/ and lib/.
 # SPDX-License-Identifier: Apache-2.0
 export SKEP_PLAYGROUND_NODES=4
 source "$(dirname "$0")/../integration/lib.sh"
@@ -21,7 +20,7 @@ build_old() {
 
 new=$(dirname "$SKEP")
 [[ -n ${SKEP_OLD:-} ]] || build_old
-# The playground is the old one's: it puts the programs that stand beside it on all nodes.
+# Use the old release's playground, which installs that release's programs on all nodes.
 export SKEP=$SKEP_OLD/bin/skep
 playground_up --nodes 4
 for node in 1 2 3 4; do at "$node" pull -q httpd:2.4.34 >/dev/null; done

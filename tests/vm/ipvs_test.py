@@ -1,4 +1,4 @@
-"""lb-ipvs with real traffic: the suites of lb-ebpf, less what only that driver promises, and what is IPVS's own.
+"""Tests lb-ipvs with real traffic: lb-ebpf's suites without their driver-specific cases, plus IPVS-specific ones.
 
 Needs a kernel with IPVS. The first two nodes run lb-ipvs and the third lb-ebpf, so the cluster is a mixed one.
 SPDX-License-Identifier: Apache-2.0

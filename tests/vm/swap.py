@@ -1,7 +1,7 @@
-"""Two nodes go from lb-ebpf to lb-ipvs and back, one at a time, under load on a published port and a virtual IP.
+"""Switches two nodes from lb-ebpf to lb-ipvs and back, one at a time, under load on a published port and a virtual IP.
 
-That passes through all four pairs of balancers. No connect may fail. A connection that was open during a swap may
-end, and is counted apart. Each node has one replica, which is also a client of the virtual IP.
+This covers all four pairs of balancers. No connect may fail. A connection that is open during a swap may break, and
+is counted separately. Each node has one replica, which is also a client of the virtual IP.
 
 SPDX-License-Identifier: Apache-2.0
 """

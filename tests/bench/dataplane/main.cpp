@@ -1,4 +1,4 @@
-// What a path through the kernel costs a TCP client.
+// Measures the cost of a path through the kernel for a TCP client.
 //
 // Between namespaces of one machine, a packet travels to the receiver's socket inside the sender's
 // system call. So the time of connect() is that of the three packets of a handshake, and the time

@@ -1,4 +1,4 @@
-# What one decision costs on a big cluster; figures, not a test.
+# Benchmark: the cost of one decision on a large cluster.
 add_executable(bench_planner main.cpp)
 target_link_libraries(bench_planner PRIVATE skep_planner)
 skep_warnings(bench_planner)

@@ -1,5 +1,5 @@
-// How long the planner takes for one service of many tasks on many nodes, to place it, to lose a
-// node, and to look at its deadlines while thousands of tasks wait.
+// Times the planner with one service of many tasks on many nodes: placing it, losing a node, and
+// checking deadlines while thousands of tasks wait.
 // Usage: bench_planner [TASKS NODES]
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>

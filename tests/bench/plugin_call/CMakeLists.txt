@@ -1,4 +1,4 @@
-# What a call of a driver costs in this process and in one of its own; figures.
+# Benchmark: the cost of a driver call, in and out of process.
 add_executable(bench_plugin_call main.cpp)
 target_link_libraries(bench_plugin_call PRIVATE skep_plugin_host_lib ${CMAKE_DL_LIBS})
 target_compile_definitions(bench_plugin_call PRIVATE

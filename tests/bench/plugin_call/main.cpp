@@ -1,11 +1,11 @@
-// What a call of a driver costs, in this process and in one of its own, beside what the machine
-// allows: a bare function pointer, and a bare socketpair between two processes.
+// Measures the cost of a driver call, in and out of process. The baselines are a bare function
+// pointer and a bare socketpair between two processes.
 //
-// Rounds are interleaved, so that a busy moment of the machine falls on all of them alike.
-// In-process figures are CPU time of the thread, round trips are wall time: waking somebody up is
-// what they cost. They are taken twice, because a core that sleeps, of a virtual machine above all,
-// wakes more slowly than a whole round trip takes. The driver is a fake in C that replies with its
-// request. Usage: bench_plugin_call [ROUNDS]
+// Rounds are interleaved, so background load affects all cases equally. In-process results are
+// thread CPU time. Round trips are wall time, since wake-ups dominate them. They are measured
+// twice, because waking an idle core, especially in a VM, takes longer than a whole round trip. The
+// driver is a fake in C that echoes its request.
+// Usage: bench_plugin_call [ROUNDS]
 // SPDX-License-Identifier: Apache-2.0
 #include <dlfcn.h>
 #include <poll.h>
@@ -237,7 +237,7 @@ void time_trips(Samples& samples, const Function& function) {
 }
 
 void measure_calls(int rounds) {
-  Counting& listener = *new Counting;  // Instance wants it for ever
+  Counting& listener = *new Counting;  // Instance needs it forever
   host::CheckedFile file = must(host::CheckedFile::open(path_of("fake-behaviour"), std::nullopt));
   host::PluginIdentity identity = must(host::read_note(file));
   const auto instance = must(host::Instance::load(std::move(file), std::move(identity), listener));
@@ -267,7 +267,7 @@ void measure_calls(int rounds) {
   std::printf("  overhead                           %8.1f          goal 50\n", over);
 }
 
-// All threads of this process, and so what they start, run there from now on.
+// Pins all threads of this process, and whatever they start, to `cores`.
 void run_on(const cpu_set_t& cores) {
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/task")) {
     const pid_t thread = std::atoi(entry.path().filename().c_str());

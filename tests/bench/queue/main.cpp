@@ -1,10 +1,11 @@
-// Services made per second by 1, 8 and 64 clients at once, through the queue, a lone voter's raft
-// and the real log; beside them, what the log alone commits one entry at a time.
+// Measures services created per second by 1, 8 and 64 concurrent clients, through the queue,
+// single-voter raft and the real log. The baseline is the log alone, committing one entry at a
+// time.
 //
-// The share of the time in which the loop works tells what a second draft in flight could give: the
-// flush of one batch would then overlap with the planning of the next, so at best a cycle takes the
-// longer of the two instead of their sum (docs/decisions/0002).
-// Usage: bench_queue FOLDER [SECONDS] (on the disk to be measured; a folder is made and removed).
+// The loop's utilisation shows what a second draft in flight could gain. Flushing one batch would
+// overlap with planning the next, so at best a cycle takes the longer of the two instead of their
+// sum (docs/decisions/0002).
+// Usage: bench_queue FOLDER [SECONDS] (creates a temporary folder on the disk to measure).
 // SPDX-License-Identifier: Apache-2.0
 #include <time.h>
 

@@ -1,9 +1,9 @@
-// Clients that create services as fast as they are answered, over Unix sockets of the Engine API.
+// Closed-loop clients that create services over the Engine API's Unix sockets.
 //
-// Each client is one connection that is kept, to the sockets in turn, and one request at a time. In
-// the end everything that was created is removed again, untimed, so that one round's services are
-// not in the next one's way. HTTP is spoken by hand, as little of it as it takes: the load must not
-// cost more than what it measures, on the same cores.
+// Each client has one persistent connection and one request in flight; sockets are assigned
+// round-robin. All services are removed afterwards, untimed, so they don't affect the next round.
+// The HTTP client is minimal and hand-written: it shares cores with the server and must not cost
+// more.
 // SPDX-License-Identifier: Apache-2.0
 #include <CLI/CLI.hpp>
 #include <array>
@@ -41,7 +41,7 @@ class Client {
 
   void connect() { socket_.connect(path_); }
 
-  // The status; the body is read and dropped, or kept for who wants to know why.
+  // Returns the status. The body is dropped, or kept to explain a failure.
   asio::awaitable<int> ask(std::string_view method, const std::string& path,
                            const std::string& body) {
     std::string request(method);
@@ -92,7 +92,7 @@ std::string spec(const std::string& name, const Options& options) {
          "}}}";
 }
 
-// One client from its first request to the removal of what it made.
+// Runs one client, including the removal of its services.
 asio::awaitable<void> run(Client& client, size_t number, const Options& options, Tally& tally) {
   std::deque<std::string> made;
   while (!tally.over()) {

@@ -1,10 +1,9 @@
-// Durable commits per second of the raft log at batch 1 and 16 (entries of 512 bytes, sealed),
-// beside what the disk does by itself: a write and an fdatasync of 4 KiB, over a file that was
-// written before and at the end of one that grows.
+// Measures the raft log's durable commits per second at batch sizes 1 and 16 (encrypted 512-byte
+// entries). The baselines are a 4 KiB write and fdatasync, overwriting and appending.
 //
-// All four take turns, and the medians of the turns are printed: a shared disk's speed changes from
-// one second to the next, and only figures of the same seconds can be compared.
-// Usage: bench_storage FOLDER [TURNS] (on the disk to be measured; a folder is made and removed).
+// The four cases alternate, because a shared disk's speed changes from second to second. Prints the
+// medians.
+// Usage: bench_storage FOLDER [TURNS] (creates a temporary folder on the disk to measure).
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <unistd.h>
@@ -78,7 +77,7 @@ double median(std::vector<double> values) {
   return values[values.size() / 2];
 }
 
-// A log that goes on for ever: committed to, tidied and compacted as the storage thread does.
+// An endless log that is committed to, tidied and compacted as by the storage thread.
 class Log {
  public:
   Log(const std::string& folder, uint64_t batch) : batch_(batch) {
@@ -87,7 +86,7 @@ class Log {
     if (opened) store_ = std::move(*opened);
     ready_ = store_ && store_->initialise({{{1, 2}}, {{3, 4}}, {1}, {1}, {1}}, {{{1}}, {}, {}});
   }
-  // As it is for most of its life: its write-ahead log has been used from end to end.
+  // Reaches the steady state, in which the whole write-ahead log has been used.
   bool warm_up() {
     const uint64_t batch = std::exchange(batch_, 256);
     bool done = true;

@@ -1,4 +1,4 @@
-# Durable writes and linearizable reads of a group of three, beside etcd: run by bench_store.py.
+# Durable writes and linearizable reads on three members, against etcd. Run by bench_store.py.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 find_program(SKEP_PROTOC protoc REQUIRED)
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/etcd.pb.cc ${CMAKE_CURRENT_BINARY_DIR}/etcd.pb.h)

@@ -1,4 +1,4 @@
-// The peer's side of the store bench: closed-loop clients of etcd over gRPC and TLS.
+// The etcd side of the store benchmark: closed-loop clients over gRPC and TLS.
 //
 // gRPC's callback API runs the clients on its own threads, so the tally is under a mutex; that
 // costs far less than a request. Clients are spread over the members, up to kChannelsMax
@@ -24,7 +24,7 @@ namespace {
 using skep::bench::Clock;
 using skep::bench::Tally;
 
-constexpr int kChannelsMax = 8;  // to each member
+constexpr int kChannelsMax = 8;  // per member
 constexpr auto kDeadline = std::chrono::seconds(30);
 
 struct Options {
@@ -34,7 +34,7 @@ struct Options {
   int seconds = 5;
   size_t bytes = 256;
   uint64_t first_key = 0;
-  uint64_t keys = 1000;  // that a reader chooses from
+  uint64_t keys = 1000;  // key space for readers
   bool read = false;
 };
 
@@ -50,7 +50,7 @@ std::string key_of(uint64_t number) {
   return "config/" + std::to_string(number);
 }
 
-// What the clients share.
+// State shared by the clients.
 struct Load {
   Load(const Options& asked)
       : options(asked), tally(std::chrono::seconds(1), std::chrono::seconds(asked.seconds)) {}

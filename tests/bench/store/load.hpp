@@ -1,8 +1,8 @@
-// A closed loop of clients: each asks, waits for the answer, and asks again until time is up.
+// Closed-loop clients: each sends a request, waits for the reply, and repeats until time is up.
 //
-// Shared by the two load generators of the store bench, so that skep and its peer are driven and
-// measured by the same code. The figures go to standard output as one line of JSON, which the bench
-// script reads. A failed request is counted and never timed.
+// Both load generators of the store benchmark use this, so the same code drives and measures skep
+// and etcd. Results go to stdout as one line of JSON for the script. Failed requests are counted
+// but not timed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,10 +18,10 @@ namespace skep::bench {
 
 using Clock = std::chrono::steady_clock;
 
-// What all clients together saw. One thread at a time.
+// The combined results of all clients. Not thread-safe.
 class Tally {
  public:
-  // The clock begins to count after a warm-up; what was asked before it is not in the figures.
+  // Requests sent during the warm-up aren't counted.
   Tally(std::chrono::milliseconds warm_up, std::chrono::milliseconds length)
       : begin_(Clock::now() + warm_up), end_(begin_ + length) {}
 

@@ -1,9 +1,8 @@
-// Our side of the store bench: closed-loop clients of the managers over the node RPC.
+// The skep side of the store benchmark: closed-loop clients of the managers over the node RPC.
 //
-// A client writes configs (Write, to any manager) or reads them (GetConfig, as fresh as the moment
-// of asking) with the certificate of a manager, as another manager would. Clients are spread over
-// the members, up to kConnectionsMax connections each, like those of the peer. One thread, one
-// loop.
+// A client writes configs (Write, to any manager) or reads them (GetConfig, linearizable), using a
+// manager's certificate. As with etcd, clients are spread over the members, up to kConnectionsMax
+// connections each. One thread, one loop.
 // SPDX-License-Identifier: Apache-2.0
 #include <CLI/CLI.hpp>
 #include <boost/asio/co_spawn.hpp>
@@ -34,22 +33,22 @@ using skep::bench::Tally;
 using skep::transport::Method;
 using skep::transport::RpcClient;
 
-constexpr int kConnectionsMax = 8;  // to each member
+constexpr int kConnectionsMax = 8;  // per member
 constexpr std::chrono::milliseconds kDeadline{30'000};
 
 struct Options {
   std::vector<std::string> members;
   std::string credentials;
-  std::string ids;  // where the ids of the configs to read are kept
+  std::string ids;  // file with the ids of the configs to read
   int clients = 1;
   int seconds = 5;
   size_t bytes = 256;
   uint64_t first = 0;
-  size_t fill = 0;  // write so many configs, keep their ids, and end
+  size_t fill = 0;  // write N configs, save their ids, and exit
   bool read = false;
 };
 
-// What the clients share.
+// State shared by the clients.
 struct Load {
   explicit Load(const Options& asked)
       : options(asked), tally(std::chrono::seconds(1), std::chrono::seconds(asked.seconds)) {}
@@ -77,7 +76,7 @@ std::string read_request(Load& load) {
   return request.SerializeAsString();
 }
 
-// Whether the answer is what was asked for, and not merely an answer.
+// Whether the reply has the expected content.
 bool good(const Load& load, const std::string& payload) {
   if (!load.options.read) {
     skep::rpc::ForwardReply reply;
@@ -104,7 +103,7 @@ asio::awaitable<void> drive(Load& load, std::shared_ptr<RpcClient> member) {
   }
 }
 
-// Writes configs and keeps their ids, as text of 25 letters, one a line.
+// Writes configs and saves their 25-character ids, one per line.
 asio::awaitable<void> fill(Load& load, std::shared_ptr<RpcClient> member) {
   std::ofstream out(load.options.ids);
   for (size_t i = 0; i < load.options.fill; ++i) {

@@ -1,4 +1,4 @@
-# What a task costs in memory, and how long a copy of the state holds up who applies; figures.
+# Benchmark: memory per task, and how long copying the state blocks the apply thread.
 add_executable(bench_store_memory main.cpp)
 target_link_libraries(bench_store_memory PRIVATE skep_store_codec)
 skep_warnings(bench_store_memory)

@@ -1,6 +1,6 @@
-// Resident bytes per task with N tasks of a hundred services on a thousand nodes, all of them
-// running in a container; then what a snapshot costs the thread that applies, and what the writes
-// after it cost, and how long it takes to encode, decode and load.
+// Measures resident bytes per task with N running tasks of a hundred services on a thousand nodes.
+// Also measures a snapshot's cost to the apply thread and to later writes, and the time to encode,
+// decode and load it.
 // Usage: bench_store_memory [TASKS]
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
@@ -59,7 +59,7 @@ model::Task task(uint64_t number) {
   return row;
 }
 
-// As a manager that replays its log: drafts, then entries of a thousand tasks.
+// Mimics a manager replaying its log: drafts, then entries of a thousand tasks.
 void fill(store::Store& store, uint64_t tasks) {
   store::Draft services(store);
   for (uint64_t i = 1; i <= kServices; ++i) {
@@ -80,7 +80,7 @@ void fill(store::Store& store, uint64_t tasks) {
   }
 }
 
-// The longest of some batches of writes to tasks all over the table, in ms per batch of a hundred.
+// The slowest of several batches of a hundred scattered task writes, in ms.
 double worst_write(store::Store& store, uint64_t tasks) {
   double worst = 0;
   for (uint64_t batch = 0; batch < 200; ++batch) {

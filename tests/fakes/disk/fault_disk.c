@@ -1,15 +1,15 @@
-// A disk that fails on demand under a real daemon: loaded with LD_PRELOAD, told what to do by a file.
+// Injects disk faults into a real daemon. Loaded with LD_PRELOAD and controlled by a file.
 //
-// Concerns the raft log alone: files below SKEP_FAULT_BELOW whose path there begins with raft. or
-// snapshots/. SKEP_FAULT_CONTROL names a file of one line, read at each call:
+// Affects only the raft log: files under SKEP_FAULT_BELOW whose relative path begins with raft. or
+// snapshots/. SKEP_FAULT_CONTROL names a one-line file that is read on each call:
 //
 //   eio PART     the next flush of a file with PART in its path fails once; the file is then removed
 //   hang PART    flushes of such files wait until the line is gone
 //   full PART    writes to such files are refused with ENOSPC while the line is there
 //
-// A flush that fails takes back what was written to the file since its last good one, as a kernel
-// does that drops the pages it could not write: whoever reads again reads what "the disk" holds.
-// Calls that are not intercepted (mmap, io_uring) are not used on these files.
+// A failed flush rolls back all writes to the file since the last successful flush, like a kernel
+// that drops the pages it couldn't write. Later reads see what "the disk" holds. Calls that aren't
+// intercepted (mmap, io_uring) aren't used on these files.
 // SPDX-License-Identifier: Apache-2.0
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -28,14 +28,14 @@
 typedef ssize_t (*WriteAt)(int, const void*, size_t, off_t);
 typedef int (*Sync)(int);
 
-// What a range held before it was written; the newest first.
+// A range's content before a write. The list is newest first.
 struct Undo {
   struct Undo* older;
   dev_t device;
   ino_t inode;
   off_t size_before;  // of the file
   off_t offset;
-  size_t length;  // that there was to read
+  size_t length;  // bytes that existed
   char bytes[];
 };
 
@@ -46,7 +46,7 @@ static WriteAt real_write_at(void) {
   return (WriteAt)dlsym(RTLD_NEXT, "pwrite64");
 }
 
-// True for a file of the log; its path below the folder.
+// True for a raft log file. Sets `path` to its relative path.
 static bool of_the_log(int fd, char* path) {
   const char* below = getenv("SKEP_FAULT_BELOW");
   if (below == NULL) return false;
@@ -61,7 +61,7 @@ static bool of_the_log(int fd, char* path) {
   return strncmp(path, "raft.", 5) == 0 || strncmp(path, "snapshots", 9) == 0;
 }
 
-// True when the control file asks for this fault of this file.
+// True if the control file requests this fault for this file.
 static bool asked(const char* fault, const char* path) {
   const char* control = getenv("SKEP_FAULT_CONTROL");
   if (control == NULL) return false;
@@ -92,7 +92,7 @@ static void remember(int fd, off_t offset, size_t count) {
   undo = one;
 }
 
-// Drops what is remembered of the file; `take_back` puts it in its place first.
+// Drops the file's undo records. With `take_back`, applies them first.
 static void settle(int fd, bool take_back) {
   struct stat now;
   if (fstat(fd, &now) != 0) return;

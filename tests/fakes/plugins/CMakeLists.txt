@@ -1,8 +1,7 @@
-# Small drivers that behave, and drivers that do not, for the tests of sdk/host and
-# daemon/drivers.
+# Small well-behaved and misbehaving drivers for the tests of sdk/host and daemon/drivers.
 #
-# Each keeps to the SDK's version script, but may lack what is under test, so the strict linking of
-# skep_add_plugin (-z defs) is not used for all.
+# Each uses the SDK's version script, but may deliberately lack something, so not all use the strict linking of
+# skep_add_plugin (-z defs).
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 find_package(nlohmann_json REQUIRED)
 
@@ -35,7 +34,7 @@ add_library(fake-undefined MODULE identity.c)
 set_target_properties(fake-undefined PROPERTIES PREFIX ""
   LIBRARY_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 target_link_libraries(fake-undefined PRIVATE skep::sdk)
-# The linker must let the hole pass, so that dlopen finds it.
+# The linker must accept the undefined symbol, so that dlopen fails on it.
 target_link_options(fake-undefined PRIVATE -Wl,-z,lazy -Wl,--unresolved-symbols=ignore-all)
 target_compile_definitions(fake-undefined PRIVATE FAKE_UNDEFINED
   FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="fake")

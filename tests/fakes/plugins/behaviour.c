@@ -1,4 +1,4 @@
-/* The fake driver in C: what behaviour.h promises. No state but counters; an object of the test.
+/* The fake C driver that implements behaviour.h. Its only state is counters.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #include "behaviour.h"

@@ -1,4 +1,4 @@
-/* The test interface of the fake driver in C: one operation for each way to end a call, or not to.
+/* The fake C driver's test interface: one operation for each way to complete a call, or fail to.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_TEST_BEHAVIOUR_H
@@ -17,9 +17,9 @@ typedef struct skep_test_behaviour {
   skep_call twice;      /* completes twice */
   skep_call
       until_cancelled; /* from a thread: completes with SKEP_E_CANCELLED once cancelled() is 1 */
-  skep_call sleeps;    /* blocks its thread for 50 ms, replies how many calls were inside at most */
+  skep_call sleeps;    /* blocks for 50 ms, replies with the peak number of concurrent calls */
   skep_call items;     /* emits {"n":0}.. {"n":99} from a thread, then completes */
-  skep_call order;     /* appends its request to a log and replies the whole log */
+  skep_call order;     /* logs its request and replies with the whole log */
 } skep_test_behaviour;
 
 #endif

@@ -1,5 +1,5 @@
-// A runtime that can do no more than show a console its paces: a stream without an end, a call that
-// is never answered, a crash, and lines for the log.
+// A minimal runtime for testing the console: an endless stream, a call that never completes, a
+// crash, and log lines.
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <cstdlib>
@@ -35,7 +35,7 @@ class ConsoleRuntime : public Driver {
     const std::scoped_lock lock(mutex_);
     unanswered_.emplace(std::move(call));
   }
-  // On the host's worker, until the host has had enough.
+  // Runs on the host's worker thread until cancelled.
   void events(Call call) {
     for (uint64_t number = 1; !call.cancelled(); ++number) {
       call.emit({{"seq", number}, {"type", "gap"}, {"time", "2026-01-01T00:00:00Z"}});

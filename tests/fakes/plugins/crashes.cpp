@@ -1,8 +1,8 @@
-// A driver that breaks its word in every way a host must survive; `ways` lists them.
+// A driver that violates the contract in every way a host must survive; `ways` lists them.
 //
-// Its base interface behaves, so that a daemon takes it for a driver until `misbehave` is called.
-// It is built like any driver in C++ and without the SDK's wrapper, which would keep some of this
-// from the host.
+// Its base interface is correct, so it looks healthy until `misbehave` is called. It is built like
+// any C++ driver, but without the SDK's wrapper, which would shield the host from some of the
+// faults.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/plugins/crashes.h"
 
@@ -30,7 +30,7 @@ constexpr int host_socket = 3;
 struct Instance {
   skep_instance table{};
   const skep_host* host = nullptr;
-  std::vector<std::thread> threads;  // joined by destroy, as far as they end
+  std::vector<std::thread> threads;  // joined by destroy, if they finish
   std::atomic<skep_op*> given_up_slowly = nullptr;
   std::atomic<bool> in_cancel = false;
 };
@@ -44,8 +44,7 @@ skep_status reply(Instance& me, skep_op* op, std::string_view document) {
   return SKEP_OK;
 }
 
-// Defeats the compiler, which knows what writing to nowhere or endless recursion comes to, and the
-// sanitizers, which would say so in their own way.
+// Hides null writes and infinite recursion from the optimiser and the sanitizers.
 #define AS_IT_IS __attribute__((no_sanitize("address", "undefined", "thread")))
 int* volatile nowhere = nullptr;
 AS_IT_IS int deeper(int depth) {
@@ -106,7 +105,7 @@ skep_status writes_garbage(Instance&, skep_op*) {
   write_all(host_socket, std::string(4096, '\x7f'));
   return SKEP_PENDING;
 }
-// A frame whose head is right but for a size that no frame has.
+// A frame header that is valid except for an impossible size.
 skep_status claims_a_gigabyte(Instance&, skep_op*) {
   std::string head(32, '\0');
   const uint32_t size = 1u << 30;
@@ -115,7 +114,7 @@ skep_status claims_a_gigabyte(Instance&, skep_op*) {
   write_all(host_socket, head);
   return SKEP_PENDING;
 }
-// A reply that is right but for its number, which nobody gave.
+// A reply that is valid except for an operation number that was never issued.
 skep_status forges_reply(Instance&, skep_op*) {
   std::string head(32, '\0');
   head[4] = 20;
@@ -123,7 +122,7 @@ skep_status forges_reply(Instance&, skep_op*) {
   write_all(host_socket, head);
   return SKEP_PENDING;
 }
-// The same of the operation itself, which ends with a status that is none.
+// A reply to the real operation, with an invalid status.
 skep_status forges_status(Instance&, skep_op* op) {
   std::string head(32, '\0');
   head[4] = 20;
@@ -133,7 +132,7 @@ skep_status forges_status(Instance&, skep_op* op) {
   write_all(host_socket, head);
   return SKEP_PENDING;
 }
-// A second "ready", of a driver that has nothing.
+// A second, empty "ready" frame.
 skep_status forges_ready(Instance&, skep_op*) {
   std::string frame(32 + 4 * 8, '\0');
   frame[0] = 4 * 8;
@@ -141,7 +140,7 @@ skep_status forges_ready(Instance&, skep_op*) {
   write_all(host_socket, frame);
   return SKEP_PENDING;
 }
-// A line of the log at a level that is none, in no UTF-8.
+// A log line with an invalid level and invalid UTF-8.
 skep_status forges_log(Instance&, skep_op*) {
   std::string frame(32, '\0');
   frame[0] = 2;
@@ -150,7 +149,7 @@ skep_status forges_log(Instance&, skep_op*) {
   write_all(host_socket, frame + "\xff\xfe");
   return SKEP_PENDING;
 }
-// An item that is right but for its number: what a thread that emits too late comes to.
+// An item with an unknown operation number, as from a thread that emits too late.
 skep_status forges_item(Instance& me, skep_op* op) {
   std::string frame(32, '\0');
   frame[0] = 2;
@@ -161,11 +160,11 @@ skep_status forges_item(Instance& me, skep_op* op) {
 }
 skep_status closes_socket(Instance&, skep_op*) {
   close(host_socket);
-  // The host's end sees it only when nobody reads from this one any more.
+  // The host notices only once this end is no longer being read.
   wait_for_ever();
   return SKEP_PENDING;
 }
-// Leaves a child that holds all descriptors, and dies. The child ends when its own pipe does.
+// Forks a child that holds all descriptors, then dies. The child exits after five seconds.
 skep_status forks_and_dies(Instance&, skep_op*) {
   if (fork() == 0) {
     for (int second = 0; second < 5; ++second) poll(nullptr, 0, 1000);
@@ -223,7 +222,7 @@ skep_status emits_without_end(Instance& me, skep_op* op) {
   me.host->complete(me.host, op, SKEP_E_CANCELLED, str(""), str("as was asked"));
   return SKEP_OK;
 }
-// Emits until the host asks for a pause; says how many that took.
+// Emits until the host requests a pause, and replies with the count.
 skep_status emits_until_pause(Instance& me, skep_op* op) {
   int count = 1;
   while (me.host->emit(me.host, op, str("1")) == 0 && count < 100'000) ++count;
@@ -253,12 +252,12 @@ skep_status counts(Instance& me, skep_op* op) {
   metrics->set(me.host, str("No such name"), 1);
   return reply(me, op, "{}");
 }
-// Ends when it is cancelled, from inside the hook, which takes its time afterwards.
+// Completes from inside the cancel hook, which is then slow to return.
 skep_status waits_for_slow_cancel(Instance& me, skep_op* op) {
   me.given_up_slowly = op;
   return SKEP_PENDING;
 }
-// Which descriptors and what else it was given.
+// Reports the descriptors and other state that the process inherited.
 skep_status looks_around(Instance& me, skep_op* op) {
   std::string open;
   for (int descriptor = 0; descriptor < 64; ++descriptor) {
@@ -333,7 +332,7 @@ skep_status probe(void* self, skep_op* op, skep_str) {
   return reply(instance(self), op, "{\"state\":\"ready\",\"reason\":\"\"}");
 }
 
-// What the tables of all kinds have in common.
+// The layout common to all interface tables.
 constexpr size_t slots_max = 64;
 struct AnyTable {
   uint32_t struct_size;
@@ -350,7 +349,7 @@ const void* get_interface(void*, const char* id) {
   static const skep_base_1 base = {sizeof base, 0,       nothing, nothing, probe,  nothing,
                                    nothing,     nothing, nothing, nothing, nothing};
   static const skep_test_crashes crashes = {sizeof crashes, 0, echo, misbehave};
-  // Any other interface it is asked for it has too, with every operation going wrong as it is told.
+  // Also provides any other requested interface, with every operation misbehaving as instructed.
   static const AnyTable any = {sizeof any, 0, misbehave_everywhere()};
   if (std::string_view(id) == SKEP_BASE_1) return &base;
   if (std::string_view(id) == SKEP_TEST_CRASHES) return &crashes;

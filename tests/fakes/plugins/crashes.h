@@ -1,7 +1,7 @@
 /* The test interface of the driver that breaks in every way a host must survive.
  *
- * The request of `misbehave` is the way, as a JSON string: "abort", "hang", ... (crashes.cpp lists
- * them). `echo` completes inline with its request, to see that a driver lives.
+ * The request of `misbehave` names the fault as a JSON string: "abort", "hang", ... (see
+ * crashes.cpp). `echo` completes inline with its request and serves as a liveness check.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_TEST_CRASHES_H

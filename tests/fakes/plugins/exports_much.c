@@ -1,5 +1,5 @@
-/* A plugin whose author forgot the SDK's version script: it exports a function too many, and a
- * unique symbol, which the whole process would share. Never loaded, only looked at.
+/* A plugin built without the SDK's version script. It exports an extra function, and a unique
+ * symbol that the whole process would share. It is only inspected, never loaded.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #include "skep/abi.h"

@@ -1,10 +1,8 @@
-/* A driver that has an identity and nothing else: for what a host must refuse before it calls
- * anything.
+/* A driver with only an identity, to test what a host must reject before making any call.
  *
- * FAKE_ABI, FAKE_HOST and FAKE_ID fill its ELF note; without them there is none. FAKE_UNDEFINED
- * makes it use a function that nobody provides. FAKE_MUST_NOT_LOAD gives it a constructor that ends
- * the process, so that no test can overlook it when a file was loaded that should have been refused
- * by its note.
+ * FAKE_ABI, FAKE_HOST and FAKE_ID fill its ELF note; without them it has none. FAKE_UNDEFINED
+ * makes it use an undefined function. FAKE_MUST_NOT_LOAD adds a constructor that terminates the
+ * process, so tests notice if a file is loaded although its note should have been rejected.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #include <stdlib.h>

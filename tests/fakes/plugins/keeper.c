@@ -1,12 +1,12 @@
-/* The fake driver that remembers its lives, and dies where its configuration says.
+/* A fake driver that records its calls and dies at a configured point.
  *
- * Members of its configuration: "size" (a number; changing it to 13 needs another life), "password"
- * (a secret), "ready" (its probe), "die" ("configure", "restore", "done", "probe" or "shutdown":
- * where it ends its process, while the file that "while" names exists). "how" puts something in the
- * place of that end: "hang" never returns, and leaves its process id in the file WHILE.now;
- * "deadline" answers that its own time was up; "afterwards" makes WHILE.now, answers well and ends
- * 20 ms later; "linger" goes on when the file is gone; "unready" has its probe say so. Built as
- * several files with different identities.
+ * Configuration: "size" (a number; changing it to 13 requires a restart), "password" (a secret),
+ * "ready" (the probe result), "die" ("configure", "restore", "done", "probe" or "shutdown":
+ * where the process exits, as long as the file named by "while" exists). "how" replaces the
+ * exit: "hang" writes its pid to WHILE.now and never returns; "deadline" reports a timeout;
+ * "afterwards" creates WHILE.now, succeeds and exits 20 ms later; "linger" continues once the
+ * file is removed; "unready" makes the probe report that. Built as several files with different
+ * identities.
  *
  * SPDX-License-Identifier: Apache-2.0 */
 #include "keeper.h"
@@ -86,7 +86,7 @@ static void note(struct self* self, const char* word, const char* what) {
   pthread_mutex_unlock(&self->mutex);
 }
 
-/* 1 when it has answered already. */
+/* Returns 1 if it has already replied. */
 static int maybe_die(struct self* self, skep_op* op, const char* where) {
   char text[4200];
   char wanted[64];
@@ -244,7 +244,7 @@ static const void* get_interface(void* me, const char* id) {
                                    restore_done, nothing, shut_down, nothing,   reconfigure};
   static const skep_test_keeper keeper = {sizeof keeper, 0,    history, die, hang,
                                           wait_for_ever, count};
-  /* A kind's table without operations: enough to be taken for one of the kind. */
+  /* An empty table is enough to count as a driver of that kind. */
   static const uint32_t empty[2] = {8, 0};
   (void)me;
   if (strcmp(id, SKEP_BASE_1) == 0) return &base;

@@ -54,7 +54,7 @@ class CannedRuntime : public skep::sdk::Driver {
     call.fail(SKEP_E_UNAVAILABLE, "the stream broke");
   }
 
-  // Throw while they own the operation, and after they gave it away.
+  // One throws while it owns the operation, the other after giving it up.
   void stats(Call) { throw Failure(SKEP_E_EXHAUSTED, "no more numbers"); }
   void signal(Call call) {
     call.fail(SKEP_E_PRECONDITION, "it has ended");

@@ -1,5 +1,5 @@
-// A driver without the SDK's wrapper, that lets an exception cross: against the rules, and the host
-// must live on when it can.
+// A driver without the SDK's wrapper that lets an exception cross the ABI. That violates the
+// contract, but the host must survive if it can.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstring>
 #include <stdexcept>

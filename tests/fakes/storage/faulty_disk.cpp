@@ -1,4 +1,4 @@
-// The disk itself, and its face as a FileSystem; the other face is in faulty_vfs.cpp.
+// The disk and its FileSystem interface. The SQLite interface is in faulty_vfs.cpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/storage/faulty_disk.hpp"
 
@@ -67,7 +67,7 @@ class FaultyFiles final : public storage::FileSystem {
     return file(path, it->second);
   }
   Result<std::unique_ptr<storage::File>> edit(const std::string& path) override {
-    return open(path);  // which can be written to as well
+    return open(path);  // also writable
   }
   Status touch(const std::string& path) override {
     const std::unique_lock lock(disk_.mutex_);
@@ -85,7 +85,7 @@ class FaultyFiles final : public storage::FileSystem {
     if (disk_.names_.count(path) == 0) return {};
     return status(disk_.change_name({path, "", nullptr}, path), path);
   }
-  // Folders are there when something is in them.
+  // Folders exist implicitly when they contain a file.
   Status make_folder(const std::string&) override { return {}; }
   Status sync_folder(const std::string& path) override {
     const std::unique_lock lock(disk_.mutex_);
@@ -199,7 +199,7 @@ FaultyDisk::Outcome FaultyDisk::admit(Operation operation, const std::string& pa
   ++operations_;
   if (operations_left_ && (*operations_left_)-- == 0) {
     powered_ = false;
-    // The caller does what it would, which then survives or does not; but nobody hears of it.
+    // The operation runs and may or may not survive, but is never acknowledged.
     return Outcome::done;
   }
   Outcome outcome = Outcome::done;
@@ -233,7 +233,7 @@ FaultyDisk::Outcome FaultyDisk::write(const std::string& path, Inode& inode, uin
 FaultyDisk::Outcome FaultyDisk::truncate(const std::string& path, Inode& inode, uint64_t size) {
   const Outcome admitted = admit(Operation::write, path);
   if (admitted != Outcome::done) return admitted;
-  // What was cut off must not come back as old bytes if the file grows again.
+  // Truncated bytes must not reappear if the file grows again.
   for (uint64_t at = size / kSectorBytes; at * kSectorBytes < inode.current.size(); ++at) {
     inode.dirty.insert(at);
   }
@@ -245,7 +245,7 @@ FaultyDisk::Outcome FaultyDisk::sync(const std::string& path, Inode& inode,
                                      std::unique_lock<std::mutex>& lock) {
   released_.wait(lock, [this] { return !hanging_; });
   const Outcome admitted = admit(Operation::sync, path);
-  // A cut in the middle of it: what survives is what restart() says.
+  // Power was cut during the sync: restart() decides what survives.
   if (!powered_) return Outcome::failed;
   ++syncs_;
   if (admitted == Outcome::failed) {
@@ -324,12 +324,12 @@ void FaultyDisk::forget_cached(Inode& inode) {
 }
 
 bool FaultyDisk::coin(double probability) {
-  // Not a distribution of the library's: those differ between libraries.
+  // Standard distributions differ between libraries, so don't use them.
   return static_cast<double>(random_() >> 11) * 0x1.0p-53 < probability;
 }
 
 void FaultyDisk::survive(Inode& inode) {
-  // Mostly some of it; sometimes all or nothing, which are the ends that logic trips over.
+  // Usually part of the data survives; sometimes all or none, to cover the edge cases.
   const double probabilities[] = {0.0, 0.5, 0.5, 1.0};
   const double probability = probabilities[random_() % 4];
   std::string left = inode.durable;
@@ -353,7 +353,7 @@ void FaultyDisk::restart() {
   name_changes_.clear();
   names_.clear();
   for (auto& [path, node] : durable_names_) {
-    // Handles from before the cut keep the old inode, which nobody reaches any more.
+    // Handles from before the cut keep the old inode, which is now unreachable.
     node = std::make_shared<Inode>(*node);
     survive(*node);
     names_[path] = node;

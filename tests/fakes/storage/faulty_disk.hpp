@@ -1,13 +1,13 @@
-// A disk in memory that fails in every way a real one does, from one seed.
+// An in-memory disk with realistic failures, driven by one seed.
 //
-// It is both halves of what a log store stands on: a SQLite VFS and a storage::FileSystem over the
-// same files. What was written is seen at once but survives a power cut only as far as it was
-// synced: of the rest, any subset of the 512-byte sectors is there after restart(), sizes may be
-// the old ones, and of the names made, renamed and removed since the last sync of their folder some
-// first few (a journaling file system keeps their order, and a rename is one step).
+// It provides both interfaces that a log store needs over the same files: a SQLite VFS and a
+// storage::FileSystem. Writes are visible at once, but only synced data is sure to survive a power
+// cut. After restart(), any subset of the unsynced 512-byte sectors remains, and sizes may be
+// stale. A prefix of the creates, renames and removes since the folder's last sync remains (a
+// journaling file system keeps their order, and a rename is atomic).
 //
-// A sync that fails loses what it should have written, as Linux does: the pages still read back,
-// count as clean, and a later sync says that all is well.
+// As on Linux, a failed sync loses its data: the pages still read back and count as clean, and a
+// later sync succeeds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,7 +32,7 @@ class FaultyDisk {
  public:
   static constexpr size_t kSectorBytes = 512;
 
-  enum class Operation { write, sync, name };  // name: made, renamed, removed, folder synced
+  enum class Operation { write, sync, name };  // name: create, rename, remove, folder sync
   enum class Times { once, for_ever };
   // The n-th such operation from now on (1 is the next) of a file whose path ends in `suffix` fails
   // with EIO.
@@ -44,11 +44,11 @@ class FaultyDisk {
   };
 
   explicit FaultyDisk(uint64_t seed);
-  ~FaultyDisk();  // every store on it is closed
+  ~FaultyDisk();  // close all its stores first
   FaultyDisk(const FaultyDisk&) = delete;
   FaultyDisk& operator=(const FaultyDisk&) = delete;
 
-  // Any thread from here on.
+  // The methods below are thread-safe.
   const std::string& vfs() const { return vfs_name_; }
   storage::FileSystem& files() { return *files_; }
 
@@ -65,10 +65,10 @@ class FaultyDisk {
   void hang();
   void release();
 
-  // That many operations are carried out, the one after may be half; then there is no power, and
-  // everything fails until restart().
+  // Runs that many operations, and possibly part of the next. Then the power is off and everything
+  // fails until restart().
   void cut_power_after(uint64_t operations);
-  // Cuts the power now, if it isn't cut, and comes back with what has survived.
+  // Cuts the power if it is still on, and restarts with the surviving data.
   void restart();
 
   std::vector<std::string> paths() const;
@@ -96,7 +96,7 @@ class FaultyDisk {
   };
   enum class Outcome { done, failed, full };
 
-  // All with the lock held.
+  // These require the lock.
   Outcome admit(Operation operation, const std::string& path);
   Outcome write(const std::string& path, Inode& inode, uint64_t offset, std::string_view bytes);
   Outcome truncate(const std::string& path, Inode& inode, uint64_t size);

@@ -15,7 +15,7 @@
 
 namespace skep::testing {
 
-// A friend of the disk: all of it works on its inodes.
+// A friend of FaultyDisk that works directly on its inodes.
 struct FaultyVfs {
   struct File {
     sqlite3_file base;
@@ -79,7 +79,7 @@ struct FaultyVfs {
     *held = 0;
     return SQLITE_OK;
   }
-  // As SQLite's VFS for Unix: asked with a negative number, told with any other.
+  // As in SQLite's Unix VFS, a negative number queries and any other sets.
   static int control(sqlite3_file* file, int operation, void* argument) {
     if (operation != SQLITE_FCNTL_PERSIST_WAL) return SQLITE_NOTFOUND;
     int& keep = *static_cast<int*>(argument);

@@ -1,4 +1,4 @@
-// The SQLite face of a FaultyDisk; see there. Only the disk itself uses it.
+// FaultyDisk's SQLite interface. Only FaultyDisk uses it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@ namespace skep::testing {
 class FaultyDisk;
 
 std::string unique_vfs_name(const FaultyDisk* disk);
-// `name` lives as long as what is returned. The caller unregisters it.
+// `name` must outlive the returned VFS, which the caller unregisters.
 std::unique_ptr<sqlite3_vfs> register_vfs(FaultyDisk& disk, const std::string& name);
 
 }  // namespace skep::testing

@@ -1,7 +1,7 @@
-# A driver for each mistake, and one of each kind without: wrong-volumes-nothing.so and so on.
+# One driver per mistake, plus a correct one of each kind: wrong-volumes-nothing.so and so on.
 #
-# The bodies are compiled once; a fake is an entry point of a few lines that names its mistake. What the kit
-# must find of each stands in tests/unit/conformance.
+# The bodies are compiled once. Each fake is a short entry point that names its mistake. The kit's expected findings are
+# in tests/unit/conformance.
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 find_package(nlohmann_json REQUIRED)
 
@@ -70,7 +70,7 @@ foreach(mistake
     # completion and replies
     forgets-to-complete completes-twice completes-late completes-in-its-end reply-of-another-shape another-reply-each-time
     differs-in-process
-    # an object's life
+    # object lifecycle
     create-is-not-idempotent takes-other-arguments remove-of-unknown-fails loses-objects-when-many-come
     objects-in-a-static host-in-a-static reads-fail-during-changes cancel-is-a-failure
     # restarts
@@ -125,7 +125,7 @@ foreach(mistake
     stop-ignores-the-grace stop-sends-its-own-signal removes-what-runs remove-leaves-its-processes
     stats-of-absent-ones-fail stop-of-an-ended-one-fails a-stop-keeps-signals-out
     a-signal-to-an-ended-one-is-done out-of-memory-is-a-plain-end
-    # further processes
+    # exec processes
     exec-killed-by-a-signal-tells-its-number exec-errors-go-with-the-output
     exec-of-a-missing-program-is-invalid executes-in-what-has-ended exec-create-is-not-idempotent
     exec-starts-a-second-after-a-crash exec-create-is-finished-by-the-next-call

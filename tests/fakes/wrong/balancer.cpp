@@ -1,4 +1,4 @@
-// A balancer that is right (and keeps everything in memory), and the mistakes one can make in it.
+// A correct in-memory balancer with selectable mistakes.
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <condition_variable>
@@ -111,7 +111,7 @@ class Balancer final : public BalancerDriver {
 
   std::mutex lock_;
   std::condition_variable read_;
-  std::string notes_;  // a mistake's memory
+  std::string notes_;  // used by a mistake
   std::map<std::string, Scope> scopes_;
 };
 
@@ -140,7 +140,7 @@ int64_t Balancer::apply(const LbApply& request) {
   };
   if (wrong("removes-first")) {
     take_away();
-    // The hole stays until a reader has seen it, if one comes.
+    // Keep the gap open until a reader has seen it, if one comes.
     if (!request.remove.empty()) read_.wait_for(lock, std::chrono::seconds(1));
   }
   std::map<std::string, LbService> next;

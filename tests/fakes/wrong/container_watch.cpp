@@ -1,7 +1,7 @@
-// Streams and waits of the plain runtime, and the one thread that looks after them.
+// The fake runtime's streams and waits, and the thread that serves them.
 //
-// It is woken by a keeper's end, and looks from time to time whether a call under way was
-// cancelled; so no wait and no stream holds a thread of the host.
+// The thread wakes when a keeper exits, and polls for cancelled calls. So no wait or stream blocks
+// a host thread.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 #include <sys/eventfd.h>
@@ -22,7 +22,7 @@ using std::chrono::milliseconds;
 constexpr int look_ms = 20;
 constexpr int signalled = 128;
 
-// Who a key is about, in an event.
+// The event fields that identify a key.
 json named(const std::string& key) {
   const size_t slash = key.find("/exec-");
   if (slash == std::string::npos) return {{"id", key}};
@@ -144,7 +144,7 @@ void Containers::tell_locked(const std::string& key, std::string_view type, json
   if (const auto late = withheld_.extract(key)) send(late.mapped());
 }
 
-// From now on its end is heard of. False: it has ended already.
+// Starts watching for the process's exit. Returns false if it has already exited.
 bool Containers::watch(const std::string& key) {
   const std::optional<Started> started = started_of(folder(key));
   const std::scoped_lock lock(lock_);
@@ -162,7 +162,7 @@ bool Containers::watch(const std::string& key) {
   return true;
 }
 
-// With the lock held, as the next.
+// This and the next function require the lock.
 void Containers::answer_waits(const std::string& key, const Exit& exit) {
   const auto [from, to] = waits_.equal_range(key);
   const bool exec = key.find('/') != std::string::npos;
@@ -171,7 +171,7 @@ void Containers::answer_waits(const std::string& key, const Exit& exit) {
     one->second.reply(exec ? json{{"exit_code", bare ? exit.code - signalled : exit.code}}
                            : end_of(key, exit));
   }
-  // A further process is forgotten with the first answer.
+  // An exec process is forgotten after the first reply.
   if (exec && from != to) fs::remove_all(folder(key));
   waits_.erase(from, to);
 }
@@ -184,7 +184,7 @@ void Containers::fail_waits(const std::string& key) {
   waits_.erase(from, to);
 }
 
-// Its keeper is gone, or it is taken away: who waits is told, once.
+// Notifies waiters, once, when the keeper exits or the process is removed.
 void Containers::ended(const std::string& key) {
   const std::scoped_lock lock(lock_);
   const auto found = watched_.find(key);

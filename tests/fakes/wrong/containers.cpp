@@ -1,4 +1,4 @@
-// What is done with containers; the tables.
+// Container operations and the interface tables.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/wrong/containers.hpp"
 
@@ -26,7 +26,7 @@ using std::chrono::milliseconds;
 namespace {
 
 constexpr auto kill_patience = std::chrono::seconds(5);
-// How long a mistake waits for what makes it plain.
+// How long a mistake waits for the event that exposes it.
 constexpr auto mistake_patience = milliseconds(300);
 
 }  // namespace
@@ -267,7 +267,7 @@ json Containers::start(const json& request) {
 }
 
 json Containers::end_of(const std::string& id, const Exit& exit) const {
-  // Who waits may be answered when the container has been removed already, and its spec with it.
+  // The container and its spec may already be removed when a waiter is answered.
   const json spec = json::parse(text_of_file(folder(id) + "/spec"), nullptr, false);
   const bool out_of_memory = exit.code == killed && spec.is_object() &&
                              ran_out_of_memory(group_of(spec)) &&
@@ -392,7 +392,7 @@ json Containers::container(const std::string& id) const {
 json Containers::inspect(const json& request) {
   begin();
   const std::string id = Members(request).id("id");
-  const std::scoped_lock lock(lock_);  // a removal takes it away all at once
+  const std::scoped_lock lock(lock_);  // makes removal appear atomic
   needed(id);
   return container(id);
 }
@@ -465,8 +465,8 @@ std::optional<Containers::Refusal> Containers::refused(skep_op* operation,
   return std::nullopt;
 }
 
-// One call after the other, and who comes in between is turned away. Whoever has the turn keeps it
-// until that has happened, so that it needs no luck.
+// Allows one call at a time and rejects concurrent ones. The current call waits until another has
+// been rejected, so the mistake shows reliably.
 bool Containers::take_turn() noexcept {
   std::unique_lock lock(lock_);
   if (in_turn_) {

@@ -1,14 +1,12 @@
-// A runtime driver that is right, with plain processes for containers, and the mistakes one can
-// make in it.
+// A correct runtime driver with selectable mistakes. Its containers are plain processes.
 //
-// Everything it knows is in the folder that its configuration names, as with a runtime whose own
-// daemon keeps it: so a driver that was killed finds all again, and two see the same. In memory are
-// only the waits and streams under way. One thread watches the keepers' ends, and whether a call
-// was cancelled. A container is a folder there, and a further process in it a folder within; the
-// way from the top to such a folder is its key.
+// All state is stored in the configured folder, as if a runtime daemon held it. So a killed driver
+// recovers everything, and two instances see the same state. Only pending waits and streams are in
+// memory. One thread watches for keeper exits and cancellations. Each container is a folder, and
+// each exec process a subfolder. A folder's relative path is its key.
 //
-// What it does not do: a further process outlives the container's first one until the container is
-// removed, and there is no terminal.
+// Limitations: an exec process outlives the main process until the container is removed, and there
+// is no terminal.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -87,18 +85,18 @@ class Containers final : public skep::sdk::BaseDriver {
   void exec_wait(Call call);
   json exec_close_stdin(const json& request);
   json exec_signal(const json& request);
-  // containers.cpp; images.hpp does it
+  // containers.cpp; delegates to images.hpp
   void pull(Call call);
   json image_inspect(const json& request);
   json image_list(const json& request);
   json image_remove(const json& request);
 
-  // What each of them begins with.
+  // Every operation calls this first.
   void begin() {
     check_in_service();
     put_off_.catch_up();
   }
-  // The mistakes that are made before a call is looked at.
+  // Mistakes that apply before a request is examined.
   struct Refusal {
     skep_status code;
     std::string_view text;
@@ -109,7 +107,7 @@ class Containers final : public skep::sdk::BaseDriver {
   template <auto Method>
   static skep_status plain(void* self, skep_op* operation, skep_str request) noexcept;
 
-  // ---- what is on disk
+  // ---- state on disk
   std::string folder(const std::string& key) const { return state_ + "/" + key; }
   bool known(const std::string& id) const;
   void needed(const std::string& id) const;
@@ -123,11 +121,11 @@ class Containers final : public skep::sdk::BaseDriver {
   json end_of(const std::string& id, const Exit& exit) const;
   Launch launch_of(const std::string& id) const;
   Launch exec_launch_of(const std::string& id, const json& asked) const;
-  // The key of an exec that is there, of an operation's "id" and "exec_id".
+  // The key of the existing exec named by the request's "id" and "exec_id".
   std::string exec_named(const json& request) const;
   void take_away(const std::string& id);
 
-  // ---- what is under way
+  // ---- calls in progress
   struct Stream {
     Call call;
     skep_op* op;  // for the mistake that needs it
@@ -141,7 +139,7 @@ class Containers final : public skep::sdk::BaseDriver {
   void tell_end(const std::string& key);
   void answer_waits(const std::string& key, const Exit& exit);
   void fail_waits(const std::string& key);
-  // False: its time is over, or the host wants no more of it, where that counts.
+  // Returns false on timeout or, if `cancellable`, on cancellation.
   bool until_ended(const std::string& id, Clock::time_point until, bool cancellable = false);
   void look();
   void drop_cancelled();
@@ -159,7 +157,7 @@ class Containers final : public skep::sdk::BaseDriver {
   std::list<Stream> subscribers_;  // of events
   std::multimap<std::string, Call> waits_;
   std::map<std::string, int> watched_;  // key -> pidfd of its keeper
-  // What mistakes need to know.
+  // State used only by mistakes.
   std::map<std::string, json> withheld_;
   std::set<std::string> started_here_;
   std::set<std::string> forgotten_;
@@ -168,22 +166,21 @@ class Containers final : public skep::sdk::BaseDriver {
   bool turned_away_ = false;
 };
 
-// As it stands in the documents.
+// In the format of the JSON documents.
 std::string time_text(const Moment& at);
 Moment now();
 std::string text_of_file(const std::string& path);
 int signal_number(const std::string& text);
-// Where the program is, for a process that sees the machine's files; `otherwise` is the error's
-// code.
+// Resolves the program in the machine's file system. `otherwise` is the error code on failure.
 std::string program_of(const std::vector<std::string>& argv, skep_status otherwise);
-// The request without what this driver does not know: a newer host's members are ignored.
+// Strips unknown members, such as a newer host's, from the request.
 json known_of(const json& request, std::initializer_list<const char*> names);
 // The path of its control groups.
 std::string group_of(const json& spec);
 
 // The operation that runs on this thread, for streams.
 inline thread_local skep_op* stream_under_way = nullptr;
-// Remembers the operation beside its Call.
+// Records the operation alongside its Call.
 template <auto Method>
 skep_status stream(void* self, skep_op* operation, skep_str request) noexcept {
   stream_under_way = operation;

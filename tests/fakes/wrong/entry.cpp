@@ -1,6 +1,6 @@
-// The descriptor and the note of a fake, and the mistakes that are made as a library is loaded.
+// A fake's descriptor and ELF note, and the mistakes made at load time.
 //
-// SKEP_WRONG is the name of the mistake; SKEP_WRONG_ID, SKEP_WRONG_INTERFACES what the note says.
+// SKEP_WRONG names the mistake. SKEP_WRONG_ID and SKEP_WRONG_INTERFACES fill the note.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <pthread.h>
@@ -40,7 +40,7 @@ __attribute__((constructor)) void loaded() {
 const skep_instance* create(const skep_host* host) {
   if (wrong("file-per-instance")) static_cast<void>(open("/dev/null", O_RDONLY | O_CLOEXEC));
   if (wrong("memory-per-instance")) {
-    // Touched, so that it is really there.
+    // Touch the memory so that it is resident.
     auto* const lost = static_cast<volatile char*>(malloc(4096));
     if (lost != nullptr) lost[0] = 1;
   }
@@ -60,13 +60,14 @@ extern "C" __attribute__((visibility("default"))) int wrong_driver_second_symbol
 #endif
 
 #ifdef SKEP_WRONG_UNIQUE_SYMBOL
-// What g++ makes of an inline variable of default visibility; clang never does, hence by hand.
+// g++ emits this for an inline variable with default visibility. clang never does, hence the
+// assembly.
 asm(".data\n.globl wrong_driver_unique\n.type wrong_driver_unique, @gnu_unique_object\n"
     ".size wrong_driver_unique, 4\nwrong_driver_unique:\n.long 0\n.text\n");
 #endif
 
 #ifdef SKEP_WRONG_TEXT_RELOCATION
-// An absolute address within code, which the loader has to write there.
+// A text relocation: an absolute address in code that the loader must patch.
 asm(".text\n.globl wrong_driver_text\n.hidden wrong_driver_text\nwrong_driver_text:\n.quad "
     "malloc\n");
 #endif

@@ -1,8 +1,8 @@
-// Further processes in a container of the plain runtime: each has a folder in the container's, with
-// the request, and a keeper like the container's own process.
+// The fake runtime's exec processes. Each has a subfolder in the container's folder that holds its
+// request, and a keeper, like the main process.
 //
-// The host's FIFOs are the process's own files, so that nothing passes through the driver, and the
-// end of its input is the host's to make.
+// The process uses the host's FIFOs directly, so no data passes through the driver, and the host is
+// responsible for closing stdin.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
 

@@ -1,4 +1,4 @@
-// A name's slashes are plus signs in the file's name, which no reference has.
+// File names replace slashes with plus signs, which can't occur in a reference.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/wrong/images.hpp"
 
@@ -20,7 +20,7 @@ constexpr const char* made_at = "2000-01-01T00:00:00.000000000Z";
 constexpr uint64_t fnv_basis = 14695981039346656037U;
 constexpr uint64_t fnv_prime = 1099511628211U;
 
-// Not what the prefix says, but as long, and another one for another content.
+// Not the algorithm that the prefix names, but it has the same length and depends on the content.
 std::string digest_of(const std::string& path) {
   std::ifstream file(path);
   uint64_t hash = fnv_basis;

@@ -1,8 +1,8 @@
-// The images of the plain runtime: a file for each, by its name; a pull copies it from another
-// folder, the registry.
+// The fake runtime's images: one file per image name. A pull copies the file from another folder,
+// the registry.
 //
-// There is always one, "plain", which stands for the machine's own files. What is in an image's
-// file is of no account: its size and its id come from it, and nothing else. An image has one name.
+// The image "plain" always exists and represents the machine's own files. A file's content
+// determines only the image's size and id. Each image has one name.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ using skep::sdk::json;
 // Errors are skep::sdk::Failure with the texts of skep/runtime.h. [any thread]
 class Images {
  public:
-  // `user_of` names a container of an image, if there is one.
+  // `user_of` returns a container that uses the image, if any.
   using UserOf = std::function<std::optional<std::string>(const std::string& name)>;
 
   Images(std::string folder, std::string registry, UserOf user_of, PutOff& put_off);
@@ -30,13 +30,13 @@ class Images {
   std::string id_of(const std::string& name) const;
   json inspect(const std::string& name_or_id) const;
   json list() const;
-  // Copies it; the same again is the same image. `tell` gets the one item of its stream.
+  // Copies the image. Idempotent. `tell` receives the stream's only item.
   json pull(const std::string& name, const std::function<void(const json&)>& tell);
   json remove(const std::string& name_or_id, bool force);
 
  private:
   std::string path(const std::string& name) const;
-  // These two with the lock held.
+  // These two require the lock.
   std::string name_of(const std::string& name_or_id) const;
   json all() const;
 

@@ -1,5 +1,5 @@
-// fork without exec in a process that may have threads: between the two only calls to the kernel,
-// on texts that were made before.
+// This forks a possibly multi-threaded process, so the children make only system calls, with
+// strings prepared in advance.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/wrong/keeper.hpp"
 
@@ -37,17 +37,17 @@ constexpr const char* groups_root = "/sys/fs/cgroup";
   throw std::system_error(errno, std::generic_category(), what);
 }
 
-// All that the two children need, made before the fork.
+// Everything the two children need, prepared before the fork.
 struct Prepared {
   const Launch& launch;
   std::string root, started, started_new, exited, exited_new;
   std::string beside_net, beside_files, beside_root;
   std::vector<std::string> group_lists;
-  std::vector<std::pair<std::string, std::string>> mounts;  // source, where below the root
+  std::vector<std::pair<std::string, std::string>> mounts;  // source, target under root
   std::vector<char*> argv, env;
 };
 
-// What is seen in place of the machine's root.
+// The mounts that make up the container's root.
 std::vector<std::pair<std::string, std::string>> mounts_of(const Launch& launch,
                                                            const std::string& root) {
   fs::create_directories(root);
@@ -125,7 +125,7 @@ bool beside_another(const Prepared& all) {
          chroot(".") == 0;
 }
 
-// Its first three files, which are of the host's view.
+// Opens the standard streams, whose paths are host paths.
 bool with_files(const Launch& launch) {
   const std::pair<const std::string*, int> files[] = {
       {&launch.input, O_RDONLY},
@@ -192,7 +192,7 @@ bool unified() {
   return fs::exists(fs::path(groups_root) / "cgroup.controllers");
 }
 
-// Into a file that is there.
+// Writes to an existing file.
 void write_text(const fs::path& path, const std::string& text) {
   const int file = open(path.c_str(), O_WRONLY | O_CLOEXEC);
   if (file < 0) refuse(path);

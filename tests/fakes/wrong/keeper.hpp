@@ -1,11 +1,9 @@
-// A plain process as a container: in a network namespace that is given, control groups, and a view
-// of the files with the bind mounts that were asked for; no image, no other isolation. A further
-// process in a container is another one beside it.
+// Runs a plain process as a container, with a given network namespace, cgroups and the requested
+// bind mounts. There is no image or other isolation. An exec process runs as a sibling.
 //
-// Between the driver and the process stands a keeper, a process of nobody's that waits for the end
-// and writes it down, so that a driver that died and came back can tell it. All that is known is in
-// the container's folder; a lock there is held from the decision to start until `started` is
-// written.
+// The process's parent is a keeper: a detached process that waits for the exit and persists it, so
+// that a restarted driver can report it. All state is in the container's folder. A lock there is
+// held from the decision to start until `started` is written.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,15 +17,15 @@
 namespace wrong_driver {
 
 struct Launch {
-  std::string folder;                // the container's, or the further process's; there
-  std::vector<std::string> cgroups;  // the folders of its control groups; made
+  std::string folder;                // the container's or the exec's; must exist
+  std::vector<std::string> cgroups;  // its cgroup folders; created
   std::string program;               // absolute
   std::vector<std::string> argv;
   std::vector<std::string> env;
   std::string netns;
   std::string working_dir;
   std::vector<std::pair<std::string, std::string>> binds;  // source, target
-  // What it has as its first three files; empty: nothing. FIFOs are waited for.
+  // The standard streams; empty: none. Opening a FIFO blocks.
   std::string input, output, errors;
   // A process whose namespaces and files it shares, in place of `netns` and `binds`; 0: none.
   pid_t beside = 0;
@@ -47,26 +45,26 @@ struct Exit {
   Moment at;
 };
 
-// Starts it unless it was started; true: this call did. Waits for a start that is under way.
-// Throws std::system_error.
+// Starts the process once; returns true if this call did. Waits for a start in progress. Throws
+// std::system_error.
 bool launch(const Launch& launch);
-// Waits until no start is under way.
+// Waits until no start is in progress.
 void settle(const std::string& folder);
-// What the files say; nothing: not yet.
+// Read from the state files; nullopt: not yet.
 std::optional<Started> started_of(const std::string& folder);
 std::optional<Exit> exit_of(const std::string& folder);
 
-// The folders of control groups, for a path as a request names it: where its processes are counted,
-// and where its memory is; the same one where there is one hierarchy.
+// The process and memory cgroup folders for a request's cgroup path. They are identical on a
+// unified hierarchy.
 std::string process_group(const std::string& path);
 std::string memory_group(const std::string& path);
-// Makes the memory group and sets the most that all in it may have. Throws std::system_error.
+// Creates the memory cgroup and sets its limit. Throws std::system_error.
 void limit_memory(const std::string& path, int64_t bytes);
-// Whether something was killed for want of memory there; false without a group.
+// Whether the cgroup had an OOM kill; false if it doesn't exist.
 bool ran_out_of_memory(const std::string& path);
 
 std::vector<pid_t> processes_in(const std::string& cgroup);
-// Kills what is in the group until it is gone, and the group with it; false: it stayed for 5 s.
+// Kills the cgroup's processes and removes it. Returns false if it remains after 5 s.
 bool end_group(const std::string& cgroup);
 
 }  // namespace wrong_driver

@@ -1,8 +1,8 @@
-// A network driver that is right, and the mistakes one can make in it.
+// A correct network driver with selectable mistakes.
 //
-// The right one is the SDK's own example, net-ip, as it stands: its file is included here without
-// its entry point, and each mistake is made in a method around one of its own. What is wrong in the
-// kernel is really made there, by the example's `ip`.
+// The correct driver is the SDK's unmodified net-ip example, included without its entry point. Each
+// mistake wraps one of its methods. Mistakes in kernel state are real, made with the example's
+// `ip`.
 // SPDX-License-Identifier: Apache-2.0
 #include "skep/cpp/network.hpp"
 
@@ -98,7 +98,7 @@ class Networks final : public Bridges {
     }
     return std::nullopt;
   }
-  // The endpoint gets the address of another one of its network, if there is one.
+  // Gives the endpoint the address of another endpoint on its network, if any.
   CreatedEndpoint given_twice(const CreateEndpoint& request, CreatedEndpoint reply) {
     for (const ListedEndpoint& other : list().endpoints) {
       if (other.network != request.network || other.endpoint == request.endpoint) continue;

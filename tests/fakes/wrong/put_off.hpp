@@ -1,5 +1,5 @@
-// Work that a mistake leaves to the next call although it has answered: a driver that is killed in
-// between never did it, whatever the moment, so that a test of it depends on no clock.
+// Work that a mistake acknowledges but defers to the next call. A driver killed at any point in
+// between loses it, so tests don't depend on timing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@ namespace wrong_driver {
 // [any thread]
 class PutOff {
  public:
-  // One piece of work at a time; the call before has caught up.
+  // Holds one piece of work. Requires: the previous one has run.
   void put(std::function<void()> work) {
     const std::scoped_lock lock(lock_);
     work_ = std::move(work);

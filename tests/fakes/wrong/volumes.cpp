@@ -1,4 +1,4 @@
-// What every driver has, of the volume driver: requests, ends, configuration, restore, tables.
+// The volume driver's generic parts: requests, completion, configuration, restore and tables.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/wrong/volumes.hpp"
 
@@ -62,7 +62,7 @@ int depth_of(const char* at, const char* end) {
 
 }  // namespace
 
-// Mistakes with whatever request.
+// Mistakes that apply to any request.
 bool Volumes::answers_strangely(skep_op* op, skep_str text) {
   const std::string_view request(text.ptr == nullptr ? "" : text.ptr, text.len);
   if (wrong("crashes-on-bad-utf8")) {
@@ -124,7 +124,7 @@ json Volumes::args_of(const json& request) {
   return args;
 }
 
-// Takes nothing of what it refuses.
+// A rejected configuration changes nothing.
 void Volumes::take_config(const json& request, bool checked) {
   const json& config = request.at("config");
   if (!config.is_object()) throw Failure{SKEP_E_INVALID, "config is no object"};
@@ -191,12 +191,12 @@ void Volumes::read_all() {
   for (const auto& entry : fs::directory_iterator(data_dir_)) {
     const std::string name = entry.path().filename();
     if (wrong("saves-only-in-good-order") && !saved.contains(name)) continue;
-    if (name.front() == '.') {  // a volume that was being made, or taken away
+    if (name.front() == '.') {  // a half-created or half-removed volume
       if (!wrong("half-made-after-a-crash")) fs::remove_all(entry.path());
       continue;
     }
     std::ifstream file(entry.path() / "args.json");
-    // The volumes of one that lets names lead out have no such file.
+    // With names-lead-out, volumes have no such file.
     const json args = wrong("names-lead-out") ? json::object() : json::parse(file, nullptr, false);
     if (args.is_discarded() && wrong("half-made-after-a-crash")) continue;
     if (!wrong("remembers-nothing")) volumes_[name] = {name, args, {}, {}, true};
@@ -264,7 +264,7 @@ json Volumes::restore_done(const json& request) {
   return json::object();
 }
 
-// ---- mistakes with the end of an operation, of `usage` alone
+// ---- completion mistakes, for `usage` only
 
 namespace {
 
@@ -312,7 +312,7 @@ skep_status remembered(void* self, skep_op* op, skep_str request) {
   return Volumes::call<method>(self, op, request);
 }
 
-// Takes the wish of not being wanted any more for a failure of its own.
+// Treats cancellation as its own failure.
 skep_status disturbed(void* self, skep_op* op, skep_str) {
   auto& driver = *static_cast<Volumes*>(self);
   for (int i = 0; i < 4'000 && driver.host()->cancelled(driver.host(), op) == 0; ++i) pause_ms(1);

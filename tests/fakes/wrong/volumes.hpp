@@ -1,9 +1,9 @@
-// A volume driver that is right, and the mistakes one can make in it: what its two files share.
+// A correct volume driver with selectable mistakes.
 //
-// A volume is a folder data_dir/NAME with what it was made of (args.json) and its data; it appears
-// and goes by a rename, so that a crash leaves whole volumes alone. publish binds the data to
-// run_dir/NAME (where mounting is allowed), once, which /proc/self/mountinfo tells and no memory.
-// volumes.cpp has what every driver has, volumes_kept.cpp the volumes.
+// A volume is a folder data_dir/NAME with its arguments (args.json) and its data. It is created and
+// removed by a rename, so a crash leaves only complete volumes. publish bind-mounts the data at
+// run_dir/NAME once (if mounting is allowed), relying on /proc/self/mountinfo rather than memory.
+// volumes.cpp has the base operations, volumes_kept.cpp the volume operations.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,16 +36,15 @@ inline skep_str view(std::string_view text) {
   return {text.data(), text.size()};
 }
 
-// For mistakes that need a moment to be seen in; nothing waits for it.
+// Widens the window in which a mistake is visible. Nothing waits for it.
 void pause_ms(int milliseconds);
-// Returns when `seen` is true, and after some seconds at any rate: mistakes that are made while
-// something else goes on wait for it.
+// Waits up to a few seconds for `seen`. For mistakes that need a concurrent call.
 void wait_for(const std::atomic<bool>& seen);
 
-// How often something is mounted there.
+// The number of mounts at `path`.
 int mounts_at(const std::string& path);
 
-// What the mistakes with memory between instances keep.
+// State that some mistakes share between instances.
 struct Shared {
   std::map<std::string, json> volumes;
   const skep_host* host = nullptr;
@@ -93,7 +92,7 @@ class Volumes {
 
   const skep_host* host() const { return wrong("host-in-a-static") ? shared().host : host_; }
   skep_status fail(skep_op* op, const Failure& failure);
-  // For the mistake of completing it once more.
+  // For the mistake of completing an operation twice.
   void remember(skep_op* op) { last_ = op; }
 
   template <json (Volumes::*method)(const json&)>
@@ -108,7 +107,7 @@ class Volumes {
     if (!request.is_object()) {
       return driver.fail(op, {SKEP_E_INVALID, "the request is no JSON object"});
     }
-    // No text of this file's own throws; what the JSON library and the file system throw ends here.
+    // Exceptions from the JSON library and the file system stop here.
     try {
       const std::lock_guard lock(driver.mutex_);
       driver.write_what_waits();
@@ -132,13 +131,13 @@ class Volumes {
     std::string name;
     json args;
     std::vector<std::string> holders;
-    std::set<std::string> readers = {};  // of the holders, as far as they came since the start
+    std::set<std::string> readers = {};  // read-only holders seen since startup
     bool forgotten = false;              // found on disk, and not restored
   };
 
   static const void* get_interface(void* self, const char* id);
 
-  // ---- ends of operations
+  // ---- completion
   skep_status end(skep_op* op, const json& reply);
   bool answers_strangely(skep_op* op, skep_str text);
   void log(const std::string& line) const { host_->log(host_, nullptr, SKEP_LOG_INFO, view(line)); }
@@ -173,13 +172,13 @@ class Volumes {
   std::recursive_mutex mutex_;
   std::string run_dir_;
   std::string data_dir_;
-  std::string store_;  // must be there; empty: nothing must
+  std::string store_;  // must exist, unless empty
   bool mounts_ = false;
   bool draining_ = false;
   int probes_ = 0;
   int asked_ = 0;
   std::map<std::string, Volume> volumes_;
-  // What mistakes remember.
+  // State used only by mistakes.
   std::set<std::string> published_here_;
   std::set<std::string> waiting_;
   std::atomic<bool> changing_ = false;

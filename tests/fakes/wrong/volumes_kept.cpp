@@ -1,4 +1,4 @@
-// The volumes themselves: made, listed, published, counted, taken away.
+// Volume operations: create, list, publish, usage and remove.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/mount.h>
 #include <unistd.h>
@@ -112,7 +112,7 @@ json Volumes::create(const json& request) {
       throw Failure{SKEP_E_EXISTS, name + " was made otherwise"};
     }
   } else if (wrong("loses-objects-when-many-come")) {
-    // Reads, changes and writes its list without holding it.
+    // Does a read-modify-write of the list without the lock.
     auto copy = volumes_;
     mutex_.unlock();
     pause_ms(3);
@@ -140,7 +140,7 @@ void Volumes::take(const std::string& name) {
   volumes_.erase(name);
   shared().volumes.erase(name);
   const std::string going = data_dir_ + "/.gone-" + name;
-  std::error_code absent;  // after a crash there may be nothing any more
+  std::error_code absent;  // it may be missing after a crash
   fs::rename(folder(name), going, absent);
   if (!wrong("data-outlives-remove")) fs::remove_all(going);
 }
@@ -176,7 +176,7 @@ json Volumes::list(const json& request) {
   json reply{{"volumes", json::array()}};
   size_t position = 0;
   for (const auto& [name, volume] : volumes_) {
-    // By position, names that came or went move the others.
+    // When paging by position, added or removed names shift the others.
     const bool before = wrong("pages-by-position")
                             ? position++ < static_cast<size_t>(token.empty() ? 0 : std::stoi(token))
                             : !token.empty() && name <= token;
@@ -223,7 +223,7 @@ void Volumes::unmount(const std::string& name) {
   fs::remove(place, ignored);
 }
 
-// Of a holder from before a restart nobody knows whether it writes, so it may.
+// A holder from before a restart has unknown access, so assume that it writes.
 void Volumes::check_sharing(const Volume& volume, const json& others, bool reads) const {
   const std::string sharing = volume.args.value("sharing", "all");
   if (sharing == "readonly" && !reads && !wrong("readonly-is-written")) {

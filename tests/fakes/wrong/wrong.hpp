@@ -1,9 +1,9 @@
-// One driver per mistake: what the fakes of this folder share.
+// Shared declarations for the fakes in this folder: one driver per mistake.
 //
-// Every fake is built of one body (volumes*.cpp, balancer.cpp, ..), compiled once and right in all
-// it does, and of entry.cpp, compiled for each fake with the name of its mistake. The body asks
-// wrong("...") where a mistake is made; with the name "nothing" it makes none. So a fake differs
-// from the right one in what its name says, and the kit must find exactly that.
+// Each fake links a correct body (volumes*.cpp, balancer.cpp, ...), compiled once, with entry.cpp,
+// compiled per fake with its mistake's name. The body calls wrong("...") wherever a mistake
+// applies; "nothing" enables none. So a fake differs from the correct driver only as its name says,
+// and the kit must find exactly that.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@ inline bool wrong(std::string_view name) {
   return mistake == name;
 }
 
-// A new instance of the body that is linked.
+// Creates an instance of the linked body.
 const skep_instance* make(const skep_host* host);
 
 extern const char* const interfaces;

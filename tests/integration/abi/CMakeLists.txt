@@ -1,5 +1,5 @@
-# Old and new drivers on old and new hosts, built from today's contract and from the next minor of it, which
-# next_minor.py derives from today's.
+# Old and new drivers on old and new hosts, built from the current contract and from the next minor version, which
+# next_minor.py derives from it.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
@@ -18,7 +18,7 @@ add_custom_command(OUTPUT ${next_sources} ${next}/include/skep/abi.h
   VERBATIM)
 add_custom_target(skep_next_minor DEPENDS ${next_sources} ${next}/include/skep/abi.h)
 
-# A target of the next minor: its headers come before today's.
+# Puts the next minor version's headers before the current ones.
 function(use_next_minor target)
   target_include_directories(${target} BEFORE PRIVATE ${next}/include)
   add_dependencies(${target} skep_next_minor)
@@ -26,7 +26,7 @@ endfunction()
 
 set(source_c old_and_new.c)
 set(source_cpp old_and_new.cpp)
-# {C, C++} x {today's, next, next that can't do without a next host}
+# {C, C++} x {current, next, next and requiring the next host}
 foreach(language c cpp)
   foreach(minor 0 1 1-needed)
     set(plugin old-and-new-${language}-${minor})
@@ -42,8 +42,8 @@ foreach(language c cpp)
   endforeach()
 endforeach()
 
-# The next host and its helper program: the sources of today's over the next headers. They share no object
-# with today's.
+# The next host and its helper: the current sources with the next headers. They share no object files with the current
+# host.
 set(room ${CMAKE_SOURCE_DIR}/sdk/host)
 function(next_sources_of target result)
   get_target_property(sources ${target} SOURCES)

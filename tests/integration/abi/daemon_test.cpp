@@ -1,5 +1,5 @@
-// Old and new drivers through the daemon's own loader, which has the headers of today: in the
-// daemon's process, and in one of their own.
+// Tests old and new drivers with the daemon's loader, which uses the current headers, in and out of
+// process.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -23,7 +23,8 @@ using skep::test::run;
 
 }  // namespace
 
-TEST_CASE("the daemon loads drivers of its own minor and of the next, and calls what it knows") {
+TEST_CASE(
+    "the daemon loads drivers of the current and next minor version and calls known operations") {
   const std::string plugin =
       GENERATE("old-and-new-c-0", "old-and-new-c-1", "old-and-new-cpp-0", "old-and-new-cpp-1");
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
@@ -44,7 +45,7 @@ TEST_CASE("the daemon loads drivers of its own minor and of the next, and calls 
   run(loop, (*opened)->end());
 }
 
-TEST_CASE("the daemon refuses a driver that needs the next host, in a sentence") {
+TEST_CASE("the daemon rejects a driver that needs the next host and says why") {
   const std::string plugin = GENERATE("old-and-new-c-1-needed", "old-and-new-cpp-1-needed");
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   const std::filesystem::path marker =

@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""Makes the next minor of the contract out of today's: next_minor.py ROOT OUTPUT.
+"""Derives the contract's next minor version from the current one: next_minor.py ROOT OUTPUT.
 
-OUTPUT/include/skep/ are the headers with their minor raised by one and with one function appended to each of three
-tables: skep_host, skep_base_1 and skep_volume_1, each called `added`. OUTPUT/host/ are those sources of sdk/host
-that a new minor always touches: the list of operations, and the host's own table.
+OUTPUT/include/skep/ has the headers with the minor version incremented and a function `added` appended to skep_host,
+skep_base_1 and skep_volume_1. OUTPUT/host/ has the sdk/host sources that every new minor version changes: the list
+of operations and the host's table.
 
-It is derived at each build, so it can't be left behind; where it finds a place changed that it has to edit, it
-fails, and so does the build.
+It runs on every build, so it can't go stale. If text that it must edit has changed, the build fails.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,10 +1,10 @@
-/* A volume driver in C that is built against two minors of the contract, for the pairings of old
- * and new.
+/* A C volume driver built against two minor versions of the contract, for the compatibility
+ * tests.
  *
- * It keeps nothing: every operation has one answer. What a minor appended it has as soon as that
- * minor's headers are there, and tells in its capabilities whether the host's appended function is
- * there too. SKEP_TEST_MARKER in the environment names a file that appears when any code of the
- * library runs.
+ * It is stateless: every operation has a fixed reply. With the newer headers it implements the
+ * appended functions, and its capabilities report whether the host has its appended function.
+ * SKEP_TEST_MARKER in the environment names a file that is created when any of the library's
+ * code runs.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 #include <stdlib.h>

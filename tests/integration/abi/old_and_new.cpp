@@ -1,6 +1,5 @@
-// The driver of old_and_new.c once more, in C++ with the wrapper's ground floor, where a driver
-// fills in its tables itself: built against two minors of the contract, for the pairings of old and
-// new.
+// The C++ version of old_and_new.c, built against two minor versions of the contract. It uses the
+// wrapper's low-level layer, where a driver fills in its own tables.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdlib>
 #include <fstream>

@@ -1,10 +1,10 @@
-// Old and new drivers on this host, which is itself built twice: as today's and as the next minor.
+// Tests old and new drivers on this host, which is built twice: for the current and the next minor
+// version.
 //
-// Both programs together are the eight pairings: {C, C++} x {old, new} driver x {old, new} host.
-// Each must load and do the operations that both know; what one side lacks is "unimplemented" and
-// nothing else. A driver that can't do without the new host is refused by the old one before any
-// code of it has run. Each host is tried both ways: with the driver in this process, and in its own
-// helper program.
+// The two programs cover eight pairings: {C, C++} x {old, new} driver x {old, new} host. Each must
+// load and run the operations that both sides know; the rest must report "unimplemented". The old
+// host rejects a driver that requires the new host before running any of its code. Each host is
+// tested in-process and with its helper program.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -83,7 +83,7 @@ class InProcess final : public Loaded {
   bool has(const Operation& operation) override { return instance_->has(operation); }
 
  private:
-  Recorder* recorder_ = new Recorder;  // for ever, as Instance wants it
+  Recorder* recorder_ = new Recorder;  // Instance needs it forever
   std::unique_ptr<Instance> instance_;
   uint64_t number_ = 0;
 };
@@ -109,7 +109,7 @@ std::unique_ptr<Loaded> start(const std::string& plugin, bool in_helper) {
   return std::make_unique<InProcess>(plugin);
 }
 
-// What both minors have.
+// The operations of both minor versions.
 void do_common_operations(Loaded& driver) {
   driver.reply(SKEP_BASE_1, "configure",
                {{"config", json::object()},
@@ -130,7 +130,7 @@ void do_common_operations(Loaded& driver) {
   CHECK(driver.call(SKEP_VOLUME_1, "stage", volume).status == SKEP_E_UNIMPLEMENTED);
 }
 
-// What the next minor appended, to the driver's tables and to the host's.
+// The functions that the next minor version appends to the driver's and host's tables.
 void check_what_was_added(Loaded& driver, bool driver_is_new) {
   const json seen = driver.reply(SKEP_BASE_1, "capabilities", json::object());
   CHECK(seen.at("host_minor") == SKEP_TEST_HOST_MINOR);
@@ -151,7 +151,7 @@ void check_what_was_added(Loaded& driver, bool driver_is_new) {
   }
 }
 
-// A file that is there when any code of a driver has run.
+// A file that exists once any driver code has run.
 class Marker {
  public:
   Marker()
@@ -168,7 +168,7 @@ class Marker {
   std::filesystem::path path_;
 };
 
-// A folder of the test's own.
+// The test's temporary folder.
 class Folder : public skep::testing::TemporaryFolder {
  public:
   Folder() {
@@ -177,7 +177,7 @@ class Folder : public skep::testing::TemporaryFolder {
   std::string operator/(const char* part) const { return file(part); }
 };
 
-// A volume's life, through any volume driver.
+// Runs a volume's lifecycle on any volume driver.
 void do_volume_life(Loaded& driver) {
   const Folder folder;
   driver.reply(SKEP_BASE_1, "configure",
@@ -203,7 +203,7 @@ void do_volume_life(Loaded& driver) {
 
 }  // namespace
 
-TEST_CASE("old and new drivers in C and C++ do on this host what both sides know") {
+TEST_CASE("old and new drivers in C and C++ run the operations that both sides know") {
   const bool in_helper = GENERATE(false, true);
   const std::string language = GENERATE("c", "cpp");
   const bool is_new = GENERATE(false, true);
@@ -214,7 +214,7 @@ TEST_CASE("old and new drivers in C and C++ do on this host what both sides know
   check_what_was_added(*driver, is_new);
 }
 
-TEST_CASE("a driver that needs the next host is refused by an older one, and nothing of it runs") {
+TEST_CASE("an older host rejects a driver that needs the next host without running its code") {
   const std::string language = GENERATE("c", "cpp");
   const std::string plugin = "old-and-new-" + language + "-1-needed";
   INFO(plugin);
@@ -232,7 +232,7 @@ TEST_CASE("a driver that needs the next host is refused by an older one, and not
   CHECK_FALSE(marker.is_there());
 }
 
-TEST_CASE("a helper refuses it too, should its host have overlooked the note") {
+TEST_CASE("the helper also rejects the driver if the host missed the note") {
   const std::string language = GENERATE("c", "cpp");
   const std::string plugin = "old-and-new-" + language + "-1-needed";
   INFO(plugin);
@@ -251,7 +251,7 @@ TEST_CASE("a helper refuses it too, should its host have overlooked the note") {
   CHECK_FALSE(marker.is_there());
 }
 
-TEST_CASE("the drivers of former releases, as they were built, work on this host") {
+TEST_CASE("driver binaries from earlier releases work on this host") {
 #ifndef __x86_64__
   WARN("skipped: the released drivers are for x86-64");
   return;

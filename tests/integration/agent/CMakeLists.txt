@@ -1,4 +1,4 @@
-# The agent on real drivers: a containerd, a network namespace and mounts of its own. Needs root.
+# The agent on real drivers, with a private containerd, network namespace and mounts. Needs root.
 if(TARGET runtime-containerd AND TARGET net-bridge)
   find_package(nlohmann_json REQUIRED)
   add_executable(agent_integration_test main.cpp node.cpp tasks_test.cpp)

@@ -1,4 +1,4 @@
-// The test program's entry: into namespaces of its own first, while there is one thread.
+// The entry point. Enters private namespaces first, while still single-threaded.
 // SPDX-License-Identifier: Apache-2.0
 #define CATCH_CONFIG_RUNNER
 #include <sched.h>
@@ -12,11 +12,11 @@
 int main(int count, char** arguments) {
   if (geteuid() != 0) {
     std::puts("SKIP: needs root, for containers and namespaces");
-    return 77;  // as CMakeLists.txt tells ctest
+    return 77;  // ctest's skip code
   }
   if (access("/usr/bin/containerd", X_OK) != 0) {
     std::puts("SKIP: needs containerd, which is not installed");
-    return 77;  // as CMakeLists.txt tells ctest
+    return 77;  // ctest's skip code
   }
   if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
       mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {

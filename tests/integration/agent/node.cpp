@@ -1,4 +1,4 @@
-// Setting the node up, and taking it away to the last process.
+// Sets up the node and tears it down, including all processes.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/integration/agent/node.hpp"
 

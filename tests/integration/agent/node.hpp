@@ -1,7 +1,7 @@
-// A whole node but for its managers: a containerd of its own, both drivers, the agent.
+// A complete node without managers: a private containerd, both drivers and the agent.
 //
-// The program has moved into a network and a mount namespace of its own before this is made, so
-// nothing it does shows on the machine, and what a failed test leaves mounted goes with it.
+// The program is already in private network and mount namespaces. So the machine is unaffected, and
+// mounts left by a failed test disappear on exit.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

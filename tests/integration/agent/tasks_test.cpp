@@ -1,4 +1,4 @@
-// Real containers: started, read, entered, adopted, kept through an absence of containerd, removed.
+// Tests real containers: start, logs, exec, adoption, a containerd outage and removal.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <chrono>
@@ -43,7 +43,7 @@ std::string exec_text(Node& node, const std::string& id, const std::string& scri
   return text;
 }
 
-TEST_CASE("a task's life on real drivers") {
+TEST_CASE("task lifecycle on real drivers") {
   Node node;
   node.start_agent();
   const AssignedTask first = node.task(1, kServe);
@@ -79,7 +79,7 @@ TEST_CASE("a task's life on real drivers") {
     CHECK(node.reports.empty());
     CHECK(exec_text(node, id, "echo still here", 0) == "still here\n");
   }
-  SECTION("containerd goes away and comes back") {
+  SECTION("it survives a containerd restart") {
     node.kill_containerd();
     const AssignedTask second = node.task(2, kServe);
     node.assign({first, second});
@@ -91,7 +91,7 @@ TEST_CASE("a task's life on real drivers") {
     CHECK(node.is(second, TaskState::running));
     CHECK(node.last(first).state == TaskState::running);
   }
-  SECTION("it ends when it is told to, and leaves nothing when it isn't listed") {
+  SECTION("it stops on request and leaves nothing once unassigned") {
     AssignedTask ended = first;
     ended.task.desired = TaskState::shutdown;
     node.assign({ended});
@@ -105,7 +105,7 @@ TEST_CASE("a task's life on real drivers") {
   }
 }
 
-TEST_CASE("a process that fails is told with its exit code") {
+TEST_CASE("a failed process is reported with its exit code") {
   Node node;
   node.start_agent();
   const AssignedTask bad = node.task(1, "echo bye; exit 9");
@@ -115,7 +115,7 @@ TEST_CASE("a process that fails is told with its exit code") {
   CHECK(node.until([&] { return log_text(node, container_id_of(bad.task.id)) == "O:bye\n"; }));
 }
 
-// Not a check: figures to compare by eye, run with the tag.
+// Prints timings for manual comparison. Select it by its tag.
 TEST_CASE("starts compared with ctr run -d", "[.bench]") {
   constexpr int kStarts = 10;
   Node node;

@@ -1,7 +1,7 @@
-# The shipped drivers through the conformance kit, in both modes, against what they drive.
+# Runs the conformance kit on the shipped drivers, in both modes, against their real backends.
 #
-# The kit tells whether a driver keeps the contract; these programs give it a world to do so in (a containerd
-# and a registry of their own, a network namespace) and look, when it is done, for what is left there.
+# The kit checks the contract. These programs provide the environment (a private containerd, registry and network
+# namespace) and check it for leaks afterwards.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 foreach(kind runtime network)
   set(driver runtime-containerd)
@@ -18,7 +18,7 @@ foreach(kind runtime network)
       $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:${driver}> ${mode})
   endforeach()
 endforeach()
-# In a process of its own only: one of the cases compares the answers of both modes.
+# Out of process only: one case compares the replies of both modes.
 skep_isolated_test(overlay_conformance 600 ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/network_conformance.py $<TARGET_FILE:skep-plugin-test>
   $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:net-vxlan> process)

@@ -1,8 +1,8 @@
-"""A shipped network driver through the conformance kit, against the kernel.
+"""Runs the conformance kit on a shipped network driver, against the kernel.
 
-The kit gives each case a network of its own, and sees to it that the driver leaves nothing there. This program
-looks at the network in which the kit is started: its links, addresses, routes and rules must be the same
-afterwards. That network is a namespace with something in it, so that a fault of the kit can't cut the machine off.
+The kit gives each case its own network and checks it for leaks. This program checks the network that the kit starts
+in: its links, addresses, routes and rules must not change. That network is a populated namespace, so a bug in the
+kit can't disconnect the machine.
 Usage: network_conformance.py KIT HOST DRIVER [process|in-process [MORE OF THE KIT'S OPTIONS]]
 SPDX-License-Identifier: Apache-2.0
 """
@@ -58,7 +58,7 @@ def main(words):
     if "SKEP_OWN_NETWORK" not in os.environ:
         os.environ["SKEP_OWN_NETWORK"] = "1"
         os.execvp("unshare", ["unshare", "-mn", sys.executable, *sys.argv])
-    # No address of IPv6: the kernel would go on changing it for a second.
+    # No IPv6 address: the kernel would keep changing it for a second.
     for command in ("ip link add machine0 type bridge", "ip link set machine0 addrgenmode none",
                     "ip link set machine0 up",
                     "ip address add 10.99.0.2/24 dev machine0", "ip route add default via 10.99.0.1",

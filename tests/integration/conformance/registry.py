@@ -1,8 +1,8 @@
-"""A registry on loopback that makes its images up: just enough of the protocol for a pull.
+"""A loopback registry with generated images. Implements just enough of the protocol for a pull.
 
-An image is called NAME-LAYERS-FILES-SIZE: so many layers of so many files of so many random bytes; two
-names never share a layer. What it sends is slowed down to RATE bytes a second, so that a pull lasts long
-enough to be cut off. As a program it prints its port and serves until it is ended.
+The image NAME-LAYERS-FILES-SIZE has LAYERS layers of FILES files of SIZE random bytes. Different names never share a
+layer. Downloads are throttled to RATE bytes per second, so that a pull can be interrupted. When run as a program, it
+prints its port and serves until killed.
 SPDX-License-Identifier: Apache-2.0
 """
 import gzip
@@ -31,7 +31,7 @@ def architecture():
 
 
 class Store:
-    """Blobs by digest, and the manifest of each name that was asked for."""
+    """Blobs by digest, and the manifest of each requested name."""
 
     def __init__(self):
         self.blobs = {}
@@ -53,7 +53,7 @@ class Store:
         return digest_of(raw.getvalue()), packed
 
     def manifest(self, name):
-        """None for a name of another form: nobody has that image."""
+        """Returns None (no such image) if the name has another form."""
         with self.lock:
             if name in self.manifests:
                 return self.manifests[name]
@@ -115,7 +115,7 @@ def handler_of(store, rate):
                     if len(data) > CHUNK:
                         time.sleep(CHUNK / rate)
             except OSError:
-                self.close_connection = True  # whoever pulled was killed
+                self.close_connection = True  # the client was killed
 
     return Handler
 
@@ -125,7 +125,7 @@ class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
 
 
 def start(rate):
-    """Serves from threads of this process; the port."""
+    """Serves from background threads. Returns the port."""
     server = Server(("127.0.0.1", 0), handler_of(Store(), rate))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server.server_address[1]

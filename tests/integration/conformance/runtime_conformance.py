@@ -1,11 +1,11 @@
-"""runtime-containerd through the conformance kit, against a containerd of its own.
+"""Runs the conformance kit on runtime-containerd, against a private containerd.
 
-The kit asks what the contract promises; this asks containerd and the kernel what is left when the kit is
-done: records, tasks, snapshots, leases, ingests, images, shims and their sockets, loggers, runc's states,
-cgroups and mounts have to be what they were before, however often the driver was killed on the way.
+The kit checks the contract. This program then checks containerd and the kernel for leaks. Records, tasks, snapshots,
+leases, ingests, images, shims and their sockets, loggers, runc states, cgroups and mounts must be unchanged, however
+often the driver was killed.
 
-Everything is in a network namespace of its own and below one temporary folder; both go at the end. The
-seed of the moments at which drivers are killed is printed, and SKEP_SEED sets it; SKEP_TRIALS says how many.
+Everything runs in a temporary network namespace and folder. The seed for the kill times is printed. SKEP_SEED sets
+it, and SKEP_TRIALS sets the number of kills.
 Usage: runtime_conformance.py KIT HOST DRIVER [process|in-process [MORE OF THE KIT'S OPTIONS]]
 SPDX-License-Identifier: Apache-2.0
 """
@@ -73,13 +73,13 @@ class Containerd:
         return shell(f"ctr -a {self.socket} -n {SPACE} {words}")
 
     def processes(self, name):
-        """The command lines of programs of that name which speak of this folder."""
+        """The command lines of processes with that name that mention this folder."""
         found = []
         for entry in pathlib.Path("/proc").glob("[0-9]*"):
             try:
                 words = (entry / "cmdline").read_bytes().split(b"\0")
             except OSError:
-                continue  # it has ended
+                continue  # it exited
             if name in os.path.basename(words[0]).decode() and self.folder.encode() in b" ".join(words):
                 found.append(f"{entry.name} " + b" ".join(words).decode())
         return found

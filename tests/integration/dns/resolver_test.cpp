@@ -1,4 +1,4 @@
-// The real skep-dns, driven as the agent drives it and asked from inside namespaces.
+// Tests the real skep-dns, driven as by the agent and queried from inside namespaces.
 //
 // isolated.sh makes this program process 1 of private PID, mount and network namespaces. So it
 // inherits every skep-dns and sees it end, and no query can leave the machine.
@@ -41,7 +41,7 @@ class Port53 {
     open("127.0.0.11");
     REQUIRE(connect(socket_, peer(), sizeof peer_) == 0);
   }
-  // A server in the present namespace.
+  // A server in the current namespace.
   Port53(const char* address, int type) : type_(type) {
     open(address);
     REQUIRE(bind(socket_, peer(), sizeof peer_) == 0);
@@ -257,7 +257,7 @@ TEST_CASE_METHOD(NodeWithTasks,
   CHECK(processes() == before);
 }
 
-// libnftables ended the process when its socket had a number that select() can't take.
+// libnftables used to exit the process when its descriptor was too high for select().
 TEST_CASE_METHOD(NodeWithTasks, "a task is attached while others hold over a thousand sockets") {
   std::list<NamedNamespace> tasks;
   std::list<Port53> silent;
@@ -290,7 +290,7 @@ TEST_CASE_METHOD(NodeWithTasks, "a killed process is replaced, also for a client
   CHECK(Reply(client.receive()).answers == kWeb);
 }
 
-TEST_CASE_METHOD(NodeWithTasks, "an upgrade loses no lookup, and processes end when not needed") {
+TEST_CASE_METHOD(NodeWithTasks, "an upgrade loses no lookup, and unneeded processes exit") {
   REQUIRE(attach(one));
   install();
   restart_daemon();

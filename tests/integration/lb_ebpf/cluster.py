@@ -26,7 +26,7 @@ numbers = itertools.count(1)  # for names and generations
 
 
 def isolate():
-    """Runs this program again with a network, mounts and process ids of its own."""
+    """Re-executes this program in private network, mount and PID namespaces."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("ip", "tc", "nft", "bpftool", "unshare"))):
         print("SKIP: needs root, iproute2, nftables and bpftool")
         sys.exit(SKIPPED)
@@ -93,7 +93,7 @@ class Driver:
         return self.concurrently([(operation, request)])[0]
 
     def concurrently(self, calls):
-        """The replies to a list of (operation, request), in the order in which the calls ended."""
+        """The replies to a list of (operation, request), in completion order."""
         print(json.dumps(calls), file=self.process.stdin, flush=True)
         outcomes = [json.loads(self.process.stdout.readline()) for _ in calls]
         for status, _, error in outcomes:

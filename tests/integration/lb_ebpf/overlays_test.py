@@ -1,4 +1,4 @@
-"""net-vxlan across two nodes, without a balancer: what passes, what doesn't, and what is left.
+"""Tests net-vxlan across two nodes, without a balancer: connectivity, isolation and cleanup.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,4 +1,4 @@
-"""Published ports of three nodes, asked from outside, from the nodes and from their containers.
+"""Tests published ports on three nodes, from outside, from the nodes and from their containers.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,4 +1,4 @@
-"""The virtual IP of an overlay across three nodes, asked by a task that may be a backend itself.
+"""Tests an overlay's virtual IP across three nodes, from a task that may itself be a backend.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,8 +1,7 @@
-// Named network namespaces for a test: a node, containers, an outside world; gone when the object
-// goes.
+// Named network namespaces for tests (a node, containers, the outside), removed on destruction.
 //
-// Commands run in the shell of a namespace through iproute2; a test is no place to be fast. The
-// names carry the process id, so that two runs do not meet.
+// Commands run in a shell through iproute2; speed doesn't matter here. Names include the pid, so
+// concurrent runs don't collide.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,16 +18,16 @@ class NamedNamespace {
 
   const std::string& name() const { return name_; }
   std::string path() const { return "/run/netns/" + name_; }
-  // Runs a shell command inside; true when it exits with 0. Its output is in `output`, if wanted.
+  // Runs a shell command inside and returns true on exit code 0. Fills `output` if given.
   bool run(const std::string& command, std::string* output = nullptr) const;
-  // Takes it away before the object ends.
+  // Removes the namespace early.
   void remove();
 
  private:
   std::string name_;
 };
 
-// Moves the calling thread (and the threads it starts) into a namespace until the object goes.
+// Moves the calling thread (and the threads it starts) into a namespace for the object's lifetime.
 class Inside {
  public:
   explicit Inside(const NamedNamespace& there);

@@ -1,7 +1,7 @@
 // net-bridge, driven as skepd drives it, in namespaces of its own.
 //
-// The test's thread enters the node's namespace before it opens the plugin, because the driver
-// works in the namespace of whoever loaded it. Without root everything is skipped, and says so.
+// The test thread enters the node's namespace before opening the plugin, because the driver works
+// in its loader's namespace. Skipped with a message unless run as root.
 // SPDX-License-Identifier: Apache-2.0
 #define CATCH_CONFIG_RUNNER
 #include <arpa/inet.h>
@@ -40,7 +40,7 @@ using skep::drivers::Plugin;
 using skep::test::Inside;
 using skep::test::NamedNamespace;
 
-// A plugin, its loop, and coroutines run to their end one at a time.
+// A plugin and its loop. Runs coroutines to completion one at a time.
 class Host {
  public:
   explicit Host(const std::string& config, const std::string& name = "net-bridge") {
@@ -83,7 +83,7 @@ class Host {
   NetworkDriver& driver() { return *driver_; }
   asio::io_context& loop() { return loop_; }
 
-  // One operation by its documents; both must fit the published schemas. The reply.
+  // Calls an operation and returns the reply. Request and reply must match the published schemas.
   json ask(const skep::host::Operation& operation, const std::string& request) {
     const std::string name = std::string(operation.interface) + " " + std::string(operation.name);
     hold_against_schema(operation, skep::schema::Part::request, request);
@@ -105,7 +105,7 @@ class Host {
     const auto made = run(driver().create({"net1", "bridge", "", "", 0, {}}));
     if (!made) FAIL(made.error().message);
   }
-  // What is known of the network and one endpoint, which are to be all.
+  // Restores the network and one endpoint as the complete state.
   void restore(const std::string& network_handle, const std::string& endpoint_handle) {
     const skep::drivers::RestoreSource source = [&] {
       skep::drivers::RestorePlan plan;
@@ -119,7 +119,7 @@ class Host {
     REQUIRE(run(driver().restore_from(source)).has_value());
     driver().forget_source();
   }
-  // Endpoint and interface, as the agent does it.
+  // Creates an endpoint and its interface, as the agent does.
   std::string attach(const std::string& endpoint, const NamedNamespace& container) {
     const auto made = run(driver().endpoint_create({"net1", endpoint, "", ""}));
     if (!made) FAIL(made.error().message);
@@ -145,7 +145,7 @@ bool reaches(const NamedNamespace& from, const std::string& address) {
   return from.run("busybox ping -c 1 -W 3 " + address);
 }
 
-// Sends one datagram and tells from which address it arrived; empty when none did within 3 s.
+// Sends a datagram and returns the source address seen by the receiver; empty after a 3 s timeout.
 std::string datagram_source(const NamedNamespace& from, const NamedNamespace& to,
                             const std::string& address) {
   sockaddr_in target{};
@@ -198,12 +198,12 @@ TEST_CASE("containers reach each other and the gateway") {
   CHECK(link.find("02:42:ac:1f:05:02") != std::string::npos);
   CHECK(link.find("mtu 1400") != std::string::npos);
   CHECK(host.run(host.driver().check("net1", "e1")).value().empty());
-  // Taking the port down is drift, and it is named.
+  // Taking the port down is reported as drift.
   CHECK(node.run("ip link set skep0 down"));
   CHECK(host.run(host.driver().check("net1", "e1")).value().size() == 1);
 }
 
-TEST_CASE("every document of the driver is what the schemas say") {
+TEST_CASE("every document from the driver matches the schemas") {
   NamedNamespace node("node"), container("one");
   const Inside inside(node);
   Host host(usual_config);
@@ -238,7 +238,7 @@ TEST_CASE("joining again changes nothing, and joining elsewhere moves the interf
   CHECK(host.attach("e1", two) == "172.31.5.2");
   CHECK(reaches(two, "172.31.5.1"));
   CHECK_FALSE(one.run("ip link show eth0"));
-  // An interface that is not ours is in the way: an error, and nothing of ours is left.
+  // A conflicting foreign interface causes an error and no leak.
   NamedNamespace taken("taken");
   CHECK(taken.run("ip link add eth0 type veth peer name other"));
   CHECK(host.run(host.driver().endpoint_create({"net1", "e2", "", ""})).has_value());
@@ -259,11 +259,11 @@ TEST_CASE("a packet that leaves the node carries the node's address") {
   host.attach("e1", one);
   // The world has no route back to the containers: an answer proves the translation.
   CHECK(reaches(one, "10.9.0.2"));
-  // And this is who the other end saw.
+  // Check the source address that the receiver sees.
   CHECK(datagram_source(one, world, "10.9.0.2") == "10.9.0.1");
 }
 
-TEST_CASE("leaving works when the namespace is gone, and twice") {
+TEST_CASE("leave is idempotent and works after the namespace is removed") {
   NamedNamespace node("node");
   const Inside inside(node);
   Host host(usual_config);
@@ -283,8 +283,7 @@ TEST_CASE("leaving works when the namespace is gone, and twice") {
   CHECK(joined.error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE(
-    "a driver that is started anew keeps addresses and traffic, and removes what nobody owns") {
+TEST_CASE("a restarted driver keeps addresses and traffic, and removes orphans") {
   NamedNamespace node("node"), one("one"), two("two");
   const Inside inside(node);
   std::string network_handle, endpoint_handle;
@@ -302,7 +301,7 @@ TEST_CASE(
   CHECK_FALSE(reaches(two, "172.31.5.1"));
   CHECK(host.run(host.driver().endpoint_create({"net1", "e1", "", ""}))->address ==
         "172.31.5.2/24");
-  // The restored address is not given to the next one.
+  // The restored address isn't allocated again.
   CHECK(host.run(host.driver().endpoint_create({"net1", "e3", "", ""}))->address ==
         "172.31.5.3/24");
   CHECK(host.run(host.driver().list())->endpoints.size() == 2);
@@ -325,14 +324,14 @@ TEST_CASE("two plugins of the driver on one node leave each other's networks alo
     CHECK(rules().find("172.31.5.0/24") != std::string::npos);
     CHECK(rules().find("172.31.6.0/24") != std::string::npos);
   }
-  // After its restart the second's host knows nothing: what was its goes, and no more.
+  // The second plugin restarts with nothing to restore. Only its own objects are removed.
   Host second(R"({"subnet": "172.31.6.0/24", "bridge": "skep1"})", "second");
   second.ask(BASE(restore_done), R"({"ids":[]})");
   CHECK_FALSE(node.run("ip link show skep1"));
   CHECK(rules().find("172.31.6.0/24") == std::string::npos);
   CHECK(rules().find("172.31.5.0/24") != std::string::npos);
   CHECK(reaches(one, "172.31.5.1"));
-  // And one that is told to use the first's bridge is told that it is taken.
+  // A plugin configured with the first one's bridge reports that it is taken.
   Host third(usual_config, "third");
   third.ask(BASE(restore_done), R"({"ids":[]})");
   const auto refused = third.run(third.driver().create({"net1", "bridge", "", "", 0, {}}));
@@ -343,7 +342,7 @@ TEST_CASE("two plugins of the driver on one node leave each other's networks alo
   CHECK(reaches(one, "172.31.5.1"));
 }
 
-TEST_CASE("a bridge that somebody removed is made anew with the ports it had") {
+TEST_CASE("a deleted bridge is recreated with its ports") {
   NamedNamespace node("node"), one("one");
   const Inside inside(node);
   std::string network_handle, endpoint_handle;
@@ -360,7 +359,7 @@ TEST_CASE("a bridge that somebody removed is made anew with the ports it had") {
   CHECK(host.run(host.driver().check("net1", "e1")).value().empty());
 }
 
-TEST_CASE("a /29 has five addresses, a freed one comes back last, and the sixth is refused") {
+TEST_CASE("a /29 has five addresses, a freed one is reused last, and a sixth is refused") {
   NamedNamespace node("node");
   const Inside inside(node);
   Host host(R"({"subnet": "10.77.0.0/29"})");
@@ -402,7 +401,7 @@ TEST_CASE("removing the network leaves nothing") {
   CHECK(std::count(links.begin(), links.end(), '\n') == 1);  // lo
 }
 
-TEST_CASE("twenty joins at once all work") {
+TEST_CASE("twenty concurrent joins succeed") {
   NamedNamespace node("node");
   const Inside inside(node);
   Host host(usual_config);
@@ -444,7 +443,7 @@ TEST_CASE("twenty joins at once all work") {
   std::cout << "20 joins at once: " << all.count() << " ms in all, median " << milliseconds[10]
             << " ms, slowest " << milliseconds[19] << " ms\n";
 
-  // One after the other, for the latency of a single start.
+  // Sequentially, to measure the latency of a single start.
   NamedNamespace last("last");
   CHECK(host.run(host.driver().endpoint_create({"net1", "last", "", ""})).has_value());
   std::vector<double> single;
@@ -462,7 +461,7 @@ TEST_CASE("twenty joins at once all work") {
 int main(int argc, char** argv) {
   if (geteuid() != 0) {
     std::cout << "SKIP: network namespaces need root\n";
-    return 77;  // as CMakeLists.txt tells ctest
+    return 77;  // ctest's skip code
   }
   return Catch::Session().run(argc, argv);
 }

@@ -1,10 +1,9 @@
-// net-bridge when memory runs out, at every place where it asks for some.
+// Tests net-bridge with a failure at every allocation.
 //
-// The test's own operator new, which the driver uses too, refuses once: first the first request for
-// memory of a call, then the second, .. until the call comes through. After each refusal book and
-// kernel must agree: all of it is there (the reply alone could not be written) or nothing. The
-// driver is called on the test's thread, without a host's machinery, so that nobody else's memory
-// is refused.
+// The test replaces operator new, also for the driver. It fails a call's first allocation, then its
+// second, and so on until the call succeeds. After each failure the driver's records and the kernel
+// must agree: either everything exists (only the reply failed) or nothing does. The driver is
+// called directly on the test's thread, so only its allocations fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <dlfcn.h>
 
@@ -21,7 +20,7 @@
 
 namespace {
 
-thread_local int requests_left = -1;  // until the one that is refused; below 0: none is
+thread_local int requests_left = -1;  // until the failure; negative: never fail
 
 }  // namespace
 
@@ -43,7 +42,7 @@ using nlohmann::json;
 using skep::test::Inside;
 using skep::test::NamedNamespace;
 
-constexpr int requests_max = 10'000;  // of one call; it makes some hundred
+constexpr int requests_max = 10'000;  // per call; a few hundred is usual
 
 struct Outcome {
   skep_status status = SKEP_E_INTERNAL;
@@ -51,7 +50,7 @@ struct Outcome {
   bool over = false;
 };
 
-// An instance and nothing around it; its operations end before they return.
+// A bare instance whose operations complete synchronously.
 class Bare {
  public:
   Bare() {
@@ -85,7 +84,7 @@ class Bare {
   Bare(const Bare&) = delete;
   Bare& operator=(const Bare&) = delete;
 
-  // With `refused` 0 or more, that request for memory (from 0) is refused.
+  // If `refused` >= 0, the allocation with that zero-based index fails.
   Outcome call(skep_call function, const json& request, int refused = -1) {
     const std::string document = request.dump();
     Outcome outcome;
@@ -96,8 +95,8 @@ class Bare {
     REQUIRE(outcome.over);
     return outcome;
   }
-  // The call with each of its requests for memory refused, `afterwards` after each, until it comes
-  // through.
+  // Fails each of the call's allocations in turn until it succeeds. Runs `afterwards` after each
+  // failure.
   void in_want(skep_call function, const json& request, const std::function<void()>& afterwards) {
     for (int refused = 0; refused < requests_max; ++refused) {
       INFO("request for memory number " << refused);
@@ -125,7 +124,7 @@ class Bare {
 
 }  // namespace
 
-TEST_CASE("when memory runs out in the middle of a call, book and kernel still agree") {
+TEST_CASE("the driver's records and the kernel still agree after an allocation failure") {
   NamedNamespace node("node"), one("one");
   const Inside inside(node);
   Bare driver;
@@ -141,7 +140,7 @@ TEST_CASE("when memory runs out in the middle of a call, book and kernel still a
     CHECK(listed("networks") == bridge());
     CHECK(listed("networks") == rules());
   });
-  // An address that each refusal took along would be the end of a /29.
+  // If each failure leaked an address, the /29 would run out.
   driver.in_want(driver.network->endpoint_create, endpoint, [&] {});
   json join = endpoint;
   join["netns"] = one.path();
@@ -153,7 +152,7 @@ TEST_CASE("when memory runs out in the middle of a call, book and kernel still a
   CHECK(complete());
   REQUIRE(driver.call(driver.network->leave, endpoint).status == SKEP_OK);
   REQUIRE(driver.call(driver.network->endpoint_remove, endpoint).status == SKEP_OK);
-  // What is not in the book any more is nowhere.
+  // An unlisted network must be gone from the kernel too.
   driver.in_want(driver.network->remove, named, [&] {
     if (listed("networks")) return;
     CHECK_FALSE(bridge());

@@ -1,4 +1,4 @@
-// The life of a container: create, start, wait, stop, signal, remove, its events and its log.
+// Tests the container lifecycle: create, start, wait, stop, signal, remove, events and logs.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <filesystem>
@@ -30,7 +30,7 @@ std::vector<std::string> types_of(const std::vector<json>& items, const std::str
 
 }  // namespace
 
-TEST_CASE("a container runs, its exit code is told, and its request comes back") {
+TEST_CASE("a container runs and reports its exit code and original request") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();
@@ -62,7 +62,7 @@ TEST_CASE("a container runs, its exit code is told, and its request comes back")
   CHECK(plugin->call(plugin->runtime->inspect, {{"id", id}}).status == SKEP_E_NOTFOUND);
 }
 
-TEST_CASE("the same create again gives the same answer, and another one with its id is refused") {
+TEST_CASE("create is idempotent and rejects a different request with the same id") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();
@@ -79,7 +79,7 @@ TEST_CASE("the same create again gives the same answer, and another one with its
   remove(*plugin, id);
 }
 
-TEST_CASE("events of a container come in order after a gap item, and none of strangers") {
+TEST_CASE("events arrive in order after a gap item and exclude foreign containers") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const OperationPtr events = plugin->begin(plugin->runtime->events, json::object());
@@ -99,7 +99,7 @@ TEST_CASE("events of a container come in order after a gap item, and none of str
   CHECK(events->finish().status == SKEP_E_CANCELLED);
 }
 
-TEST_CASE("stop lets a program end by itself within the grace") {
+TEST_CASE("stop lets a program exit within the grace period") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id =
@@ -112,7 +112,7 @@ TEST_CASE("stop lets a program end by itself within the grace") {
   CHECK(plugin->call(plugin->runtime->stop, {{"id", id}, {"grace_ms", 0}}).ok());
 }
 
-TEST_CASE("stop kills a program that ignores the signal once the grace is over") {
+TEST_CASE("stop kills a program that ignores the signal after the grace period") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "trap '' TERM; echo up; while :; do sleep 0.05; done");
@@ -122,7 +122,7 @@ TEST_CASE("stop kills a program that ignores the signal once the grace is over")
   remove(*plugin, id);
 }
 
-TEST_CASE("a signal reaches the program, and one that has ended refuses it") {
+TEST_CASE("a signal reaches a running program and fails for an exited one") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id =
@@ -152,9 +152,7 @@ TEST_CASE("remove refuses a running container unless forced, and leaves nothing"
   CHECK(left.find(id) == std::string::npos);
 }
 
-TEST_CASE(
-    "a program that is missing or can't be executed is refused with the reason, and nothing is "
-    "left") {
+TEST_CASE("a missing or non-executable program fails with the reason and leaks nothing") {
   World& world = World::get();
   const auto plugin = world.plugin();
   for (const char* program : {"no-such-program", "/etc/plain"}) {
@@ -172,7 +170,7 @@ TEST_CASE(
   }
 }
 
-TEST_CASE("a missing image is told by its name") {
+TEST_CASE("the error for a missing image names it") {
   World& world = World::get();
   const auto plugin = world.plugin();
   json request = world.request(world.new_id(), "true");
@@ -182,7 +180,7 @@ TEST_CASE("a missing image is told by its name") {
   CHECK(outcome.error == "No such image: docker.io/library/nothing:9");
 }
 
-TEST_CASE("twenty containers are made at the same time") {
+TEST_CASE("twenty containers are created concurrently") {
   World& world = World::get();
   const auto plugin = world.plugin();
   std::vector<std::string> ids;
@@ -212,7 +210,7 @@ TEST_CASE("the log has each line with its time and stream") {
       run(world, *plugin,
           "echo 'out \"quoted\"'; echo err >&2; printf tail; head -c 20000 /dev/zero >&2");
   plugin->call(plugin->runtime->wait, {{"id", id}});
-  remove(*plugin, id);  // ends the logger, so the file is whole
+  remove(*plugin, id);  // stops the logger, completing the file
   std::string out;
   std::string err;
   std::istringstream lines(world.log_of(id));
@@ -226,7 +224,7 @@ TEST_CASE("the log has each line with its time and stream") {
   CHECK(err == "err\n" + std::string(20000, '\0'));
 }
 
-TEST_CASE("a log is rotated by size and keeps so many files") {
+TEST_CASE("a log is rotated by size and keeps the configured number of files") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();
@@ -266,7 +264,7 @@ TEST_CASE("user names, environment, hostname and limits reach the program") {
   CHECK(log.find("/" + id) != std::string::npos);
 }
 
-TEST_CASE("a program killed for want of memory is told as such, and stats show a running one") {
+TEST_CASE("an OOM kill is reported, and stats show a running program") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();

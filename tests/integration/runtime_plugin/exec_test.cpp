@@ -1,4 +1,4 @@
-// Further processes in a running container, through FIFOs as the host makes them.
+// Tests exec processes in a running container, with FIFOs like the host's.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -27,7 +27,7 @@ class Output {
   Output(const Output&) = delete;
   Output& operator=(const Output&) = delete;
   const std::string& path() const { return path_; }
-  // Everything until the last writer has gone. After wait() has answered.
+  // Reads until the last writer closes. Call after wait() has replied.
   std::string rest() {
     std::string text;
     char chunk[4096];
@@ -43,7 +43,7 @@ class Output {
 
 }  // namespace
 
-TEST_CASE("an exec runs with its output in the FIFOs and its exit code told") {
+TEST_CASE("an exec writes its output to the FIFOs and reports its exit code") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "sleep 60");
@@ -101,7 +101,7 @@ TEST_CASE("an exec reads its input until the host closes it") {
   remove(*plugin, id);
 }
 
-TEST_CASE("an exec with a terminal has the size it was given, also before its start") {
+TEST_CASE("an exec's terminal gets the requested size, even if set before the start") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "sleep 60");
@@ -137,7 +137,7 @@ TEST_CASE("an exec with a terminal has the size it was given, also before its st
   remove(*plugin, id);
 }
 
-TEST_CASE("an exec of a missing program, or in a container that has ended, tells why") {
+TEST_CASE("an exec of a missing program or in an exited container fails with the reason") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "sleep 60");

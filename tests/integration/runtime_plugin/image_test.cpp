@@ -1,4 +1,4 @@
-// Images: pulled from a registry of our own on loopback, listed as one each, and removed.
+// Tests pulling images from a private loopback registry, listing each once, and removing them.
 // SPDX-License-Identifier: Apache-2.0
 #include <arpa/inet.h>
 #include <signal.h>
@@ -107,7 +107,7 @@ TEST_CASE("an image is pulled, is one image under all its names, runs, and is re
   remove(*plugin, id);
 }
 
-TEST_CASE("a pull tells a missing image from a registry that does not answer") {
+TEST_CASE("a pull distinguishes a missing image from an unreachable registry") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string nobody = "127.0.0.1:" + std::to_string(free_port());

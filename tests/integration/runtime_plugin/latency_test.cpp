@@ -1,6 +1,5 @@
-// How long until a container runs, against `ctr run -d` on the same containerd, one after the other
-// so that a busy machine slows both. Not a test: hidden behind the tag [.latency], it prints
-// medians.
+// Measures container start time against `ctr run -d` on the same containerd. The two alternate, so
+// load affects both. Not a test: it is hidden behind the tag [.latency] and prints medians.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <catch2/catch.hpp>

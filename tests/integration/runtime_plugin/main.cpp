@@ -1,6 +1,5 @@
-// The test program's entry. "list FOLDER ADDRESS" makes it a second process that loads the driver
-// anew and prints what it finds: that is how the recovery tests tell that nothing lives in the
-// first process.
+// The entry point. With "list FOLDER ADDRESS" it loads the driver and prints what it finds. The
+// recovery tests run that as a second process to show that no state lives in the first.
 // SPDX-License-Identifier: Apache-2.0
 #define CATCH_CONFIG_RUNNER
 #include <unistd.h>
@@ -23,11 +22,11 @@ int main(int count, char** arguments) {
   }
   if (geteuid() != 0) {
     std::puts("SKIP: needs root, for containers");
-    return 77;  // as CMakeLists.txt tells ctest
+    return 77;  // ctest's skip code
   }
   if (access("/usr/bin/containerd", X_OK) != 0) {
     std::puts("SKIP: needs containerd, which is not installed");
-    return 77;  // as CMakeLists.txt tells ctest
+    return 77;  // ctest's skip code
   }
   try {
     skep::test::World::get();

@@ -1,9 +1,9 @@
-// A host small enough to read: loads the driver's .so, makes instances of it, and drives operations
-// by JSON, in one call or held open with its items. It keeps the ABI's rules by counting on them: a
-// second completion of an operation ends the test program.
+// A minimal host. It loads the driver's .so, creates instances and runs JSON operations, as single
+// calls or streams. It relies on the ABI's rules: completing an operation twice terminates the
+// program.
 //
-// Every reply and item is held against the published schemas (sdk/schema), and so is the request of
-// an operation that went well; what does not fit fails the test in finish().
+// Every reply, item and successful request is validated against the published schemas (sdk/schema).
+// A mismatch fails the test in finish().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,30 +33,29 @@ struct Outcome {
   bool ok() const { return status == SKEP_OK; }
 };
 
-// Which operation a call is, for the schemas; empty when it is none of the tables'.
+// Identifies a call's operation for schema lookup; empty if it is in no table.
 struct OperationName {
   std::string_view interface;
   std::string_view operation;
 };
 
-// One operation in flight; it must have ended before it is destroyed, and the destructor waits for
-// that.
+// One operation in flight. The destructor waits for it to complete.
 class Operation {
  public:
   ~Operation();
-  // Waits for the end. Fails the test when it does not come in time.
+  // Waits for completion. Fails the test on timeout.
   Outcome finish(std::chrono::milliseconds limit = 60s);
   bool finished();
   void cancel();
-  // The first item at or after `from` that `wanted` likes, together with the next place to look.
-  // Fails the test when none comes.
+  // Returns the first item at or after `from` that matches `wanted`, and the next position. Fails
+  // the test on timeout.
   std::pair<json, size_t> item(size_t from, const std::function<bool(const json&)>& wanted,
                                std::chrono::milliseconds limit = 30s);
   std::vector<json> items();
 
  private:
   friend class Plugin;
-  // Under mutex_; remembers the first misfit.
+  // Requires mutex_. Records the first mismatch.
   void hold_against_schema(schema::Part part, const std::string& document);
 
   std::mutex mutex_;
@@ -75,7 +74,7 @@ using OperationPtr = std::shared_ptr<Operation>;
 // One instance of the driver.
 class Plugin {
  public:
-  // Loads the library (once per process), makes an instance and configures it.
+  // Loads the library (once per process), then creates and configures an instance.
   Plugin(const json& config, const std::string& node, const std::string& data_dir);
   ~Plugin();
   Plugin(const Plugin&) = delete;
@@ -92,7 +91,7 @@ class Plugin {
   const skep_runtime_images_1* images = nullptr;
   Outcome configured;
 
-  // An operation without an instance around it, for tests of configure itself.
+  // The plugin's descriptor, without an instance, for testing configure itself.
   static const skep_plugin* descriptor();
 
  private:

@@ -1,4 +1,4 @@
-// What outlives the driver and what outlives containerd: everything that runs.
+// Tests that running containers outlive both the driver and containerd.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -20,7 +20,7 @@ json find(const json& list, const std::string& id) {
 }
 }  // namespace
 
-TEST_CASE("a driver in another process lists what runs, and a new one can wait for it") {
+TEST_CASE("a driver in another process lists running containers, and a new one can wait for them") {
   World& world = World::get();
   auto plugin = world.plugin();
   const std::string id =
@@ -40,8 +40,8 @@ TEST_CASE("a driver in another process lists what runs, and a new one can wait f
   CHECK(plugin->call(plugin->base->restore, {{"id", "gone"}, {"handle", nullptr}}).status ==
         SKEP_E_NOTFOUND);
   CHECK(plugin->call(plugin->base->restore_done, {{"ids", {id, ended}}}).ok());
-  // It once took the roots away from under what runs, which went on without being able to open a
-  // file.
+  // Regression: the driver removed running containers' root file systems, so they couldn't open
+  // files.
   const std::string snapshots =
       world.shell("ctr -a " + world.folder() + "/c.sock -n k8s.io snapshots ls");
   CHECK(snapshots.find(id) != std::string::npos);
@@ -54,7 +54,7 @@ TEST_CASE("a driver in another process lists what runs, and a new one can wait f
   remove(*plugin, ended);
 }
 
-TEST_CASE("containerd dies and comes back under running containers, and nothing is lost") {
+TEST_CASE("running containers survive a containerd restart") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const OperationPtr health = plugin->begin(plugin->runtime->fingerprint, json::object());
@@ -72,7 +72,7 @@ TEST_CASE("containerd dies and comes back under running containers, and nothing 
   CHECK(wait->finish().status == SKEP_E_UNAVAILABLE);
   CHECK(plugin->call(plugin->runtime->list, json::object()).status == SKEP_E_UNAVAILABLE);
   CHECK(plugin->call(plugin->base->probe, json::object()).reply.at("state") == "not_ready");
-  // One container ends while nobody looks.
+  // One container exits unobserved.
   const auto deadline = std::chrono::steady_clock::now() + 10s;
   while (kill(ending.get<pid_t>(), 0) == 0) {
     REQUIRE(std::chrono::steady_clock::now() < deadline);
@@ -95,7 +95,7 @@ TEST_CASE("containerd dies and comes back under running containers, and nothing 
   remove(*plugin, ends);
 }
 
-TEST_CASE("what a pull had unpacked when containerd died goes after the next restore") {
+TEST_CASE("the next restore cleans up a pull interrupted by a containerd crash") {
   World& world = World::get();
   const SlowRegistry registry;
   auto plugin = world.plugin();
@@ -125,7 +125,7 @@ TEST_CASE("what a pull had unpacked when containerd died goes after the next res
   CHECK(world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos);
 }
 
-TEST_CASE("what nobody owns goes when containerd answers again, if it was away at the restore") {
+TEST_CASE("if containerd is down during restore, orphans are removed when it returns") {
   World& world = World::get();
   const std::string ctr = "ctr -a " + world.folder() + "/c.sock -n k8s.io ";
   world.shell(ctr + "snapshots prepare nobody-owns-it");
@@ -145,7 +145,7 @@ TEST_CASE("what nobody owns goes when containerd answers again, if it was away a
   }
 }
 
-TEST_CASE("a container whose start was only noted when the driver died has never run") {
+TEST_CASE("a container whose start was only recorded before a driver crash counts as never run") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();
@@ -161,7 +161,7 @@ TEST_CASE("a container whose start was only noted when the driver died has never
   remove(*plugin, id);
 }
 
-TEST_CASE("a container that was only created is not running: no signal ends it before it began") {
+TEST_CASE("a created container is not running and can't be killed by a signal") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = world.new_id();
@@ -175,7 +175,7 @@ TEST_CASE("a container that was only created is not running: no signal ends it b
   remove(*plugin, id);
 }
 
-TEST_CASE("a container whose shim was killed is told as lost, and by which life of the machine") {
+TEST_CASE("a lost container reports whether its shim was killed or the node restarted") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "while :; do sleep 0.05; done");
@@ -197,7 +197,7 @@ TEST_CASE("a container whose shim was killed is told as lost, and by which life 
   remove(*plugin, id);
 }
 
-TEST_CASE("a member nobody knows is refused by name, and a dead socket is told") {
+TEST_CASE("an unknown member is rejected by name, and a dead socket is reported") {
   World& world = World::get();
   Plugin wrong({{"adress", "/x"}}, "node-1", world.folder() + "/data");
   CHECK(wrong.configured.status == SKEP_E_INVALID);

@@ -1,5 +1,5 @@
-// Starting and ending the private containerd. Its end is thorough: every task is killed and deleted
-// through ctr first, because shims outlive their containerd by design.
+// Starts and stops the private containerd. Every task is first killed and deleted through ctr,
+// because shims outlive containerd by design.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/integration/runtime_plugin/world.hpp"
 

@@ -1,6 +1,6 @@
-// What the tests run in: a containerd of our own with root, state and socket in a temporary folder,
-// a tiny image in it, and an empty network namespace for the containers. All of it goes when the
-// program ends, containers that a failed test left behind included.
+// The test environment: a private containerd with root, state and socket in a temporary folder, a
+// tiny image, and an empty network namespace. Everything is removed on exit, including containers
+// left by failed tests.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,13 +21,13 @@ class World {
   World(const World&) = delete;
   World& operator=(const World&) = delete;
 
-  // Made on first use.
+  // Created on first use.
   static World& get();
   static void end();
 
   void start_containerd();
   void kill_containerd();  // SIGKILL, and reaped
-  // An instance of the driver that is connected: its subscription stands.
+  // A connected driver instance with an active subscription.
   std::unique_ptr<Plugin> plugin();
   json config() const;
   const std::string& folder() const { return folder_; }
@@ -37,7 +37,7 @@ class World {
   // A create request for `sh -c SCRIPT` with its log.
   json request(const std::string& id, const std::string& script) const;
   std::string log_of(const std::string& id) const;
-  // Runs a shell command; its output. Fails the test when the command fails.
+  // Runs a shell command and returns its output. Fails the test if the command fails.
   std::string shell(const std::string& command) const;
 
  private:
@@ -56,7 +56,7 @@ class SlowRegistry {
   ~SlowRegistry();
   SlowRegistry(const SlowRegistry&) = delete;
   SlowRegistry& operator=(const SlowRegistry&) = delete;
-  // The reference of one of its images, which it makes up from the name.
+  // The reference of an image that the registry generates from `name`.
   std::string image(const std::string& name) const;
 
  private:
@@ -64,7 +64,7 @@ class SlowRegistry {
   std::string port_;
 };
 
-// Creates and starts `sh -c SCRIPT`; the id.
+// Creates and starts `sh -c SCRIPT`. Returns the id.
 std::string run(World& world, Plugin& plugin, const std::string& script);
 void remove(Plugin& plugin, const std::string& id);
 

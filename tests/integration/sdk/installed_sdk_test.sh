@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The SDK as its users have it: installed, moved, and everything it ships built against it, by two compilers.
+# Installs and relocates the SDK, then builds everything it ships against it with two compilers.
 #
-# Every example, and what `skep plugin new` makes of it, must build without a warning, export one symbol and pass
-# the installed conformance kit.
+# Every example, and its copy from `skep plugin new`, must build without warnings, export one symbol and pass the
+# installed conformance kit.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 tree=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
@@ -10,7 +10,7 @@ build=${SKEP_BUILD:-$tree/out/build}
 
 fail() { echo "FAIL: $*" >&2; exit 1; }
 
-# A driver is refused where others may write; a folder of mktemp is our own.
+# Drivers in folders that others can write to are rejected. mktemp's folder is private.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
@@ -26,12 +26,12 @@ mkdir "$work/built"
 gcc=gcc:g++ clang=clang-16:clang++-16
 type -P clang-16 >/dev/null || clang=clang-19:clang++-19  # Debian 13
 if type -P ccache >/dev/null; then
-  # The folder has another name each time; what is compiled in it is the same.
+  # The folder's name changes on each run, but the sources don't.
   export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache
   export CCACHE_BASEDIR=$work CCACHE_NOHASHDIR=1
 fi
 
-# compile FOLDER COMPILERS...: with each of them, and what it says must be nothing.
+# compile FOLDER COMPILERS...: builds with each compiler and expects no diagnostics.
 compile() {
   local folder=$1 compiler cc cxx
   shift
@@ -52,7 +52,7 @@ compile() {
 }
 
 cd "$work"
-# By one compiler under the name that skep plugin new gave it, by the other as the example it comes from.
+# One compiler builds the copy from `skep plugin new`, the other the original example.
 for pair in volume-dir:volume:cpp volume-dir-c:volume:c lb-null:lb:cpp lb-null-c:lb:c net-ip:network:cpp; do
   IFS=: read -r example kind language <<<"$pair"
   skep plugin new "$kind" "my-$example" --lang "$language"
@@ -76,7 +76,7 @@ export -f kit
 printf '%s\0' "$work"/built/*.so | xargs -0 -n 1 -P 4 bash -c 'kit "$1"' kit ||
   fail "the conformance kit refuses what the SDK ships"
 
-# A network driver takes away what nobody names, if it is its own: not what only has a name like it.
+# A network driver removes its own orphans, but not foreign devices with similar names.
 strangers() {
   ip link add bridge0 type bridge
   ip link add prt0 type bridge
@@ -89,7 +89,7 @@ for file in "$work"/built/*net-ip*.so; do
   unshare -n bash -euc 'strangers "$1"' strangers "$file" || fail "${file##*/} takes away what is not its own"
 done
 
-# Another version is refused, by its number.
+# A request for another version is rejected.
 mkdir "$work/newer"
 cat >"$work/newer/CMakeLists.txt" <<'TEXT'
 cmake_minimum_required(VERSION 3.25)

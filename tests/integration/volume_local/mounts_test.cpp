@@ -1,8 +1,8 @@
-// volume-local and the kernel's mounts: made once, undone, found again, and never reached through.
+// Tests that volume-local mounts once, unmounts, rediscovers mounts, and never deletes through one.
 //
-// The test enters a mount namespace of its own, so that nothing it mounts is seen outside and all
-// of it goes with the process. Without root everything is skipped, and says so. A second host of
-// the same folders is what a restarted driver is: nothing of the first is known to it.
+// The test runs in a private mount namespace, so its mounts are invisible outside and vanish on
+// exit. Skipped with a message unless run as root. A second host on the same folders simulates a
+// driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #define CATCH_CONFIG_RUNNER
 #include <dlfcn.h>
@@ -40,7 +40,7 @@ const skep_plugin& plugin() {
   return *query();
 }
 
-// A folder of the test's own on a tmpfs of its own; with the process's namespace it goes.
+// A temporary folder on a private tmpfs, which vanishes with the namespace.
 struct Ground {
   Ground() {
     std::string pattern = fs::temp_directory_path() / "skep-mounts-XXXXXX";
@@ -96,7 +96,7 @@ struct Volumes : FakeHost {
   std::string folder;
 };
 
-// How often something is mounted at `path`.
+// The number of mounts at `path`.
 long mounted(const std::string& path) {
   std::ifstream table("/proc/self/mountinfo");
   long count = 0;
@@ -148,7 +148,7 @@ TEST_CASE("a tmpfs is mounted for the first holder, once, and unmounted after th
   CHECK(host.publish("b", {"a"}).status == SKEP_OK);
   CHECK(mounted(host.path()) == 1);
   CHECK(host.told() == Names{host.path()});
-  // Its size is the option's.
+  // The size option is enforced.
   std::ofstream file(host.path() + "/file");
   file << std::string(1 << 20, 'x') << std::flush;
   CHECK_FALSE(file);
@@ -172,7 +172,7 @@ TEST_CASE("a bound folder outlives its volume, even one that was still mounted")
   CHECK(open((host->path() + "/new").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600) == -1);
   CHECK(errno == EROFS);
   CHECK(host->remove().status == SKEP_E_BUSY);
-  // A driver that starts anew and is told of no holder.
+  // The driver restarts with no holders restored.
   host.emplace(ground);
   CHECK(mounted(host->path()) == 1);
   CHECK(host->remove().status == SKEP_OK);
@@ -181,7 +181,7 @@ TEST_CASE("a bound folder outlives its volume, even one that was still mounted")
   CHECK_FALSE(fs::exists(ground.data() + "/volumes/v"));
 }
 
-TEST_CASE("a mount that nobody holds and somebody uses does not keep a restart from the rest") {
+TEST_CASE("a busy mount without holders does not block the rest of a restart") {
   const Ground ground;
   std::optional<Volumes> host(ground);
   REQUIRE(host->create(tmpfs).status == SKEP_OK);
@@ -201,7 +201,7 @@ TEST_CASE("a mount that nobody holds and somebody uses does not keep a restart f
   CHECK(mounted(host->path()) == 0);
 }
 
-TEST_CASE("what is being deleted is never reached through a mount, and keeps no start waiting") {
+TEST_CASE("deletion never crosses a mount and does not delay startup") {
   const Ground ground;
   std::optional<Volumes> host(ground);
   REQUIRE(host->create({}).status == SKEP_OK);
@@ -211,7 +211,7 @@ TEST_CASE("what is being deleted is never reached through a mount, and keeps no 
   const int used = open((old + "/_data").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   host.emplace(ground);
   REQUIRE(host->restore({}).status == SKEP_OK);
-  // In use, so it stays; and nobody waits for it.
+  // The mount is busy, so it stays, but nothing waits for it.
   CHECK(host->remove().status == SKEP_OK);
   const auto gone = [](const std::string& path) {
     for (int i = 0; i < 6000 && fs::exists(path); ++i) usleep(10'000);
@@ -241,7 +241,7 @@ TEST_CASE("a bind that a killed driver left without its flags gets them with the
   CHECK(mounted(host.path()) == 0);
 }
 
-TEST_CASE("after a restart a mount is found, kept while it is held, and not made twice") {
+TEST_CASE("after a restart a mount is found, kept while held, and not mounted twice") {
   const Ground ground;
   std::optional<Volumes> host(ground);
   REQUIRE(host->create(tmpfs).status == SKEP_OK);
@@ -261,7 +261,7 @@ TEST_CASE("after a restart a mount is found, kept while it is held, and not made
   CHECK(mounted(host->path()) == 0);
 }
 
-TEST_CASE("while something has a file open there, the last unpublish is busy and can be repeated") {
+TEST_CASE("the last unpublish reports busy while a file is open, and can be retried") {
   const Ground ground;
   Volumes host(ground);
   REQUIRE(host.create(tmpfs).status == SKEP_OK);
@@ -275,7 +275,7 @@ TEST_CASE("while something has a file open there, the last unpublish is busy and
   CHECK(host.remove().status == SKEP_OK);
 }
 
-TEST_CASE("what can't be mounted is told by its reason, and leaves nothing mounted") {
+TEST_CASE("a failed mount reports the reason and leaves nothing mounted") {
   const Ground ground;
   Volumes host(ground);
   const auto refusal = [&](const TextMap& options) {
@@ -294,7 +294,7 @@ TEST_CASE("what can't be mounted is told by its reason, and leaves nothing mount
   CHECK(gone.error == "mounting /no/such/folder as none: No such file or directory");
 }
 
-TEST_CASE("what is mounted below a bound folder stays mounted there when the volume is unmounted") {
+TEST_CASE("submounts of a bound folder survive unmounting the volume") {
   const Ground ground;
   const std::string below = ground.device() + "/below";
   fs::create_directories(below);
@@ -309,7 +309,7 @@ TEST_CASE("what is mounted below a bound folder stays mounted there when the vol
   CHECK(mounted(below) == 1);
 }
 
-TEST_CASE("a limit that the file system would not keep is refused, not dropped") {
+TEST_CASE("a limit that the file system can't enforce is rejected, not ignored") {
   const Ground ground;  // a tmpfs: it has no project quotas
   Volumes host(ground);
   const Outcome size = host.create({{"size", "1m"}});
@@ -323,9 +323,7 @@ TEST_CASE("a limit that the file system would not keep is refused, not dropped")
   CHECK_FALSE(fs::exists(ground.data() + "/volumes/v"));
 }
 
-TEST_CASE(
-    "a folder with a limit is full when the limit is reached, where the kernel has project "
-    "quotas") {
+TEST_CASE("a folder's limit is enforced if the kernel has project quotas") {
   const Ground ground;
   const std::string image = ground.path + "/image";
   const std::string made = "truncate -s 32M " + image + " && mkfs.ext4 -q -O project,quota " +

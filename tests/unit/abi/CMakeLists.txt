@@ -1,9 +1,9 @@
-# The binary contract with drivers: its guard, the guard's own test, and every driver that was built.
+# The driver ABI: runs the guard, tests the guard, and checks every built driver.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(guard ${CMAKE_SOURCE_DIR}/sdk/abi/check.py)
 set(compiler ${CMAKE_COMMAND} -E env CC=${CMAKE_C_COMPILER} ${Python3_EXECUTABLE})
 
-# A sanitizer adds symbols of its own, and changes nothing of the contract.
+# Sanitizers add symbols and don't affect the contract.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   return()
 endif()

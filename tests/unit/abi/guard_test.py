@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""The guard is guarded: each way to break the contract is tried on a copy of the headers.
+"""Tests the ABI guard by breaking the contract in every way on a copy of the headers.
 
-A case says what is changed and which opinions must refuse it; one opinion more or less is a failure, so that
-an opinion that went blind is noticed although another still sees. Every copy says that it is the next minor:
-what is refused is the change, not that a minor which has its block was added to (one case tries that).
+Each case lists a change and exactly which checks ("opinions") must reject it, so one check can't mask a broken one.
+Every copy declares the next minor version. That way the change itself is rejected, not the extension of a locked
+version (one case tests that).
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -32,7 +32,7 @@ LAST_OF_VOLUME = "  skep_call capacity;\n"
 NONE, ALL = set(), {"lock", "coverage", "abidiff"}
 LAYOUT = {"lock", "abidiff"}
 
-# (what is done, [(header, text, its replacement)..], who refuses)
+# (description, [(header, text, replacement)..], the checks that reject it)
 CHANGES = [
     ("nothing", [], NONE),
     ("append a function",

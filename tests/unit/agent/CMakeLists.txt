@@ -1,4 +1,4 @@
-# The agent with stand-ins for both drivers; network namespaces and files are real (root).
+# The agent with fakes for both drivers. Network namespaces and files are real (root).
 find_package(nlohmann_json REQUIRED)
 find_package(SQLite3 REQUIRED)
 add_executable(agent_test world.cpp task_test.cpp restart_test.cpp containers_test.cpp log_test.cpp

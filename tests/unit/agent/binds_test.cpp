@@ -1,4 +1,4 @@
-// Binds of folders that users named: what is there, and what doesn't answer.
+// Tests bind mounts of user-specified folders, including unresponsive ones.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <filesystem>
@@ -20,7 +20,7 @@ model::Mount bind_of(const std::string& source) {
   return bind;
 }
 
-// Whether stop() came to its end.
+// Whether stop() completed.
 bool stops(World& world) {
   bool stopped = false;
   boost::asio::co_spawn(world.loop, world.agent->stop(),
@@ -28,7 +28,7 @@ bool stops(World& world) {
   return world.until([&stopped] { return stopped; });
 }
 
-TEST_CASE("a bind on a server that does not answer holds up its own task and nothing else") {
+TEST_CASE("a bind on an unresponsive server blocks only its own task") {
   if (!can_run() || !SilentFolder::can_be()) return;
   World world;
   fs::create_directories(world.folder + "/silent/data");
@@ -48,15 +48,15 @@ TEST_CASE("a bind on a server that does not answer holds up its own task and not
            "bind source path " + source + ": its file system does not answer";
   }));
   CHECK(world.last(task).state == TaskState::preparing);
-  SECTION("it goes on when the folder is there") {
+  SECTION("it continues when the folder is available") {
     silent.end();
     CHECK(world.is(task, TaskState::running));
   }
-  SECTION("it can be taken back") {
+  SECTION("it can be unassigned") {
     world.assign({});
     CHECK(world.until([&] { return world.agent->reports().empty(); }));
   }
-  SECTION("the agent stops while somebody looks") {
+  SECTION("the agent stops during a path check") {
     REQUIRE(stops(world));
     world.agent.reset();
     silent.end();
@@ -65,7 +65,7 @@ TEST_CASE("a bind on a server that does not answer holds up its own task and not
   }
 }
 
-TEST_CASE("what lies below another mount comes after it, however it is written") {
+TEST_CASE("a nested mount comes after its parent, however the path is written") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -81,7 +81,7 @@ TEST_CASE("what lies below another mount comes after it, however it is written")
     places.push_back(mount.target + (mount.volume.empty() ? "" : " of " + mount.volume));
     if (mount.source == world.folder) places.back() += " of the user";
   }
-  // A volume at /etc hides none of the three files; one that somebody mounts there hides ours.
+  // A volume at /etc hides none of the three files, but a user's mount of one of them hides ours.
   CHECK(places == std::vector<std::string>{"/a of whole", "/a/sub of sub", "/etc of config",
                                            "/etc/hostname", "/etc/hosts", "/etc/hosts of the user",
                                            "/etc/resolv.conf"});

@@ -1,4 +1,4 @@
-// The API's door: actions by hand, waits, exec.
+// Tests the agent's interface for the API: manual actions, waits and exec.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -26,7 +26,7 @@ struct Running {
   AssignedTask task;
 };
 
-TEST_CASE("a container killed by hand fails its task, and who waited gets the exit code") {
+TEST_CASE("killing a container fails its task, and waiters get the exit code") {
   if (!can_run()) return;
   Running node;
   const std::string id = World::id(node.task);
@@ -47,7 +47,7 @@ TEST_CASE("waiting for a container that was never started returns at once") {
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
-  task.task.desired = TaskState::ready;  // made, and to be started later
+  task.task.desired = TaskState::ready;  // created, but not started yet
   world.assign({task});
   REQUIRE(world.is(task, TaskState::ready));
   Containers& containers = world.agent->resources().containers;
@@ -70,7 +70,7 @@ TEST_CASE("images are counted when the agent starts and after every change") {
       node.world.until([&] { return node.world.agent->resources().images.count() == before + 1; }));
 }
 
-TEST_CASE("an unknown container is told by the name it was asked for") {
+TEST_CASE("the error for an unknown container uses the requested name") {
   if (!can_run()) return;
   Running node;
   const auto found = node.containers().find("nothing");
@@ -79,12 +79,12 @@ TEST_CASE("an unknown container is told by the name it was asked for") {
   CHECK(node.containers().find(World::id(node.task).substr(0, 12)).has_value());
 }
 
-TEST_CASE("exec gives the output, and the exit code before the end of the streams") {
+TEST_CASE("exec delivers the output, and the exit code before the streams close") {
   if (!can_run()) return;
   Running node;
   node.world.runtime.exec_output = "hello\n";
   node.world.runtime.exec_exit = 7;
-  // Also when the driver dies meanwhile: whoever waits asks the next one.
+  // If the driver dies meanwhile, the wait is retried on its next process.
   node.world.runtime.exec_waits_lost = GENERATE(0, 2);
   ExecConfig config;
   config.container_id = World::id(node.task);
@@ -100,7 +100,7 @@ TEST_CASE("exec gives the output, and the exit code before the end of the stream
   CHECK(node.containers().exec_inspect(*id)->exit_code == 7);
 }
 
-TEST_CASE("a process whose output nobody reads any more is not held up") {
+TEST_CASE("a process does not block when its reader goes away") {
   if (!can_run()) return;
   Running node;
   node.world.runtime.exec_goes_on = true;
@@ -109,7 +109,7 @@ TEST_CASE("a process whose output nobody reads any more is not held up") {
   config.argv = {"yes"};
   const Result<std::string> id = node.containers().exec_create(config);
   REQUIRE(id.has_value());
-  { REQUIRE(node.world.run(node.containers().exec_start(*id)).has_value()); }  // and let go
+  { REQUIRE(node.world.run(node.containers().exec_start(*id)).has_value()); }  // dropped
   const std::string text(16 << 10, 'y');
   const auto pause = [&node]() -> asio::awaitable<void> {
     async::Signal never(node.world.loop.get_executor());
@@ -126,7 +126,7 @@ TEST_CASE("a process whose output nobody reads any more is not held up") {
   CHECK(total >= enough);
 }
 
-TEST_CASE("a process whose output was being read when the agent ended goes on after its restart") {
+TEST_CASE("a process whose output was being read survives an agent restart") {
   if (!can_run()) return;
   Running node;
   node.world.runtime.exec_goes_on = true;
@@ -155,7 +155,7 @@ TEST_CASE("a process whose output was being read when the agent ended goes on af
   CHECK(node.world.until([&] { return !std::filesystem::exists(folder); }));
 }
 
-TEST_CASE("what is left of a process that ended without the agent is removed at its start") {
+TEST_CASE("the agent cleans up at startup after a process that exited while it was down") {
   if (!can_run()) return;
   World world;
   const std::string folder = world.folder + "/run/exec/one";
@@ -165,7 +165,7 @@ TEST_CASE("what is left of a process that ended without the agent is removed at 
   CHECK(world.until([&] { return !std::filesystem::exists(folder); }));
 }
 
-TEST_CASE("a command that isn't there is an error with the reason, and exit code 127") {
+TEST_CASE("a missing command fails with the reason and exit code 127") {
   if (!can_run()) return;
   Running node;
   ExecConfig config;

@@ -1,4 +1,4 @@
-// An overlay driver, a balancer and a resolver that only remember, by the contracts' rules.
+// In-memory fakes of an overlay driver, a balancer and a resolver that follow the contracts.
 //
 // They outlive the agent, as the kernel's state and skep-dns do.
 // SPDX-License-Identifier: Apache-2.0
@@ -49,7 +49,7 @@ struct FakeOverlay final : FakeNetwork {
   }
   Reply<std::string> fabric(std::string) override { co_return std::string("{}"); }
 
-  std::string refusal;  // of peers; empty: they are taken
+  std::string refusal;  // of peers; empty: accepted
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
   FakeSet<drivers::NamedAddress, &drivers::NamedAddress::id> nodes, vips;
 };
@@ -97,7 +97,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
   std::map<std::string, FakeSet<Service, &Service::service>> scopes;
   std::set<std::string> attached;
   std::set<std::string> cuts;
-  std::string refusal;  // of services; empty: they are taken
+  std::string refusal;  // of services; empty: accepted
   std::function<Status()> before_release;
   drivers::RestoreSource source;
 };

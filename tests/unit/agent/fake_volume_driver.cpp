@@ -1,4 +1,4 @@
-// Each operation: hindered or not, its effect, told or not.
+// Each operation may fail or hang, before or after taking effect.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/agent/fake_volume_driver.hpp"
 

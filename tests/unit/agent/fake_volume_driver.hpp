@@ -1,7 +1,7 @@
-// A volume driver that only remembers, and keeps its volumes over an agent's restart.
+// An in-memory volume driver whose volumes survive an agent restart.
 //
-// It does what the contract allows a driver to do and a careless host would suffer from: what
-// restore_done doesn't name is removed with its data, and nothing is served before it.
+// It is as strict as the contract allows: it serves nothing before restore_done, and deletes the
+// volumes that restore_done omits, with their data.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   struct Made {
     std::map<std::string, std::string> options;
     std::set<std::string> holders;
-    std::string data;  // what its users left
+    std::string data;  // written by users
   };
 
   explicit FakeVolumeDriver(boost::asio::io_context& loop, std::string root)
@@ -39,27 +39,27 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override { source_ = nullptr; }
 
-  // It is new, and knows of nothing that isn't in `volumes`.
+  // Starts afresh, knowing only what is in `volumes`.
   void start_again() { restored_ = false; }
-  // Its process ended and began anew, in the life of one agent.
+  // Simulates a driver restart while the agent keeps running.
   void die();
-  // What it says of a volume that it was asked to restore a while ago.
+  // Delivers a late result for a volume's restore.
   void answer_restore(const std::string& name, const Status& outcome) {
     source_().told(name, outcome);
   }
-  // What hangs looks again whether it shall.
+  // Makes hanging operations recheck whether they should hang.
   void go_on() { never_.notify(); }
 
   std::map<std::string, Made> volumes;
-  std::map<std::string, Error> refusals;  // of an operation, before it does anything; as long as
-                                          // set; "restore NAME": of that volume alone
-  std::map<std::string, Error> lost;      // of an operation, after it did everything
-  std::set<std::string> hangs_before;     // operations that never do anything
-  std::set<std::string> hangs_after;      // operations that do it, and never say so
-  std::vector<std::string> calls;         // "publish data by CONTAINER with A,B"
-  std::vector<std::string> restored;      // "data with A,B", since the last start
+  std::map<std::string, Error>
+      refusals;  // by operation; fails without effect while set; "restore NAME": only that volume
+  std::map<std::string, Error> lost;           // by operation; fails after taking effect
+  std::set<std::string> hangs_before;          // hang before taking effect
+  std::set<std::string> hangs_after;           // hang after taking effect
+  std::vector<std::string> calls;              // "publish data by CONTAINER with A,B"
+  std::vector<std::string> restored;           // "data with A,B", since the last start
   std::optional<std::set<std::string>> named;  // in the last restore_done
-  std::string path_prefix;                     // in front of what publish answers
+  std::string path_prefix;                     // prepended to publish's result
   int64_t page_size = 2;
 
  private:

@@ -24,7 +24,7 @@ std::string line(int second, const std::string& text, const std::string& stream 
          stream + "\",\"log\":\"" + text + "\\n\"}\n";
 }
 
-// What stands there of a line that goes on.
+// The log record of a partial line.
 std::string piece(int second, const std::string& text, const std::string& stream = "stdout") {
   std::string made = line(second, text, stream);
   made.replace(made.rfind("\\n\"}"), 2, "");
@@ -96,7 +96,7 @@ TEST_CASE("rotated files are read oldest first") {
   CHECK(reading.text == "a\nb\nc\nd\n");
 }
 
-TEST_CASE("tail, since, until and streams choose lines") {
+TEST_CASE("tail, since, until and streams select lines") {
   const Folder folder;
   folder.append("json.log.1", line(1, "a") + line(2, "b"));
   folder.append("json.log", line(3, "c", "stderr") + line(4, "d"));
@@ -118,7 +118,7 @@ TEST_CASE("tail, since, until and streams choose lines") {
   CHECK(read(span) == "b\nc\n");
 }
 
-TEST_CASE("a follower goes through rotations and ends when the container has ended") {
+TEST_CASE("a follower continues across rotations and stops when the container exits") {
   const Folder folder;
   folder.append("json.log", line(1, "a"));
   LogQuery query;
@@ -139,8 +139,8 @@ TEST_CASE("a follower goes through rotations and ends when the container has end
   CHECK(reading.text == "a\nb\nc\nd\ne\n");
 }
 
-// Bug seen: the command went on until the container was removed.
-TEST_CASE("a follower ends when the container ends while a line is given out") {
+// Regression: the command kept running until the container was removed.
+TEST_CASE("a follower stops when the container exits while a line is being delivered") {
   const Folder folder;
   folder.append("json.log", line(1, "a"));
   LogQuery query;
@@ -154,7 +154,7 @@ TEST_CASE("a follower ends when the container ends while a line is given out") {
   CHECK(reading.text == "a\n");
 }
 
-TEST_CASE("a log that grows faster than it is taken ends all the same, with or without tail") {
+TEST_CASE("reading ends even if the log grows faster than it is read, with or without tail") {
   const Folder folder;
   const std::string much(40 << 10, 'x');
   folder.append("json.log", line(1, "a") + line(2, "b"));
@@ -187,7 +187,7 @@ TEST_CASE("the last lines of a long log are found, however many") {
   }
 }
 
-TEST_CASE("a line that the log has in pieces is one again, with the time of its beginning") {
+TEST_CASE("a split line is reassembled, with the time of its first piece") {
   const Folder folder;
   folder.append("json.log.1", line(1, "a") + piece(2, "b") + piece(3, "x", "stderr"));
   folder.append("json.log", piece(4, "c") + line(5, "y", "stderr") + line(6, "d") + piece(7, "e"));
@@ -218,8 +218,8 @@ TEST_CASE("a line of many mebibytes comes in pieces, and counts as one") {
   CHECK(reading.longest < (2 << 20));
 }
 
-// A log of another user's, to a reader without CAP_LEASE, can't be asked whether it has a writer.
-TEST_CASE("a follower gives the writer its second also where it can't be seen") {
+// Without CAP_LEASE, a reader can't tell whether another user's log has a writer.
+TEST_CASE("a follower waits a second for the writer even if it can't detect one") {
   if (geteuid() != 0) {
     WARN("skipped: only root can give a file away");
     return;

@@ -1,4 +1,5 @@
-// What the agent makes of the feed of endpoints: drivers, names, and when a task counts as running.
+// Tests how the agent applies the endpoint feed to drivers and names, and when a task counts as
+// running.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sched.h>
@@ -34,7 +35,7 @@ struct NetworkedNode {
     task.task.addresses = {{net, {ip("10.0.1.3"), 24}}};
   }
 
-  // As a session begins.
+  // Simulates the start of a session.
   void connect() {
     const endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}};
     const endpoints::NetworkEntry ports{{.id = ingress, .spec = {"ingress"}, .ingress = true}};
@@ -72,7 +73,8 @@ struct NetworkedNode {
   std::vector<endpoints::Entry> published;
 };
 
-TEST_CASE_METHOD(NetworkedNode, "an overlay comes with its first task and goes with its last") {
+TEST_CASE_METHOD(NetworkedNode,
+                 "an overlay is created with its first task and removed with its last") {
   if (!can_run()) return;
   start();
   CHECK(overlay.networks == Addresses{net.str()});
@@ -89,7 +91,7 @@ TEST_CASE_METHOD(NetworkedNode, "an overlay comes with its first task and goes w
 }
 
 TEST_CASE_METHOD(NetworkedNode,
-                 "a withdrawn task loses its names at once and its flows at its end") {
+                 "a withdrawn task loses its names at once and its flows when it exits") {
   if (!can_run()) return;
   start();
   CHECK(resolver.lookup("www") == Addresses{"10.0.1.2"});
@@ -106,7 +108,7 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(peers().last.remove == std::vector{remote.id.str()});
 }
 
-TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name leads to its tasks") {
+TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name resolves to its tasks") {
   if (!can_run()) return;
   start();
   service.virtual_ip = {};
@@ -116,7 +118,7 @@ TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name leads to 
 }
 
 TEST_CASE_METHOD(NetworkedNode,
-                 "a restarted agent leaves the drivers alone until it hears the feed") {
+                 "a restarted agent leaves the drivers alone until it receives the feed") {
   if (!can_run()) return;
   start();
   world.stop_agent();
@@ -135,7 +137,7 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(backends().at(0).address == "10.0.1.9");
 }
 
-TEST_CASE_METHOD(NetworkedNode, "drivers that forget, or that remember more, get the full state") {
+TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full state") {
   if (!can_run()) return;
   start();
   peers() = {.generation = GENERATE(0, 1 << 30)};
@@ -173,7 +175,8 @@ TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it 
   for (const auto& one : next.findings) CHECK(one.state == netcheck::Finding::State::repaired);
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a passing difference is no drift, nor is a driver that is away") {
+TEST_CASE_METHOD(NetworkedNode,
+                 "neither a transient difference nor an unavailable driver counts as drift") {
   if (!can_run()) return;
   start();
   size_t differences = 1;
@@ -202,7 +205,8 @@ TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is bein
   CHECK(overlay.networks.empty());
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a task waits with the driver's words while its network fails") {
+TEST_CASE_METHOD(NetworkedNode,
+                 "a task waits and shows the driver's error while its network fails") {
   if (!can_run()) return;
   overlay.refusal = "no VXLAN";
   world.start_agent();
@@ -236,7 +240,7 @@ TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it 
   }
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the time for draining") {
+TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the drain period") {
   if (!can_run()) return;
   task.service_labels["skep.drain"] = "400ms";
   start();
@@ -283,13 +287,13 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new 
     connect();
     CHECK(world.until([&] { return !balancer.source; }));
   };
-  SECTION("at a reload") {
+  SECTION("on reload") {
     CHECK(world.run(world.agent->swap_balancer()));
   }
-  SECTION("at a start with another choice") {
+  SECTION("on a restart with another balancer") {
     restart();
   }
-  SECTION("at a start in the middle of the swap") {
+  SECTION("on a restart in the middle of the swap") {
     second.refusal = "not yet";
     CHECK_FALSE(world.run(world.agent->swap_balancer()));
     restart();
@@ -314,7 +318,7 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new 
   CHECK(backends().size() == 1);
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a balancer's release that fails is reported and tried again") {
+TEST_CASE_METHOD(NetworkedNode, "a failed balancer release is reported and retried") {
   if (!can_run()) return;
   start();
   balancer.before_release = [] { return fail(ErrorKind::internal, "it hangs"); };
@@ -324,7 +328,7 @@ TEST_CASE_METHOD(NetworkedNode, "a balancer's release that fails is reported and
   CHECK(world.until([&] { return balancer.scopes.empty(); }));
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a leave that was cut short is finished at the next start") {
+TEST_CASE_METHOD(NetworkedNode, "an interrupted leave is finished at the next start") {
   if (!can_run()) return;
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
@@ -336,7 +340,7 @@ TEST_CASE_METHOD(NetworkedNode, "a leave that was cut short is finished at the n
   CHECK(world.until([&] { return balancer.scopes.empty() && overlay.networks.empty(); }));
 }
 
-TEST_CASE("generations grow over restarts") {
+TEST_CASE("generations increase across restarts") {
   World world;
   const auto next = [&](int64_t above) {
     return AgentDb::open(world.folder + "/agent.db").value()->next_generation(above);

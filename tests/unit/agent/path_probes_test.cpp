@@ -1,4 +1,4 @@
-// Looking at paths: what is said of each, how many processes it takes, and that none is waited for.
+// Tests path checks: their results, how many processes they use, and that nothing blocks on them.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -26,7 +26,7 @@ namespace fs = std::filesystem;
 constexpr std::chrono::milliseconds kShort{500};
 constexpr int kAll = PathProbes::kProbesMax;
 
-// The processes of this one that look at something, ended ones among them.
+// Our child processes that check paths, including zombies.
 std::set<std::string> looking_processes() {
   std::set<std::string> found;
   for (const auto& entry : fs::directory_iterator("/proc")) {
@@ -51,14 +51,14 @@ class Looking {
     std::string pattern = (fs::temp_directory_path() / "skep-looks-XXXXXX").string();
     REQUIRE(mkdtemp(pattern.data()) != nullptr);
     folder = pattern;
-    // Those that an earlier test left to themselves end in their own time.
+    // Wait for the processes that an earlier test abandoned.
     REQUIRE(until([] { return looking_processes().empty(); }));
   }
   ~Looking() { fs::remove_all(folder); }
   Looking(const Looking&) = delete;
   Looking& operator=(const Looking&) = delete;
 
-  // The answers come in the order in which they are known.
+  // Results are recorded in completion order.
   void ask(const std::string& path) {
     boost::asio::co_spawn(loop, paths->exists(path),
                           [this](const std::exception_ptr&, Result<bool> answer) {
@@ -87,7 +87,7 @@ class Looking {
   std::string folder;
 };
 
-TEST_CASE("what is there and what is not are told apart, and no process is left") {
+TEST_CASE("existing and missing paths are distinguished, and no process is left") {
   Looking world;
   fs::create_symlink(world.folder, world.folder + "/link");
   fs::create_symlink("nowhere", world.folder + "/broken");
@@ -98,7 +98,7 @@ TEST_CASE("what is there and what is not are told apart, and no process is left"
   CHECK(looking_processes().empty());
 }
 
-TEST_CASE("a path that can't be one is invalid, a server that is broken is a matter of time") {
+TEST_CASE("a malformed path is invalid, and a broken server is a transient error") {
   Looking world;
   fs::create_symlink("round", world.folder + "/round");
   const Result<bool> round = world.exists(world.folder + "/round");
@@ -112,7 +112,7 @@ TEST_CASE("a path that can't be one is invalid, a server that is broken is a mat
   CHECK(broken.error() == Error{ErrorKind::unavailable, "Transport endpoint is not connected"});
 }
 
-TEST_CASE("a path that hangs is looked at by one process, however often somebody asks") {
+TEST_CASE("a hanging path uses one process however often it is checked") {
   if (!SilentFolder::can_be()) return;
   Looking world(kShort);
   fs::create_directory(world.folder + "/silent");
@@ -120,7 +120,7 @@ TEST_CASE("a path that hangs is looked at by one process, however often somebody
   world.ask(world.folder + "/silent/x");
   REQUIRE(world.until([&] { return silent.take() > 0 && !world.answers.empty(); }));
   const std::set<std::string> first = looking_processes();
-  CHECK(first.size() == 1);  // killed, and there for all that
+  CHECK(first.size() == 1);  // killed, but still there
   for (int count = 0; count < 3; ++count) {
     CHECK(world.exists(world.folder + "/silent/x").error() ==
           Error{ErrorKind::unavailable, "its file system does not answer"});
@@ -133,12 +133,12 @@ TEST_CASE("a path that hangs is looked at by one process, however often somebody
   CHECK(world.exists(world.folder + "/silent/x").value());
 }
 
-TEST_CASE("paths that hang use up the looks there are, and others are told so until one ends") {
+TEST_CASE("when hanging paths use up all checks, others fail until one finishes") {
   if (!SilentFolder::can_be()) return;
   Looking world(std::chrono::seconds(2));
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");
-  // Each is taken before it is killed: from then on it can't be.
+  // Read each request before its process is killed, which makes it unkillable.
   for (int index = 0; index < kAll; ++index) {
     world.ask(world.folder + "/silent/" + std::to_string(index));
     REQUIRE(world.until([&] { return silent.take() == index + 1; }));
@@ -153,7 +153,7 @@ TEST_CASE("paths that hang use up the looks there are, and others are told so un
   CHECK(world.until([] { return looking_processes().empty(); }));
 }
 
-TEST_CASE("the end of the owner waits for no look, and no process stays afterwards") {
+TEST_CASE("destruction waits for no check and leaks no process") {
   if (!SilentFolder::can_be()) return;
   Looking world;
   fs::create_directory(world.folder + "/silent");
@@ -167,7 +167,7 @@ TEST_CASE("the end of the owner waits for no look, and no process stays afterwar
   CHECK(world.until([] { return looking_processes().empty(); }));
 }
 
-TEST_CASE("a look that can't be started is told, and the next one works") {
+TEST_CASE("a check that can't be started is reported, and the next one works") {
   Looking world;
   rlimit before{};
   REQUIRE(getrlimit(RLIMIT_NOFILE, &before) == 0);

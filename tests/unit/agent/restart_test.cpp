@@ -1,4 +1,4 @@
-// What an agent finds when it comes back.
+// Tests the agent's recovery after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <cstdlib>
@@ -13,7 +13,7 @@ namespace {
 
 using model::TaskState;
 
-TEST_CASE("a restarted agent adopts what runs, without a manager and without a report") {
+TEST_CASE("a restarted agent adopts running containers without a manager or a report") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -38,7 +38,7 @@ TEST_CASE("a restarted agent adopts what runs, without a manager and without a r
   CHECK(world.is(task, TaskState::failed));
 }
 
-TEST_CASE("a driver that is started anew hears of what is there by then") {
+TEST_CASE("a restarted driver is restored with the current objects") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -63,7 +63,7 @@ TEST_CASE("a driver that is started anew hears of what is there by then") {
   world.start_agent();  // which cleans up
 }
 
-TEST_CASE("a driver that is started anew before the first assignment may clear nothing away") {
+TEST_CASE("a driver restarted before the first assignment may not remove anything") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -73,7 +73,7 @@ TEST_CASE("a driver that is started anew before the first assignment may clear n
   REQUIRE(world.until([&] { return world.runtime.source().ids.has_value(); }));
 }
 
-TEST_CASE("what ended or vanished while the agent was away is reported") {
+TEST_CASE("containers that exited or vanished while the agent was down are reported") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -92,7 +92,7 @@ TEST_CASE("what ended or vanished while the agent was away is reported") {
   CHECK(world.last(vanished).error == "container disappeared");
 }
 
-TEST_CASE("a task whose node was restarted says so instead of an exit code that nobody saw") {
+TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -112,7 +112,7 @@ TEST_CASE("a task whose node was restarted says so instead of an exit code that 
   CHECK(world.last(real).error == "task: non-zero exit (255)");
 }
 
-TEST_CASE("a container that no task knows is swept away at the start") {
+TEST_CASE("an orphaned container is removed at startup") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -126,7 +126,7 @@ TEST_CASE("a container that no task knows is swept away at the start") {
   CHECK(world.runtime.containers.size() == 1);
 }
 
-TEST_CASE("an agent whose database was lost removes nothing before it was told what is wanted") {
+TEST_CASE("an agent that lost its database removes nothing before it gets assignments") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -138,7 +138,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
     std::filesystem::remove(world.folder + "/data/agent.db" + end);
   }
   world.runtime.containers["stale"].state = drivers::ContainerState::State::running;
-  // The stand-in network makes no interface, so the test gives the container its address.
+  // The fake network creates no interface, so the test gives the container its address.
   const std::string inside = "nsenter --net=" + world.folder + "/run/netns/" + task.task.id.str();
   REQUIRE(std::system((inside + " ip link add eth0 type bridge").c_str()) == 0);
   REQUIRE(std::system((inside + " ip address add 172.20.0.99/16 dev eth0").c_str()) == 0);
@@ -162,7 +162,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
   REQUIRE((*found)->networks.size() == 1);
   CHECK((*found)->networks[0].address == "172.20.0.99");
 
-  // And it is remembered.
+  // The adoption is persisted.
   world.stop_agent();
   world.start_agent();
   REQUIRE(world.until([&] {
@@ -173,7 +173,7 @@ TEST_CASE("an agent whose database was lost removes nothing before it was told w
   CHECK(world.runtime.containers.size() == 2);
 }
 
-TEST_CASE("a node that has no task any more removes what a lost database forgot") {
+TEST_CASE("a node without tasks removes containers orphaned by a lost database") {
   if (!can_run()) return;
   World world;
   world.runtime.containers["stale"].state = drivers::ContainerState::State::running;
@@ -182,7 +182,7 @@ TEST_CASE("a node that has no task any more removes what a lost database forgot"
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
 }
 
-TEST_CASE("an address is read from inside a namespace, and its absence is told") {
+TEST_CASE("an address is read from inside a namespace, and a missing one is reported") {
   if (!can_run()) return;
   World world;
   NetworkNamespaces namespaces(world.folder + "/netns");

@@ -1,8 +1,7 @@
-// A file system that takes every question and never answers: what a path on a dead server is like.
+// A file system that accepts requests and never replies, like a mount of a dead server.
 //
-// FUSE with nobody behind it. Once its server has read a request, whoever asked can't even be
-// killed, until the connection ends; this is what makes it a harder test than a hung NFS. The
-// kernel's device is read by the test's own thread, when take() is called.
+// It uses FUSE. Once a request has been read, the caller can't even be killed until the connection
+// closes, which is harsher than a hung NFS. The test's thread reads the device in take().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +18,7 @@ namespace skep::agent::test {
 
 class SilentFolder {
  public:
-  // `folder` exists.
+  // Requires: `folder` exists.
   explicit SilentFolder(std::string folder) : folder_(std::move(folder)) {
     device_ = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
     REQUIRE(device_ >= 0);
@@ -43,10 +42,10 @@ class SilentFolder {
   SilentFolder(const SilentFolder&) = delete;
   SilentFolder& operator=(const SilentFolder&) = delete;
 
-  // Takes what was asked meanwhile; how many questions there were so far.
+  // Reads the pending requests. Returns the total so far.
   int take() {
     while (const char* request = next()) {
-      // Whoever asked was killed: no question of its own.
+      // An interrupt means that the caller was killed. Don't count it.
       const bool is_interrupt =
           reinterpret_cast<const fuse_in_header*>(request)->opcode == FUSE_INTERRUPT;
       if (!is_interrupt) ++taken_;
@@ -54,13 +53,13 @@ class SilentFolder {
     return taken_;
   }
 
-  // The server dies: who waits gets an error, and so does who asks from now on.
+  // Kills the server: pending and future requests fail.
   void die() {
     if (device_ >= 0) close(device_);
     device_ = -1;
   }
 
-  // It is unmounted; what was there before can be seen again.
+  // Unmounts it, revealing the original folder.
   void end() {
     die();
     if (!folder_.empty()) umount2(folder_.c_str(), MNT_DETACH);
@@ -74,7 +73,7 @@ class SilentFolder {
   }
 
  private:
-  // Nullptr: nothing was asked.
+  // Returns nullptr if no request is pending.
   const char* next() {
     return read(device_, request_.data(), request_.size()) > 0 ? request_.data() : nullptr;
   }

@@ -1,4 +1,4 @@
-// The walk of one task, and what stops it.
+// Tests a task's lifecycle and its failures.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <filesystem>
@@ -10,7 +10,7 @@ namespace {
 
 using model::TaskState;
 
-TEST_CASE("a task whose image is here runs without a pull") {
+TEST_CASE("a task with a local image runs without a pull") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -48,7 +48,7 @@ TEST_CASE("a missing image is pulled, and one that no registry has rejects the t
   CHECK(world.until([&] { return !world.has_namespace(bad); }));
 }
 
-TEST_CASE("a registry that is away is told and tried again") {
+TEST_CASE("an unavailable registry is reported and retried") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -63,7 +63,7 @@ TEST_CASE("a registry that is away is told and tried again") {
   CHECK(world.last(task).error.empty());
 }
 
-TEST_CASE("a process that ends is complete or failed by its exit code") {
+TEST_CASE("the exit code decides whether a task is complete or failed") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -78,7 +78,7 @@ TEST_CASE("a process that ends is complete or failed by its exit code") {
   CHECK(world.is(bad, TaskState::failed));
   CHECK(world.last(bad).error == "task: non-zero exit (3)");
   CHECK(world.last(bad).container->exit_code == 3);
-  // Its container stays for its logs, its network goes.
+  // The container is kept for its logs. Its network is released.
   CHECK(world.until([&] { return !world.has_namespace(bad) && world.network.endpoints.empty(); }));
   CHECK(world.runtime.containers.contains(World::id(bad)));
 }
@@ -94,7 +94,7 @@ TEST_CASE("a command that can't be started fails the task with the reason") {
   CHECK(world.last(task).error == "starting container failed: exec: \"nope\": not found");
 }
 
-TEST_CASE("a task held at READY starts when more is wanted, and desired never goes back") {
+TEST_CASE("a task held at READY starts when its desired state advances, which never goes back") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -113,7 +113,7 @@ TEST_CASE("a task held at READY starts when more is wanted, and desired never go
   CHECK(world.last(task).container->exit_code == 143);
 }
 
-TEST_CASE("stop signal and grace are the spec's") {
+TEST_CASE("the stop signal and grace period come from the spec") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -131,8 +131,8 @@ TEST_CASE("stop signal and grace are the spec's") {
   CHECK(world.runtime.stop_grace_ms == 1500);
 }
 
-// Bug seen: it ran on for ever, and whatever waited for its end with it.
-TEST_CASE("a task whose stop signal the runtime doesn't know is stopped all the same") {
+// Regression: the task ran forever and blocked everything that waited for it.
+TEST_CASE("a task is stopped even if the runtime doesn't know its stop signal") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -162,7 +162,7 @@ TEST_CASE("a task to be removed is reported as shut down, and leaves nothing") {
   CHECK(world.until([&] { return world.agent->resources().containers.list().empty(); }));
 }
 
-TEST_CASE("a task that isn't listed any more leaves nothing on the node") {
+TEST_CASE("an unassigned task leaves nothing on the node") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -178,7 +178,7 @@ TEST_CASE("a task that isn't listed any more leaves nothing on the node") {
   CHECK(world.events.back().action == "destroy");
 }
 
-TEST_CASE("a runtime that is away harms no running task and delays new ones") {
+TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -199,13 +199,13 @@ TEST_CASE("a runtime that is away harms no running task and delays new ones") {
   CHECK(world.last(old).error == "task: non-zero exit (5)");
 }
 
-TEST_CASE("a driver that is busy is asked again, at each step of a task's life") {
+TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
   if (!can_run()) return;
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
   world.runtime.busy = {{"create", 2}, {"start", 2}, {"stop", 2}, {"remove", 2}};
-  world.network.busy_joins = 3;  // the container is asked for at the same time, and told first
+  world.network.busy_joins = 3;  // the concurrent container create is reported first
   world.assign({task});
   REQUIRE(world.is(task, TaskState::running));
   std::set<std::string> told;

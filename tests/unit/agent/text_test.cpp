@@ -1,4 +1,4 @@
-// The pure parts.
+// Tests the agent's pure functions.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -11,7 +11,7 @@
 namespace skep::agent::test {
 namespace {
 
-TEST_CASE("image names go to the full form and back") {
+TEST_CASE("image names convert to the full form and back") {
   const std::string digest = "@sha256:" + std::string(64, 'a');
   const std::vector<std::pair<std::string, std::string>> names = {
       {"httpd", "docker.io/library/httpd:latest"},
@@ -32,7 +32,7 @@ TEST_CASE("image names go to the full form and back") {
   CHECK(familiar_image_name("docker.io/team/web:1") == "team/web:1");
 }
 
-TEST_CASE("what is no image name is refused in Docker's words") {
+TEST_CASE("an invalid image name is rejected with Docker's message") {
   for (const char* bad : {"", ":tag", "a:", "a b", "-a", "a//b", "a@sha256:12", "a___b", "a..b",
                           "http://a/b", "a:t@x", "/a", "a/"}) {
     const Result<std::string> got = normalize_image_name(bad);
@@ -62,7 +62,7 @@ TEST_CASE("a container's resolv.conf has no server that only the node can reach"
   CHECK(resolv_text(spec, "nameserver 10.0.0.1\n") == "nameserver 9.9.9.9\n");
 }
 
-TEST_CASE("host-gateway among a container's hosts is the node") {
+TEST_CASE("host-gateway in a container's hosts maps to the node") {
   model::ContainerSpec spec;
   spec.hosts = {"host-gateway node", "10.0.0.9 db"};
   const std::string text = hosts_text(spec, "web", "172.19.0.5", "172.19.0.1");
@@ -87,7 +87,7 @@ TEST_CASE("command replaces the entrypoint, args the command") {
   CHECK(request->hostname == request->id.substr(0, 12));
 }
 
-TEST_CASE("registry credentials come out of the base64 they were sent in") {
+TEST_CASE("registry credentials are decoded from base64") {
   // {"username":"u","password":"p"}
   const auto auth = registry_auth("eyJ1c2VybmFtZSI6InUiLCJwYXNzd29yZCI6InAifQ==");
   REQUIRE(auth.has_value());

@@ -1,5 +1,4 @@
-// What a driver could not take back is given to it again, while the rest goes on: the moments at
-// which the two meet.
+// Tests races between the retry of a failed volume restore and other operations.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <optional>
@@ -13,7 +12,7 @@ using model::TaskState;
 
 const Error kAway{ErrorKind::unavailable, "the server does not answer"};
 
-TEST_CASE("who lets go while a driver takes its volumes back is no holder afterwards") {
+TEST_CASE("a holder released during a restore stays released") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -23,7 +22,7 @@ TEST_CASE("who lets go while a driver takes its volumes back is no holder afterw
   REQUIRE(world.is(task, TaskState::running));
   world.nfs.refusals.emplace("restore cold", kAway);
   world.nfs.die();
-  // The driver has let go and did not say so yet; then it is told of the holder once more.
+  // The driver has unpublished but not replied yet. Then the holder is restored again.
   world.nfs.hangs_after.insert("unpublish");
   world.assign({});
   const std::string call = "unpublish data by " + World::id(task) + " with ";
@@ -41,7 +40,7 @@ TEST_CASE("who lets go while a driver takes its volumes back is no holder afterw
   CHECK(world.until([&] { return world.nfs.volumes.at("data").holders.empty(); }));
 }
 
-TEST_CASE("a volume that its driver could not take back is not taken for a lost one") {
+TEST_CASE("a volume whose restore failed is not treated as lost") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -64,14 +63,14 @@ TEST_CASE("a volume that its driver could not take back is not taken for a lost 
   CHECK(world.is(task, TaskState::running));
 }
 
-TEST_CASE("a volume that went while its driver could not take it back is waited for no longer") {
+TEST_CASE("a volume removed while its restore is failing is no longer waited for") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));
   world.nfs.hangs_before.insert("remove");
   boost::asio::co_spawn(world.loop, volumes(world).remove("data", false), boost::asio::detached);
   REQUIRE(world.until([&] { return count(world.nfs.calls, "remove data") == 1; }));
-  // The driver's next process was told of it before it was to go.
+  // The driver's next process was asked to restore it before the removal began.
   world.nfs.refusals.emplace("restore", kAway);
   world.nfs.answer_restore("data", fail(kAway));
   world.nfs.hangs_before.clear();
@@ -80,7 +79,7 @@ TEST_CASE("a volume that went while its driver could not take it back is waited 
   CHECK(world.until([&] { return create(world, {"data", "nfs", {}, {}}).has_value(); }));
 }
 
-TEST_CASE("a task's own volume is not removed while its driver could not take it back") {
+TEST_CASE("an anonymous volume is not removed while its restore is failing") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -104,8 +103,7 @@ TEST_CASE("a task's own volume is not removed while its driver could not take it
   CHECK(world.until([&] { return world.agent->reports().empty(); }));
 }
 
-TEST_CASE(
-    "a create that goes on for long does not keep a driver from what it could not take back") {
+TEST_CASE("a slow create does not block the retry of a failed restore") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"cold", "nfs", {}, {}}));
@@ -120,7 +118,7 @@ TEST_CASE(
   CHECK(world.until([&] { return remove(world, "cold").has_value(); }));
 }
 
-TEST_CASE("a driver that tells of a volume while another is waited for gets it") {
+TEST_CASE("a driver that lists a volume while another driver is awaited gets it") {
   World world;
   world.start_agent();
   REQUIRE(world.until([&] { return world.local.named && world.nfs.named; }));

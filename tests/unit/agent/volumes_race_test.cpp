@@ -1,4 +1,4 @@
-// Tasks that come and go while a driver's process dies or hangs: who has a volume in the end.
+// Tests the final holders of volumes when tasks change while a driver dies or hangs.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -15,7 +15,7 @@ int64_t unpublish_count(const World& world) {
                        [](const std::string& call) { return call.starts_with("unpublish"); });
 }
 
-// The tasks' rows are lost, those of their volumes are not, and the containers went as well.
+// Deletes the tasks' rows and containers, but keeps their volumes' rows.
 void lose_tasks(World& world, const std::vector<AssignedTask>& tasks) {
   world.stop_agent();
   const Result<std::unique_ptr<AgentDb>> db = AgentDb::open(world.folder + "/data/agent.db");
@@ -24,7 +24,7 @@ void lose_tasks(World& world, const std::vector<AssignedTask>& tasks) {
   world.runtime.containers.clear();
 }
 
-// Each with a volume of its own, of1 and of2, where sweeps come all the time.
+// Each task has its own volume, of1 or of2. Sweeps run frequently.
 std::vector<AssignedTask> two_running_tasks(World& world) {
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -63,13 +63,13 @@ TEST_CASE("a task that comes back while others are swept keeps its volume") {
   CHECK(remove(world, kept).error().kind == ErrorKind::conflict);
 }
 
-TEST_CASE("a volume that somebody is at keeps no other from being swept, and is swept later") {
+TEST_CASE("a busy volume does not block the sweep of others, and is swept later") {
   if (!can_run()) return;
   World world;
   const std::vector<AssignedTask> tasks = two_running_tasks(world);
   const auto containers = world.runtime.containers;
   lose_tasks(world, tasks);
-  // Nobody sweeps their volumes while their containers can't be removed.
+  // Their volumes aren't swept while their containers can't be removed.
   world.runtime.containers = containers;
   world.runtime.busy = {{"restore_done", 1'000'000}, {"remove", 1'000'000}};
   world.local.calls.clear();
@@ -91,7 +91,7 @@ TEST_CASE("a volume that somebody is at keeps no other from being swept, and is 
 }
 
 TEST_CASE(
-    "a task that is taken back while its runtime dies has its volume until its container went") {
+    "a task unassigned during a runtime crash holds its volume until its container is removed") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -104,7 +104,7 @@ TEST_CASE(
   world.runtime.lost = {"create", "remove"};
   world.local.hangs_before.insert("unpublish");
   world.assign({});
-  // The removal came through, but nobody knows; until then nothing is let go.
+  // The removal succeeded, but nothing is released until that is confirmed.
   REQUIRE(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(unpublish_count(world) == 0);
   CHECK(volumes(world).find("data")->holders == std::set<std::string>{World::id(task)});
@@ -117,7 +117,7 @@ TEST_CASE(
   CHECK(world.local.volumes.at("data").holders.empty());
 }
 
-TEST_CASE("a task that is taken back while its volume's driver dies leaves no holder") {
+TEST_CASE("a task unassigned during a volume driver crash leaves no holder") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -129,7 +129,7 @@ TEST_CASE("a task that is taken back while its volume's driver dies leaves no ho
   world.local.refusals["unpublish"] = Error{ErrorKind::plugin_lost, "it died again"};
   world.assign({});
   REQUIRE(world.until([&] { return unpublish_count(world) > 0; }));
-  world.local.die();  // and is told of the holder, who is about to go
+  world.local.die();  // restored with the departing holder
   CHECK(world.local.volumes.at("data").holders == std::set<std::string>{World::id(task)});
   world.local.refusals.clear();
   world.local.lost.clear();

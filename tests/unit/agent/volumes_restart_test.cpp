@@ -1,4 +1,4 @@
-// Volumes over the end of an agent, wherever it comes, and over the loss of its database.
+// Tests volumes across an agent crash at any point, and across the loss of its database.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <filesystem>
@@ -10,15 +10,14 @@ namespace {
 
 using model::TaskState;
 
-// Begins it, and leaves it hanging in its driver.
+// Starts a create that hangs in the driver.
 void begin_create(World& world, const std::string& name) {
   VolumeSpec wish;
   wish.name = name;
   boost::asio::co_spawn(world.loop, volumes(world).create(std::move(wish)), boost::asio::detached);
 }
 
-TEST_CASE(
-    "after a start each driver gets its volumes back with all who hold them, before any use") {
+TEST_CASE("at startup each driver's volumes and holders are restored before any use") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -47,7 +46,7 @@ TEST_CASE(
   REQUIRE(world.until([&] { return world.local.volumes.at("data").holders.size() == 1; }));
 }
 
-TEST_CASE("a driver that died gets its volumes back with those who hold them at that moment") {
+TEST_CASE("a restarted driver's volumes are restored with their current holders") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -64,14 +63,14 @@ TEST_CASE("a driver that died gets its volumes back with those who hold them at 
   CHECK(world.local.volumes.at("data").holders == std::set<std::string>{World::id(first)});
 }
 
-TEST_CASE("an empty list is told to a driver that has nothing") {
+TEST_CASE("a driver without volumes gets an empty list") {
   World world;
   world.start_agent();
   REQUIRE(world.until([&] { return world.nfs.named.has_value(); }));
   CHECK(world.nfs.named->empty());
 }
 
-TEST_CASE("a create that was cut off before its driver did anything is finished") {
+TEST_CASE("a create interrupted before the driver acted is finished") {
   World world;
   world.start_agent();
   world.local.hangs_before.insert("create");
@@ -85,7 +84,7 @@ TEST_CASE("a create that was cut off before its driver did anything is finished"
   CHECK(world.local.volumes.size() == 1);
 }
 
-TEST_CASE("a create that was cut off before its answer came is finished, and made once") {
+TEST_CASE("a create interrupted before the reply is finished and takes effect once") {
   World world;
   world.start_agent();
   world.local.hangs_after.insert("create");
@@ -99,7 +98,7 @@ TEST_CASE("a create that was cut off before its answer came is finished, and mad
   CHECK(world.local.volumes.at("data").data == "kept");
 }
 
-TEST_CASE("a create that was cut off and is refused afterwards leaves nothing") {
+TEST_CASE("an interrupted create that is later refused leaves nothing") {
   World world;
   world.start_agent();
   world.local.hangs_before.insert("create");
@@ -118,7 +117,7 @@ TEST_CASE("a create that was cut off and is refused afterwards leaves nothing") 
   CHECK(count(world.local.calls, "create data") == 2);
 }
 
-TEST_CASE("a removal that was cut off is finished, before or after its driver did it") {
+TEST_CASE("a removal interrupted before or after the driver acted is finished") {
   for (const bool done : {false, true}) {
     World world;
     world.start_agent();
@@ -136,7 +135,7 @@ TEST_CASE("a removal that was cut off is finished, before or after its driver di
   }
 }
 
-TEST_CASE("a task that was cut off between its volume and its container goes on, or lets go") {
+TEST_CASE("a task interrupted between volume and container setup resumes or releases the volume") {
   if (!can_run()) return;
   for (const bool wanted : {true, false}) {
     World world;
@@ -165,7 +164,7 @@ TEST_CASE("a task that was cut off between its volume and its container goes on,
   }
 }
 
-TEST_CASE("a lost database costs no data: volumes are taken up with those who hold them") {
+TEST_CASE("a lost database loses no data: volumes are adopted with their holders") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -183,7 +182,7 @@ TEST_CASE("a lost database costs no data: volumes are taken up with those who ho
   CHECK(remove(world, "ab"));
 }
 
-TEST_CASE("a holder whose container nobody knows any more lets go") {
+TEST_CASE("a holder whose container is unknown is released") {
   if (!can_run()) return;
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
@@ -193,7 +192,7 @@ TEST_CASE("a holder whose container nobody knows any more lets go") {
   world.assign({task});
   REQUIRE(world.is(task, TaskState::running));
   world.stop_agent();
-  // The task's row is gone, its volumes' rows are not, and its container went with the machine.
+  // The task's row and its container are lost, but its volumes' rows remain.
   const Result<std::unique_ptr<AgentDb>> db = AgentDb::open(world.folder + "/data/agent.db");
   REQUIRE(db);
   REQUIRE((*db)->remove(task.task.id));
@@ -207,7 +206,7 @@ TEST_CASE("a holder whose container nobody knows any more lets go") {
   CHECK(volumes(world).list().size() == 1);
 }
 
-TEST_CASE("a container that no task wants and that can't be removed keeps its volumes") {
+TEST_CASE("an orphaned container that can't be removed keeps its volumes") {
   if (!can_run()) return;
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
@@ -232,8 +231,7 @@ TEST_CASE("a container that no task wants and that can't be removed keeps its vo
   CHECK(world.runtime.containers.empty());
 }
 
-TEST_CASE(
-    "a volume driver that is slow holds up no sweep, and no other volume is left unfinished") {
+TEST_CASE("a slow volume driver blocks neither sweeps nor other volumes") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -250,7 +248,7 @@ TEST_CASE(
   CHECK(count(world.local.calls, "create data") == 1);
 }
 
-TEST_CASE("a driver that can't take its volumes back yet holds up its own and nothing else") {
+TEST_CASE("a driver that can't restore yet blocks only its own volumes") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));
@@ -258,7 +256,7 @@ TEST_CASE("a driver that can't take its volumes back yet holds up its own and no
   world.nfs.refusals["restore"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.nfs.named.reset();
   world.start_agent();
-  CHECK(volumes(world).list().size() == 1);  // told without it
+  CHECK(volumes(world).list().size() == 1);  // needs no driver
   CHECK(create(world, {"other", "", {}, {}}));
   REQUIRE(world.until([&] {
     const Status refused = remove(world, "data");
@@ -270,7 +268,7 @@ TEST_CASE("a driver that can't take its volumes back yet holds up its own and no
   CHECK(world.until([&] { return remove(world, "data").has_value(); }));
 }
 
-TEST_CASE("a volume that its driver knows no more stays in the list until somebody decides") {
+TEST_CASE("a volume that its driver has lost stays listed until a user decides") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
@@ -282,7 +280,7 @@ TEST_CASE("a volume that its driver knows no more stays in the list until somebo
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("volumes of a driver that was taken away are told, and go only by force") {
+TEST_CASE("volumes of a removed driver are listed and can only be removed by force") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -311,7 +309,7 @@ TEST_CASE("volumes of a driver that was taken away are told, and go only by forc
   CHECK(volumes(world).find("used")->holders.empty());
 }
 
-TEST_CASE("a volume that two drivers have is the one's that had it first, and nobody loses data") {
+TEST_CASE("a volume that two drivers have belongs to the first, and no data is lost") {
   World world;
   world.local.volumes["data"].data = "of local";
   world.nfs.volumes["data"].data = "of nfs";

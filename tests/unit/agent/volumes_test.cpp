@@ -1,4 +1,4 @@
-// Volumes of a node: made, used by tasks, let go, removed; and what drivers do wrong.
+// Tests creating, using, releasing and removing a node's volumes, and driver failures.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -12,7 +12,7 @@ namespace {
 
 using model::TaskState;
 
-TEST_CASE("a volume is made, told, asked for again, and removed with its data") {
+TEST_CASE("a volume is created, reported, requested again, and removed with its data") {
   World world;
   world.start_agent();
   const Result<Volume> made = create(world, {"data", "", {{"k", "v"}}, {{"l", "m"}}});
@@ -42,7 +42,7 @@ TEST_CASE("a volume is made, told, asked for again, and removed with its data") 
   CHECK(world.events[1].attributes.at("driver") == "local");
 }
 
-TEST_CASE("a volume that nobody named gets a name and Docker's mark") {
+TEST_CASE("an anonymous volume gets a name and Docker's label") {
   World world;
   world.start_agent();
   const Result<Volume> made = create(world, {});
@@ -51,7 +51,7 @@ TEST_CASE("a volume that nobody named gets a name and Docker's mark") {
   CHECK(made->labels.contains(kAnonymousVolumeLabel));
 }
 
-TEST_CASE("what can't be made is refused in Docker's words and leaves nothing") {
+TEST_CASE("an invalid create is rejected with Docker's message and leaves nothing") {
   World world;
   world.start_agent();
   CHECK(create(world, {"data", "ceph", {}, {}}).error().message ==
@@ -73,7 +73,7 @@ TEST_CASE("what can't be made is refused in Docker's words and leaves nothing") 
   CHECK(volumes(world).drivers() == std::vector<std::string>{"local", "vendor-nfs"});
 }
 
-TEST_CASE("a volume that isn't there can't be removed or counted, but by force it is gone") {
+TEST_CASE("remove and usage fail for a missing volume, but a forced remove succeeds") {
   World world;
   world.start_agent();
   CHECK(volumes(world).find("data").error().message == "get data: no such volume");
@@ -84,7 +84,7 @@ TEST_CASE("a volume that isn't there can't be removed or counted, but by force i
   CHECK(world.run(volumes(world).usage("data")).error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE("a removal that its driver refuses leaves the volume, and says which driver") {
+TEST_CASE("a refused removal keeps the volume and names the driver") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));
@@ -97,7 +97,7 @@ TEST_CASE("a removal that its driver refuses leaves the volume, and says which d
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("whether a removal came through is looked up when its answer was lost") {
+TEST_CASE("a removal's outcome is looked up if its reply was lost") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
@@ -111,7 +111,7 @@ TEST_CASE("whether a removal came through is looked up when its answer was lost"
   CHECK(volumes(world).find("more"));
 }
 
-TEST_CASE("a create whose outcome nobody knows is finished later, and not taken back") {
+TEST_CASE("a create with an unknown outcome is finished later, not rolled back") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -124,7 +124,7 @@ TEST_CASE("a create whose outcome nobody knows is finished later, and not taken 
   CHECK(count(world.local.calls, "remove data") == 0);
 }
 
-TEST_CASE("two that want the same volume at once get one") {
+TEST_CASE("concurrent creates of the same volume yield one volume") {
   World world;
   world.start_agent();
   int made = 0;
@@ -139,7 +139,7 @@ TEST_CASE("two that want the same volume at once get one") {
   CHECK(count(world.local.calls, "create data") == 1);
 }
 
-TEST_CASE("a task has its volumes for as long as its container exists") {
+TEST_CASE("a task holds its volumes as long as its container exists") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -161,7 +161,7 @@ TEST_CASE("a task has its volumes for as long as its container exists") {
   CHECK(refused.error().message == "remove data: volume is in use - [" + id + "]");
   world.runtime.end(id, 0);
   REQUIRE(world.is(task, TaskState::complete));
-  CHECK_FALSE(remove(world, "data"));  // the container can still be looked at
+  CHECK_FALSE(remove(world, "data"));  // the container still exists
   world.assign({});
   REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
   CHECK(world.local.volumes.at("data").holders.empty());
@@ -171,7 +171,7 @@ TEST_CASE("a task has its volumes for as long as its container exists") {
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("two tasks of a node share a volume, and each call names all the others") {
+TEST_CASE("two tasks on a node share a volume, and each call lists the other holders") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -191,7 +191,7 @@ TEST_CASE("two tasks of a node share a volume, and each call names all the other
   CHECK(count(world.local.calls, "unpublish data by " + a + " with " + b) == 1);
 }
 
-TEST_CASE("a volume without a name is the task's own and goes with it") {
+TEST_CASE("an anonymous volume is removed with its task") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -209,7 +209,7 @@ TEST_CASE("a volume without a name is the task's own and goes with it") {
   CHECK(volumes(world).list().empty());
 }
 
-TEST_CASE("what a driver refuses for good rejects the task and says which driver and why") {
+TEST_CASE("a permanent driver error rejects the task with the driver's name and reason") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -236,7 +236,7 @@ TEST_CASE("what a driver refuses for good rejects the task and says which driver
         "volume some: driver local answered no absolute path: 'here/volumes/local/some'");
 }
 
-TEST_CASE("a driver that is away holds the task up, says so, and is asked again") {
+TEST_CASE("an unavailable driver delays the task, is reported, and is retried") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -251,7 +251,7 @@ TEST_CASE("a driver that is away holds the task up, says so, and is asked again"
   CHECK(world.is(task, TaskState::running));
 }
 
-TEST_CASE("a release that fails is tried again before the task is forgotten") {
+TEST_CASE("a failed release is retried before the task is forgotten") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -269,7 +269,7 @@ TEST_CASE("a release that fails is tried again before the task is forgotten") {
   CHECK(world.local.volumes.at("data").holders.empty());
 }
 
-TEST_CASE("a volume whose data are gone is not made anew behind anybody's back") {
+TEST_CASE("a volume whose data is lost is not silently recreated") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -284,7 +284,7 @@ TEST_CASE("a volume whose data are gone is not made anew behind anybody's back")
   CHECK(world.local.volumes.empty());
 }
 
-TEST_CASE("binds need their source, and mounts come in the order of their places") {
+TEST_CASE("binds need their source, and mounts are ordered by target") {
   if (!can_run()) return;
   World world;
   world.start_agent();

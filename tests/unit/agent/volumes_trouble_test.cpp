@@ -1,5 +1,4 @@
-// Volumes when something else fails beside them: agent.db, another driver, the runtime, or the task
-// itself.
+// Tests volumes when something else fails: agent.db, another driver, the runtime or the task.
 // SPDX-License-Identifier: Apache-2.0
 #include <sqlite3.h>
 
@@ -13,7 +12,7 @@ namespace {
 
 using model::TaskState;
 
-// Speaks to agent.db beside the agent; as it does, or the two would not share the file.
+// Opens agent.db the same way as the running agent, or the two couldn't share the file.
 void alter_database(const World& world, const std::string& text) {
   sqlite3* connection = nullptr;
   REQUIRE(sqlite3_open_v2((world.folder + "/data/agent.db").c_str(), &connection,
@@ -22,7 +21,7 @@ void alter_database(const World& world, const std::string& text) {
   sqlite3_close(connection);
 }
 
-// No row of a volume can be written until let_write().
+// Makes writes of volume rows fail until let_write().
 void forbid_writing(const World& world) {
   alter_database(world,
                  "CREATE TRIGGER full BEFORE INSERT ON volume "
@@ -38,8 +37,7 @@ std::vector<StoredVolume> stored_volumes(const World& world) {
   return (*db)->volumes().value();
 }
 
-// Returns once settle() has gone through all volumes that were there before. Their names come
-// before this one's.
+// Returns once settle() has processed all existing volumes. Their names sort before this marker's.
 void settle_all(World& world) {
   world.local.lost["create"] = Error{ErrorKind::deadline, "no answer"};
   REQUIRE_FALSE(create(world, {"zzz", "", {}, {}}));
@@ -50,7 +48,7 @@ void settle_all(World& world) {
 
 // --- a task that never had a container
 
-TEST_CASE("a rejected task holds no volume, and its own volumes go") {
+TEST_CASE("a rejected task holds no volume, and its anonymous volumes are removed") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -65,7 +63,7 @@ TEST_CASE("a rejected task holds no volume, and its own volumes go") {
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("a task that its volume's driver refused holds no volume, and no event tells of it") {
+TEST_CASE("a task refused by its volume driver holds no volume and causes no event") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -84,7 +82,7 @@ TEST_CASE("a task that its volume's driver refused holds no volume, and no event
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("a rejected task lets go as soon as the driver and the runtime can") {
+TEST_CASE("a rejected task releases its volumes as soon as the driver and runtime allow") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -100,7 +98,7 @@ TEST_CASE("a rejected task lets go as soon as the driver and the runtime can") {
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
-TEST_CASE("a task that is not wanted any more before it had a container holds no volume") {
+TEST_CASE("a task stopped before it has a container holds no volume") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -115,7 +113,7 @@ TEST_CASE("a task that is not wanted any more before it had a container holds no
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
-TEST_CASE("a task that is not wanted any more doesn't wait until its volume is filled") {
+TEST_CASE("a stopped task doesn't wait for its volume to be populated") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -130,7 +128,7 @@ TEST_CASE("a task that is not wanted any more doesn't wait until its volume is f
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
-TEST_CASE("a mount is told once, also when it worked at the second attempt only") {
+TEST_CASE("a mount is reported once, even if it took two attempts") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -145,7 +143,7 @@ TEST_CASE("a mount is told once, also when it worked at the second attempt only"
   CHECK(action_count(world, "mount") == 1);
 }
 
-TEST_CASE("a task of an earlier life that is rejected now leaves no container to look at") {
+TEST_CASE("a task rejected after an agent restart leaves no container") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -163,11 +161,11 @@ TEST_CASE("a task of an earlier life that is rejected now leaves no container to
   CHECK(world.until([&] { return !world.agent->resources().containers.find(World::id(task)); }));
 }
 
-TEST_CASE("a task of an earlier life that is unwanted before it had a container holds no volume") {
+TEST_CASE("a task stopped after an agent restart, before it has a container, holds no volume") {
   if (!can_run()) return;
   World world;
   world.start_agent();
-  world.runtime.lost.insert("create");  // made, but the task does not know
+  world.runtime.lost.insert("create");  // created, but the reply is lost
   AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
   world.assign({task});
   REQUIRE(world.until([&] { return world.last(task).error == "create: its process died"; }));
@@ -184,7 +182,7 @@ TEST_CASE("a task of an earlier life that is unwanted before it had a container 
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("a half-made container of a task that has ended goes after a restart as well") {
+TEST_CASE("a terminated task's half-created container is also removed after a restart") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -192,7 +190,7 @@ TEST_CASE("a half-made container of a task that has ended goes after a restart a
   AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
   world.assign({task});
   REQUIRE(world.until([&] { return world.last(task).error == "create: its process died"; }));
-  world.runtime.busy["remove"] = 1'000'000;  // the agent ends before it works
+  world.runtime.busy["remove"] = 1'000'000;  // the agent stops first
   task.task.desired = TaskState::shutdown;
   world.assign({task});
   REQUIRE(world.is(task, TaskState::shutdown));
@@ -205,7 +203,7 @@ TEST_CASE("a half-made container of a task that has ended goes after a restart a
   CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
 }
 
-TEST_CASE("a container that was whole stays with its ended task over restarts") {
+TEST_CASE("a terminated task keeps its fully created container across restarts") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -223,7 +221,7 @@ TEST_CASE("a container that was whole stays with its ended task over restarts") 
     const auto found = world.agent->resources().containers.find(World::id(task));
     return found && (*found)->state == ContainerState::exited;
   }));
-  // The next task's whole way gives the ended one time to remove what it must not.
+  // Starting another task allows time for a wrongful removal to show.
   const AssignedTask next = World::task(2);
   world.assign({task, next});
   REQUIRE(world.is(next, TaskState::running));
@@ -233,7 +231,7 @@ TEST_CASE("a container that was whole stays with its ended task over restarts") 
 
 // --- another driver
 
-TEST_CASE("a volume driver that is away keeps no address and no namespace of a task") {
+TEST_CASE("an unavailable volume driver does not delay freeing a task's address and namespace") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -247,13 +245,13 @@ TEST_CASE("a volume driver that is away keeps no address and no namespace of a t
   CHECK(world.until([&] { return !world.has_namespace(task); }));
   const std::string call = "unpublish data by " + World::id(task) + " with ";
   REQUIRE(world.until([&] { return count(world.local.calls, call) >= 2; }));
-  CHECK(world.agent->reports().size() == 1);  // it is not forgotten before its volume was let go
+  CHECK(world.agent->reports().size() == 1);  // kept until its volume is released
   world.local.refusals.clear();
   CHECK(world.until([&] { return world.agent->reports().empty(); }));
   CHECK(holds_nothing(world, "data"));
 }
 
-TEST_CASE("a driver that is away keeps its own volumes of a container and no other's") {
+TEST_CASE("an unavailable driver does not block the release of other drivers' volumes") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -270,7 +268,7 @@ TEST_CASE("a driver that is away keeps its own volumes of a container and no oth
   CHECK(world.until([&] { return world.agent->reports().empty(); }));
 }
 
-TEST_CASE("what a driver that died could not take back is given to it again, and not used before") {
+TEST_CASE("a failed restore after a driver crash is retried before the volume is used") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));
@@ -280,14 +278,14 @@ TEST_CASE("what a driver that died could not take back is given to it again, and
   REQUIRE_FALSE(early);
   CHECK(early.error().message ==
         "remove data: driver vendor-nfs is not ready: the server does not answer");
-  CHECK(create(world, {"other", "nfs", {}, {}}));  // the rest goes on
+  CHECK(create(world, {"other", "nfs", {}, {}}));  // others work
   world.nfs.restored.clear();
   world.nfs.refusals.clear();
   CHECK(world.until([&] { return count(world.nfs.restored, "data with ") == 1; }));
   CHECK(world.until([&] { return remove(world, "data").has_value(); }));
 }
 
-TEST_CASE("a lost database hides no volume of a driver that is slow to tell what it has") {
+TEST_CASE("after a lost database, no volume is hidden because its driver lists slowly") {
   if (!can_run()) return;
   World world;
   world.nfs.volumes["data"].data = "of nfs";
@@ -302,7 +300,7 @@ TEST_CASE("a lost database hides no volume of a driver that is slow to tell what
   }));
   CHECK(world.local.volumes.empty());
   CHECK(create(world, {"mine", "local", {}, {}}));
-  CHECK(create(world, {}));  // a name that nobody can have
+  CHECK(create(world, {}));  // its name can't be taken
   world.nfs.refusals.clear();
   REQUIRE(world.is(task, TaskState::running));
   CHECK(world.nfs.volumes.at("data").data == "of nfs");
@@ -310,7 +308,7 @@ TEST_CASE("a lost database hides no volume of a driver that is slow to tell what
   CHECK_FALSE(world.local.volumes.contains("data"));
 }
 
-TEST_CASE("a driver that has told once what it has holds up nobody else at later starts") {
+TEST_CASE("a driver that has listed its volumes once blocks no other at later starts") {
   World world;
   world.start_agent();
   REQUIRE(world.until([&] { return world.local.named && world.nfs.named; }));
@@ -322,7 +320,7 @@ TEST_CASE("a driver that has told once what it has holds up nobody else at later
 
 // --- agent.db
 
-TEST_CASE("a removal that could not be written down is not carried out later") {
+TEST_CASE("a removal that could not be persisted is not carried out later") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -344,7 +342,7 @@ TEST_CASE("a removal that its driver refused is not carried out after the next s
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
-  // The disk fills up between the intention and the refusal.
+  // The disk fills up between recording the intent and the refusal.
   alter_database(world,
                  "CREATE TRIGGER full BEFORE INSERT ON volume WHEN NEW.more LIKE '%\"made\"%' "
                  "BEGIN SELECT RAISE(FAIL, 'the disk is full'); END");
@@ -360,7 +358,7 @@ TEST_CASE("a removal that its driver refused is not carried out after the next s
   CHECK(stored_volumes(world)[0].stage == VolumeStage::made);
 }
 
-TEST_CASE("a volume whose row could not be taken away is gone at the next attempt") {
+TEST_CASE("a volume whose row could not be deleted is removed on the next attempt") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -375,7 +373,7 @@ TEST_CASE("a volume whose row could not be taken away is gone at the next attemp
   CHECK(action_count(world, "destroy") == 1);
 }
 
-TEST_CASE("a holder that could not be written down is none") {
+TEST_CASE("a holder that could not be persisted is not added") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -393,7 +391,7 @@ TEST_CASE("a holder that could not be written down is none") {
   CHECK(count(world.local.calls, "unpublish data by " + World::id(task) + " with ") == 0);
 }
 
-TEST_CASE("a holder that left is not forgotten in memory alone") {
+TEST_CASE("a released holder is never dropped only in memory") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -411,7 +409,7 @@ TEST_CASE("a holder that left is not forgotten in memory alone") {
   CHECK(stored_volumes(world)[0].holders.empty());
 }
 
-TEST_CASE("a row of a volume that is damaged is told by its name") {
+TEST_CASE("a damaged volume row is reported by name") {
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
@@ -436,7 +434,8 @@ TEST_CASE("a row of a volume that is damaged is told by its name") {
 
 // --- the runtime
 
-TEST_CASE("a lost database and a runtime that is away: nothing is restored without its holders") {
+TEST_CASE(
+    "with a lost database and an unavailable runtime, nothing is restored without its holders") {
   if (!can_run()) return;
   World world;
   world.start_agent();
@@ -463,9 +462,9 @@ TEST_CASE("a lost database and a runtime that is away: nothing is restored witho
   CHECK(world.local.volumes.at("data").holders == std::set<std::string>{World::id(task)});
 }
 
-// --- answers that say nothing was done, and answers that say nothing
+// --- definite failures and unknown outcomes
 
-TEST_CASE("a volume that a driver could not make at the moment is not made later unasked") {
+TEST_CASE("a create that failed temporarily is not retried in the background") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   for (const ErrorKind kind : {ErrorKind::unavailable, ErrorKind::busy}) {
@@ -485,7 +484,7 @@ TEST_CASE("a volume that a driver could not make at the moment is not made later
   }
 }
 
-TEST_CASE("a create whose outcome nobody knows is not given up because it can't be repeated yet") {
+TEST_CASE("a create with an unknown outcome is kept while it can't be retried") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -498,7 +497,7 @@ TEST_CASE("a create whose outcome nobody knows is not given up because it can't 
   CHECK(world.until([&] { return volumes(world).find("data").has_value(); }));
 }
 
-TEST_CASE("a wish that can't be finished any more gives way to the next one") {
+TEST_CASE("a create that can no longer finish yields to the next request") {
   World world;
   world.start_agent();
   world.local.refusals["create"] = Error{ErrorKind::deadline, "no answer"};
@@ -509,7 +508,7 @@ TEST_CASE("a wish that can't be finished any more gives way to the next one") {
   CHECK(made->options.at("k") == "v");
 }
 
-TEST_CASE("a removal whose outcome nobody knows is repeated until the volume is gone") {
+TEST_CASE("a removal with an unknown outcome is retried until the volume is gone") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();

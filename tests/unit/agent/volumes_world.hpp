@@ -1,4 +1,4 @@
-// Short ways to say what a test of volumes wants.
+// Helpers for the volume tests.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ inline Status remove(World& world, const std::string& name, bool force = false) 
   return world.run(volumes(world).remove(name, force));
 }
 
-// It is known, and no container has it.
+// True if the volume exists and has no holder.
 inline bool holds_nothing(World& world, const std::string& name) {
   const Result<Volume> volume = volumes(world).find(name);
   return volume && volume->holders.empty();

@@ -1,4 +1,4 @@
-// Stand-ins and the loop.
+// The fakes and the loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/agent/world.hpp"
 
@@ -196,7 +196,7 @@ Reply<void> FakeRuntime::restore_from(drivers::RestoreSource from) {
 Reply<void> FakeRuntime::restore_done(std::vector<std::string> ids) {
   SKEP_CO_TRY(hindered("restore_done"));
   ++restores_done;
-  // As a driver may: what nobody named is not wanted.
+  // Remove unlisted containers, as a real driver may.
   std::erase_if(containers, [&ids](const auto& one) {
     return std::find(ids.begin(), ids.end(), one.first) == ids.end();
   });

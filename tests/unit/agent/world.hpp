@@ -1,7 +1,7 @@
-// A node for tests: an agent on a loop of its own, a runtime and a network that only remember.
+// A test node: an agent on its own loop, with an in-memory runtime and network.
 //
-// The stand-in runtime outlives the agent, as containers do, so a test can stop one agent and start
-// the next on the same folder. Tests say what must become true (`until`), never how long it takes.
+// The fake runtime outlives the agent, as containers do, so a test can restart the agent on the
+// same folder. Tests wait for conditions (`until`), never for fixed times.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -67,21 +67,21 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   int exec_file = -1;  // what the process writes to, when `exec_goes_on`; the test closes it
   bool exec_goes_on = false;
   int64_t exec_exit = 0;
-  int exec_waits_lost = 0;        // how many end with the driver before one is answered
-  drivers::RestoreSource source;  // as it was registered; empty once it was forgotten
+  int exec_waits_lost = 0;        // waits lost with the driver before one succeeds
+  drivers::RestoreSource source;  // as registered; empty once unregistered
   int starts = 0;
   int pulls = 0;
   int restores_done = 0;
-  std::map<std::string, int> busy;  // how often an operation answers so before it works
-  bool fills = false;               // creates have begun and don't end until they are cancelled
-  std::set<std::string> lost;  // operations that do it, and whose driver dies before it says so
+  std::map<std::string, int> busy;  // busy replies before an operation succeeds
+  bool fills = false;               // creates hang until they are cancelled
+  std::set<std::string> lost;       // operations that take effect, but whose reply is lost
   std::string stop_signal;
   int64_t stop_grace_ms = -1;
 
  private:
   drivers::ContainerState state_of(const std::string& id) const;
   Error away_error() const { return {ErrorKind::unavailable, "no answer"}; }
-  // Away, or busy: what an operation of this name answers instead of working.
+  // The injected unavailable or busy error for this operation, if any.
   Status hindered(const std::string& operation);
   Status told(const std::string& operation);
 
@@ -113,7 +113,7 @@ class FakeNetwork : public drivers::NetworkDriver {
   std::set<std::string> restored;
   std::function<Result<std::vector<std::string>>()> drift;  // unset: no drift
   int next_address = 2;
-  int busy_joins = 0;  // that come before one that works
+  int busy_joins = 0;  // before a join succeeds
 };
 
 class World {
@@ -127,7 +127,7 @@ class World {
   void stop_agent();
   // Runs the loop until `fact` holds; false after ten seconds.
   bool until(const std::function<bool()>& fact);
-  // Runs one coroutine to its end.
+  // Runs one coroutine to completion.
   template <class T>
   T run(boost::asio::awaitable<T> body);
 
@@ -156,7 +156,7 @@ class World {
   std::unique_ptr<Agent> agent;
 };
 
-// True when namespaces can be made; else the test says why it is skipped.
+// True if namespaces can be created. Otherwise prints why the test is skipped.
 bool can_run();
 
 }  // namespace skep::agent::test

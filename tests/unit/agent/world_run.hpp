@@ -1,4 +1,4 @@
-// The template part of World: a coroutine run to its end on the test's loop.
+// World's template that runs a coroutine to completion on the test's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-# Docker's JSON both ways, what is refused, the rules of specs and constraints, and finding objects.
+# Docker JSON parsing and printing, rejected input, spec and constraint rules, and object lookup.
 find_package(nlohmann_json REQUIRED)
 add_executable(api_tests api_world.cpp as_given_test.cpp connection_test.cpp constraint_test.cpp docker_json_test.cpp
   filters_test.cpp http_test.cpp lookup_test.cpp member_names_test.cpp mounts_test.cpp query_test.cpp

@@ -1,4 +1,4 @@
-// Stand-ins for what the handlers of volumes don't touch, and the way through the dispatcher.
+// Fakes for the parts that the volume handlers don't use, and the call into the dispatcher.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/api/api_world.hpp"
 
@@ -175,7 +175,7 @@ class FakeNetworks final : public agent::Networks {
   const ApiWorld& world_;
 };
 
-// For answers that are one value: nothing of it is used.
+// An unused Exchange for non-streaming responses.
 class NoExchange final : public Exchange {
  public:
   asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
@@ -331,7 +331,7 @@ std::string ApiWorld::ask_over_socket(const std::string& bytes) {
   const std::unique_ptr<Connection> connection =
       Connection::make(std::move(server), node_->dispatcher, node_->context);
   asio::co_spawn(loop_, connection->run(), asio::detached);
-  // A server that has heard enough may close before all is sent.
+  // The server may close before everything is sent.
   asio::async_write(client, asio::buffer(bytes), [&](const boost::system::error_code&, size_t) {
     boost::system::error_code gone;
     client.shutdown(Socket::shutdown_send, gone);

@@ -1,8 +1,8 @@
-// The whole Engine API in a test, from a request line to an answer, with no node below it.
+// The whole Engine API for tests, from request line to response, without a real node.
 //
-// Behind it stand a node without drivers, by default in no cluster, containers and networks that can
-// be listed, and volumes that only remember. A test that needs more of one of them writes it here.
-// What nobody asked for yet answers `internal`, so that a test can't pass by it.
+// It is backed by a fake node without drivers (by default in no cluster), listable containers and
+// networks, and in-memory volumes. Extend the fakes as needed. Unimplemented calls return
+// `internal`, so a test can't pass by accident.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@
 
 namespace skep::api::test {
 
-// Volumes as the agent keeps them, with its sentences.
+// Mimics the agent's volumes, including its error messages.
 class FakeVolumes final : public agent::Volumes {
  public:
   std::vector<agent::Volume> list() const override;
@@ -30,21 +30,21 @@ class FakeVolumes final : public agent::Volumes {
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override { return {"local"}; }
 
-  // Called when a volume is to be counted or removed, before it is.
+  // Called just before a volume is measured or removed.
   std::function<void(const std::string& name)> while_counted;
   std::function<void(const std::string& name)> while_removed;
 
-  // A local volume without options that nobody has.
+  // Adds an unused local volume without options.
   agent::Volume& add(const std::string& name, model::Labels labels = {});
 
   std::map<std::string, agent::Volume> volumes;
-  std::map<std::string, int64_t> bytes;   // what usage answers; 0 for what isn't here
-  std::map<std::string, Error> refusals;  // of a call ("remove data"), which does nothing then
+  std::map<std::string, int64_t> bytes;   // results of usage; 0 if absent
+  std::map<std::string, Error> refusals;  // by call ("remove data"); fails without effect
   std::vector<std::string> calls;         // "remove data", "remove data by force"
-  std::vector<agent::VolumeSpec> wishes;  // that create got
+  std::vector<agent::VolumeSpec> wishes;  // from create
 };
 
-// What the node knows of its cluster. Writes are noted and leave the store as it is.
+// The node's view of its cluster. Writes are recorded and don't change the store.
 struct FakeCluster {
   manager::Membership membership;
   model::NodeId leader;
@@ -68,8 +68,8 @@ class ApiWorld {
   // The same with a filter in JSON, which is escaped here.
   Response ask_filtered(const std::string& method, const std::string& path,
                         const std::string& filters);
-  // What a client gets that sends these bytes over a socket and then reads to the end; with the
-  // error's name behind it when there is one instead of an end.
+  // Sends these bytes over a socket and reads until EOF. If the read fails instead, appends the
+  // error's name.
   std::string ask_over_socket(const std::string& bytes);
   // "volume prune ID reclaimed=5", oldest first.
   std::vector<std::string> events() const;
@@ -79,7 +79,7 @@ class ApiWorld {
   std::vector<std::shared_ptr<const agent::Container>> containers;
   std::vector<agent::Networks::Local> networks;
   std::vector<model::Network> cluster_networks;  // as the agent was told
-  // Every exec says this and ends, and never reads its input.
+  // Every exec prints this and exits without reading its input.
   std::string exec_output;
   // ... unless its start is refused with this.
   std::optional<Error> exec_refusal;

@@ -1,4 +1,4 @@
-// What a client sends comes back: empty members as they were given, absent ones not at all.
+// Specs are returned as sent: empty members stay empty and absent ones stay absent.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -21,7 +21,7 @@ UnorderedJson shown_after(const std::string& sent) {
   return UnorderedJson::parse(shown);
 }
 
-TEST_CASE("a service whose every member is sent with an empty value comes back member by member") {
+TEST_CASE("a service sent with all members empty is returned with all of them") {
   const std::string sent = R"({"Name":"web","Labels":{},
       "TaskTemplate":{
         "ContainerSpec":{"Image":"httpd","Labels":{},"Command":[],"Args":[],"Hostname":"","Env":[],
@@ -48,7 +48,7 @@ TEST_CASE("a service whose every member is sent with an empty value comes back m
   CHECK(shown_after(sent) == UnorderedJson::parse(sent));
 }
 
-TEST_CASE("mounts that are put into another order keep what was said of them") {
+TEST_CASE("reordered mounts keep their members") {
   const std::string logs = R"({"Type":"volume","Source":"l","Target":"/logs","ReadOnly":false})";
   const std::string certs = R"({"Type":"volume","Source":"c","Target":"/certs","ReadOnly":true})";
   const auto spec = [](const std::string& mounts) {
@@ -62,7 +62,7 @@ TEST_CASE("mounts that are put into another order keep what was said of them") {
   CHECK(sent == sorted);
 }
 
-TEST_CASE("what a service was sent without it is shown without") {
+TEST_CASE("members omitted from a service stay omitted") {
   const std::string sent = R"({"Name":"web","Labels":{},
       "TaskTemplate":{"ContainerSpec":{"Image":"httpd"},"ForceUpdate":0,
         "RestartPolicy":{"Condition":"none","MaxAttempts":3}},
@@ -85,14 +85,14 @@ TEST_CASE("an update without Parallelism changes all tasks at once, as with Dock
   CHECK_FALSE(parse_service_spec("{}")->update);
 }
 
-TEST_CASE("defaults that are asked for are shown where the client gave none") {
+TEST_CASE("requested defaults are shown where the client gave no value") {
   const auto spec = parse_service_spec(R"({"UpdateConfig":{},"RollbackConfig":{"Monitor":0}})");
   const UnorderedJson shown = UnorderedJson::parse(value_text(with_defaults(spec.value())));
   CHECK(shown["UpdateConfig"]["Monitor"] == 5'000'000'000);
   CHECK(shown["RollbackConfig"]["Monitor"] == 5'000'000'000);
 }
 
-TEST_CASE("a label without a value is shown, and its coming and going is a difference") {
+TEST_CASE("a label without a value is shown, and adding or removing it is a change") {
   const char* with = R"({"TaskTemplate":{"ContainerSpec":{"Labels":{"edge":""}}}})";
   CHECK(shown_after(with)["TaskTemplate"]["ContainerSpec"]["Labels"] ==
         UnorderedJson{{"edge", ""}});

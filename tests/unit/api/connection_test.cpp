@@ -1,4 +1,4 @@
-// How a connection ends when the client has sent more than anybody read: with an end, not a reset.
+// A connection with unread client data ends with EOF, not a reset.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -7,7 +7,7 @@
 namespace skep::api::test {
 namespace {
 
-const std::string kMore(100'000, 'x');  // than one read takes, and less than a socket holds
+const std::string kMore(100'000, 'x');  // more than one read, less than the socket buffer
 
 std::string after_head(const std::string& answer) {
   return answer.substr(answer.find("\r\n\r\n") + 4);
@@ -32,7 +32,7 @@ TEST_CASE("an exec's output comes in frames unless its start says Tty") {
   CHECK(after_head(answer) == std::string("\x01\0\0\0\0\0\0\x09", 8) + "one line\n");
 }
 
-TEST_CASE("a request that is refused before its end gets the reason") {
+TEST_CASE("a request rejected before it is fully read gets the reason") {
   ApiWorld world;
   const std::string long_head =
       "GET /_ping HTTP/1.1\r\nHost: skep\r\nX-Long: " + std::string(1'100'000, 'x') + "\r\n\r\n" +

@@ -25,7 +25,7 @@ bool holds(const char* text) {
   return matches(*constraint, sample_node());
 }
 
-TEST_CASE("a constraint compares whole values without regard to case") {
+TEST_CASE("a constraint compares whole values case-insensitively") {
   CHECK(holds("node.hostname==ubuntu2"));
   CHECK_FALSE(holds("node.hostname==ubuntu"));
   CHECK_FALSE(holds("node.hostname != UBUNTU2"));
@@ -36,14 +36,14 @@ TEST_CASE("a constraint compares whole values without regard to case") {
   CHECK(holds("engine.labels.kernel==new"));
 }
 
-TEST_CASE("a missing label is the empty text, so only != matches") {
+TEST_CASE("a missing label is the empty string, so only != matches") {
   CHECK(holds("node.labels.disk==ssd"));
   CHECK_FALSE(holds("node.labels.zone==a"));
   CHECK(holds("node.labels.zone!=a"));
-  CHECK_FALSE(holds("node.labels.Disk==ssd"));  // the label's own name keeps its case
+  CHECK_FALSE(holds("node.labels.Disk==ssd"));  // label keys are case-sensitive
 }
 
-TEST_CASE("node.ip takes an address or a block") {
+TEST_CASE("node.ip takes an address or a CIDR block") {
   CHECK(holds("node.ip==10.1.2.3"));
   CHECK(holds("node.ip==10.1.0.0/16"));
   CHECK_FALSE(holds("node.ip==10.2.0.0/16"));
@@ -54,7 +54,7 @@ TEST_CASE("node.ip takes an address or a block") {
   CHECK_FALSE(matches(*parse_constraint("node.ip==fd00::1:3"), node));
 }
 
-TEST_CASE("what is no constraint is refused with a sentence that quotes it") {
+TEST_CASE("an invalid constraint is rejected with an error that quotes it") {
   for (const char* text : {"node.role", "node.role=worker", "node.rol==worker", "==x",
                            "node.labels.==x", "node.role==", "node.ip==10.1.2",
                            "node.ip==10.0.0.0/33", "node.ip==1:2:3", "node.ip==::1::"}) {

@@ -1,5 +1,5 @@
-// Docker's JSON: what stock clients send is understood, comes back the same, and what isn't built
-// is refused by name.
+// Tests that stock clients' JSON is parsed and round-trips, and that unimplemented features are
+// rejected by name.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/docker_json.hpp"
 
@@ -36,7 +36,7 @@ model::ServiceSpec parsed(const std::string& text) {
   return *spec;
 }
 
-TEST_CASE("a service as the stock client sends it is understood field by field") {
+TEST_CASE("every field of a service from the stock client is parsed") {
   const model::ServiceSpec spec = parsed(kCreate);
   CHECK(spec.name == "web");
   CHECK(spec.labels.at("a") == "b");
@@ -97,7 +97,7 @@ TEST_CASE("a wrong type names its path") {
   CHECK_FALSE(message((std::string(100, '[') + std::string(100, ']')).c_str()).empty());
 }
 
-TEST_CASE("what Docker knows and skep doesn't do yet is refused by name") {
+TEST_CASE("unimplemented Docker features are rejected by name") {
   const std::vector<std::pair<const char*, const char*>> cases = {
       {R"({"TaskTemplate":{"ContainerSpec":{"Secrets":[{}]}}})",
        "TaskTemplate.ContainerSpec.Secrets"},
@@ -130,7 +130,7 @@ TEST_CASE("what Docker knows and skep doesn't do yet is refused by name") {
         ErrorKind::unimplemented);
 }
 
-TEST_CASE("the swarm's lock is read from the spec and from the body of init, and shown") {
+TEST_CASE("autolock is read from the spec and the init body, and is shown") {
   CHECK(parse_swarm_init(R"({"AutoLockManagers":true})")->auto_lock_managers);
   const auto init = parse_swarm_init(R"({"Spec":{"EncryptionConfig":{"AutoLockManagers":true}}})");
   REQUIRE(init);
@@ -144,7 +144,7 @@ TEST_CASE("the swarm's lock is read from the spec and from the body of init, and
             .message.starts_with("EncryptionConfig.AutoLockManagers:"));
 }
 
-TEST_CASE("the unlock key is told where it is asked for, and nowhere else") {
+TEST_CASE("the unlock key is returned only when requested") {
   SwarmView view;
   view.cluster.spec.auto_lock_managers = true;
   view.cluster.unlock_key = "SWMKEY-1-secret";
@@ -156,13 +156,13 @@ TEST_CASE("the unlock key is told where it is asked for, and nowhere else") {
   CHECK(parse_unlock_key(R"({"UnlockKey":7})").error().message.starts_with("UnlockKey:"));
 }
 
-TEST_CASE("empty values of what isn't built are accepted") {
+TEST_CASE("empty values of unimplemented features are accepted") {
   CHECK(parse_service_spec(R"({"TaskTemplate":{"ContainerSpec":{"Mounts":[],"Secrets":null,
       "Privileges":{"CredentialSpec":null,"NoNewPrivileges":false},"Healthcheck":{}}},
       "EndpointSpec":{"Ports":null},"Mode":{"Global":null}})"));
 }
 
-TEST_CASE("a log driver or a placeholder that would be passed over is refused by its name") {
+TEST_CASE("a log driver or placeholder that would be ignored is rejected by name") {
   const auto refusal = [](const std::string& task) {
     const auto spec = parse_service_spec(R"({"TaskTemplate":)" + task + "}");
     return spec ? std::string() : spec.error().message;
@@ -184,7 +184,7 @@ TEST_CASE("a log driver or a placeholder that would be passed over is refused by
 }
 
 // Each new member is compared with those before it: half a million would take minutes.
-TEST_CASE("an object of a request may have thousands of members, and no more") {
+TEST_CASE("a request object is limited to thousands of members") {
   const auto labels = [](int count) {
     std::string text;
     for (int i = 0; i < count; ++i) text += ",\"" + std::to_string(i) + "\":\"\"";
@@ -196,17 +196,17 @@ TEST_CASE("an object of a request may have thousands of members, and no more") {
   CHECK(refused.error().message == "an object of the JSON has more than 4096 members");
 }
 
-TEST_CASE("templates differ by meaning, and the first field is named") {
+TEST_CASE("templates are compared semantically, and the first differing field is named") {
   const model::TaskSpec before = parsed(kCreate).task;
   model::TaskSpec after = before;
   CHECK_FALSE(first_template_difference(before, after));
   after.placement->constraints = {"node.role==manager"};
-  after.container.dns.reset();     // {} and absent are one
-  after.container.init.reset();    // as are false and absent
+  after.container.dns.reset();     // {} equals absent
+  after.container.init.reset();    // false equals absent
   after.runtime = "container";     // the default
   after.registry_auth = "secret";  // not a field of the template
   CHECK_FALSE(first_template_difference(before, after));
-  // Bug seen: scaling a service made with an untagged image looked like a change of its image.
+  // Regression: scaling a service created with an untagged image looked like an image change.
   for (const char* spelling :
        {"docker.io/library/httpd", "docker.io/library/httpd:latest", "library/httpd"}) {
     after.container.image = spelling;
@@ -239,8 +239,7 @@ TEST_CASE("insertDefaults writes out the documented defaults") {
   CHECK(json["EndpointSpec"]["Mode"] == "vip");
 }
 
-TEST_CASE(
-    "a root in a cluster's spec is read, and neither it nor the next one's key is ever shown") {
+TEST_CASE("a root in the cluster spec is read, but neither it nor the next root's key is shown") {
   const char* body =
       R"({"CAConfig":{"ForceRotate":3,"SigningCACert":"cert","SigningCAKey":"key"}})";
   CHECK(parse_cluster_spec(body).value().force_rotate == 3);
@@ -340,7 +339,7 @@ TEST_CASE("a node spec without role or availability is refused") {
   CHECK_FALSE(parse_node_spec(R"({"Role":"worker","Availability":"away"})"));
 }
 
-TEST_CASE("times are RFC 3339 both ways") {
+TEST_CASE("times are parsed and printed as RFC 3339") {
   CHECK(time_text({}) == "0001-01-01T00:00:00Z");
   CHECK(time_text({1'700'000'000'120'000'000}) == "2023-11-14T22:13:20.12Z");
   CHECK(time_text_nine({1'700'000'000'120'000'000}) == "2023-11-14T22:13:20.120000000Z");

@@ -1,4 +1,4 @@
-// Which objects a `filters` parameter lets through.
+// Tests which objects a `filters` parameter matches.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/filters.hpp"
 
@@ -20,8 +20,7 @@ Filters labels(const char* json) {
 
 }  // namespace
 
-TEST_CASE(
-    "several label filters must all hold, so that a prune with two takes less than with one") {
+TEST_CASE("all label filters must match, so a second one narrows a prune") {
   const skep::model::Labels one{{"a", "1"}};
   const skep::model::Labels both{{"a", "1"}, {"b", ""}};
   const Filters wanted = labels(R"({"label":{"a=1":true,"b":true}})");
@@ -32,7 +31,7 @@ TEST_CASE(
   CHECK(labels("{}").allows_label("label", {}));
 }
 
-TEST_CASE("containers and networks are found by name as volumes are: by a regular expression") {
+TEST_CASE("name filters for containers and networks are regular expressions, as for volumes") {
   skep::api::test::ApiWorld world;
   for (const char* name : {"web.1.x", "web.2.y", "myweb.1.z"}) {
     skep::agent::Container container;
@@ -54,7 +53,7 @@ TEST_CASE("containers and networks are found by name as volumes are: by a regula
     CHECK(count(path, R"(["^web\\.1", "\\.z$"])") == 2);
     CHECK(count(path, R"(["web("])") == 0);
   }
-  // A container's name is with and without the slash that Docker shows.
+  // A container's name matches with or without Docker's leading slash.
   CHECK(count("/containers/json", R"(["/web"])") == 2);
   CHECK(count("/containers/json", R"(["^/web.1.x$"])") == 1);
   CHECK(count("/containers/json", R"(["/myweb.1.z"])") == 1);

@@ -1,4 +1,4 @@
-// Requests as HTTP allows them, byte by byte as clients send them.
+// Tests raw HTTP requests, exactly as clients send them.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <string>
@@ -37,7 +37,7 @@ TEST_CASE("a request in absolute form is served, over HTTP/1.0 without a host to
   CHECK(kept.find("Connection: close") != std::string::npos);
 }
 
-TEST_CASE("a request's head may have a mebibyte, and no more") {
+TEST_CASE("request headers are limited to one mebibyte") {
   ApiWorld world;
   const auto ask = [&](size_t query_bytes, const std::string& fields) {
     return world.ask_over_socket("GET /_ping?x=" + std::string(query_bytes, 'x') + " HTTP/1.1\r\n" +
@@ -47,14 +47,13 @@ TEST_CASE("a request's head may have a mebibyte, and no more") {
   const std::string too_long = ask(1'100'000, "");
   CHECK(status_of(too_long) == "HTTP/1.1 413 Payload Too Large");
   CHECK(too_long.find("the request's header is larger than 1 MiB") != std::string::npos);
-  // Beast would throw for fields of that length, where nothing catches it. dockerode sends the
-  // second one.
+  // Beast would throw an uncaught exception for fields this long. dockerode sends the second one.
   CHECK(status_of(ask(1, "X-Long: " + std::string(70'000, 'x') + "\r\n")) == "HTTP/1.1 200 OK");
   CHECK(status_of(ask(1, "X-Registry-Auth: " + std::string(200'000, 'x') + "\r\n")) ==
         "HTTP/1.1 200 OK");
 }
 
-TEST_CASE("an image that can't be pulled as it was asked for isn't replaced by another") {
+TEST_CASE("an image that can't be pulled as requested isn't replaced by another") {
   ApiWorld world;
   const Response all_tags = world.ask("POST", "/images/create?fromImage=httpd");
   CHECK(told(all_tags) ==
@@ -64,7 +63,7 @@ TEST_CASE("an image that can't be pulled as it was asked for isn't replaced by a
   CHECK(told(foreign).starts_with("501 not implemented yet: pulling for linux/other on a node of"));
 }
 
-TEST_CASE("a command's process starts after the headers are out, so a failure is in the stream") {
+TEST_CASE("an exec starts after the headers are sent, so a failure appears in the stream") {
   ApiWorld world;
   world.exec_refusal = Error{ErrorKind::unavailable, "the runtime is away"};
   const auto start = [&](const std::string& body, const std::string& fields) {

@@ -1,4 +1,4 @@
-// What a person may type for an object, and what is said when it is not clear what was meant.
+// Tests looking up objects by what users type, and the errors for ambiguous input.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/lookup.hpp"
 
@@ -52,7 +52,7 @@ std::string found(const Result<store::Row<T>>& result) {
 
 }  // namespace
 
-TEST_CASE("an object is found by id, by name in any case, and by the beginning of its id") {
+TEST_CASE("an object is found by id, case-insensitive name or id prefix") {
   const store::Store store = cluster();
   CHECK(found(api::find_node(store, id<model::NodeId>("b").str())) == "b");
   CHECK(found(api::find_node(store, "ALPHA")) == "aaa1");
@@ -63,11 +63,11 @@ TEST_CASE("an object is found by id, by name in any case, and by the beginning o
   CHECK(found(api::find_task(store, "d")) == "d1");
 }
 
-TEST_CASE("a name comes before the beginning of an id") {
+TEST_CASE("a name takes precedence over an id prefix") {
   CHECK(found(api::find_node(cluster(), "aaa")) == "c");
 }
 
-TEST_CASE("what could mean several objects is ambiguous, and says how many") {
+TEST_CASE("an ambiguous reference reports the number of matches") {
   const store::Store store = cluster();
   const auto two = api::find_node(store, "aa");
   REQUIRE_FALSE(two);
@@ -75,7 +75,7 @@ TEST_CASE("what could mean several objects is ambiguous, and says how many") {
   CHECK(found(api::find_node(store, "beta")) == "node beta is ambiguous (2 matches found)");
 }
 
-TEST_CASE("what nothing is called is not found") {
+TEST_CASE("an unknown name is not found") {
   const store::Store store = cluster();
   CHECK(found(api::find_node(store, "zz")) == "node zz not found");
   CHECK(api::find_node(store, "").error().kind == ErrorKind::not_found);

@@ -1,4 +1,4 @@
-// The names of JSON members match in any case, as Docker's do; the keys of users' maps stay theirs.
+// JSON member names are case-insensitive, as in Docker. Keys of user maps are preserved.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <string>
@@ -20,14 +20,14 @@ std::string refusal(const std::string& text) {
   return spec ? "" : spec.error().message;
 }
 
-TEST_CASE("a service in docker-py's spelling gets its replicas and its order of rolling back") {
+TEST_CASE("replicas and rollback order are read in docker-py's spelling") {
   const model::ServiceSpec spec =
       service(R"({"Mode":{"replicated":{"Replicas":5}},"RollbackConfig":{"order":"start-first"}})");
   CHECK(spec.replicas == 5);
   CHECK(spec.rollback->order == model::UpdateOrder::start_first);
 }
 
-TEST_CASE("every level of a service's spec is read in any case") {
+TEST_CASE("every level of a service spec is case-insensitive") {
   const model::ServiceSpec spec = service(R"({"name":"web","tasktemplate":{
       "containerspec":{"IMAGE":"httpd","mounts":[{"type":"TMPFS","target":"/t",
         "tmpfsoptions":{"sizebytes":5}}]},
@@ -42,7 +42,7 @@ TEST_CASE("every level of a service's spec is read in any case") {
   CHECK(spec.task.placement->spread_over == std::vector<std::string>{"node.labels.zone"});
 }
 
-TEST_CASE("of two spellings of one member the last counts") {
+TEST_CASE("the last of two spellings of a member wins") {
   CHECK(service(R"({"Name":"a","name":"b"})").name == "b");
   CHECK(service(R"({"name":"b","Name":"a"})").name == "a");
   CHECK(refusal(R"({"Mode":{"Global":{},"global":null}})").empty());
@@ -58,7 +58,7 @@ TEST_CASE("the keys of labels, options and sysctls stay as they are") {
   CHECK(spec.task.log_driver->options.contains("max-size"));
 }
 
-TEST_CASE("what isn't built is refused in any spelling") {
+TEST_CASE("unimplemented features are rejected in any spelling") {
   for (const char* text :
        {R"({"mode":{"global":{}}})", R"({"endpointspec":{"ports":[{"publishmode":"Host"}]}})",
         R"({"TaskTemplate":{"containerspec":{"healthcheck":{"test":["NONE"]}}}})",
@@ -74,7 +74,7 @@ TEST_CASE("what isn't built is refused in any spelling") {
         ErrorKind::unimplemented);
 }
 
-TEST_CASE("bodies about the swarm and its nodes are read in any case") {
+TEST_CASE("swarm and node bodies are case-insensitive") {
   const Result<model::NodeSpec> node =
       parse_node_spec(R"({"role":"Manager","availability":"DRAIN"})");
   REQUIRE(node);
@@ -87,7 +87,7 @@ TEST_CASE("bodies about the swarm and its nodes are read in any case") {
         std::map<std::string, std::string>{{"Type", "nfs"}});
 }
 
-TEST_CASE("bodies about a command in a container are read in any case, and may be missing") {
+TEST_CASE("exec bodies are case-insensitive and optional") {
   const Result<ExecCreate> create =
       parse_exec_create(R"({"cmd":["sh"],"attachStdout":true,"consolesize":[24,80]})");
   REQUIRE(create);
@@ -99,7 +99,7 @@ TEST_CASE("bodies about a command in a container are read in any case, and may b
   CHECK(parse_exec_start(R"({"detach":true,"ConsoleSize":[0]})").value() == ExecStart{true, {}});
 }
 
-TEST_CASE("a registry login is read in any case, and what is no login is refused") {
+TEST_CASE("a registry login is case-insensitive, and an invalid one is rejected") {
   const std::string header = to_base64(R"({"Username":"u","password":"p","email":null})");
   CHECK(parse_registry_login(header).value() == RegistryLogin{"u", "p", "", ""});
   CHECK(parse_registry_login("e30=").value() == RegistryLogin{});

@@ -1,4 +1,4 @@
-// What a task may have mounted: the rules, Docker's JSON both ways, and what is not built.
+// Tests task mounts: validation, Docker JSON round trips and unimplemented features.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/mounts.hpp"
 
@@ -35,7 +35,7 @@ std::string service_with(const std::string& mounts) {
          "}}}";
 }
 
-TEST_CASE("a volume, a bind and memory are accepted") {
+TEST_CASE("volume, bind and tmpfs mounts are accepted") {
   std::vector<Mount> mounts = {
       mount_of(MountType::volume, "data", "/data"), mount_of(MountType::volume, "", "/anonymous"),
       mount_of(MountType::bind, "/etc", "/host/etc"), mount_of(MountType::tmpfs, "", "/tmp")};
@@ -44,7 +44,7 @@ TEST_CASE("a volume, a bind and memory are accepted") {
   CHECK(model::validate_mounts(mounts));
 }
 
-TEST_CASE("two mounts at one place are refused, however it is spelled") {
+TEST_CASE("two mounts with the same target are rejected, however it is spelled") {
   const std::vector<Mount> mounts = {mount_of(MountType::volume, "aa", "/data"),
                                      mount_of(MountType::volume, "bb", "//data/./")};
   CHECK(model::validate_mounts(mounts).error().message == "duplicate mount point: //data/./");
@@ -58,7 +58,7 @@ TEST_CASE("two mounts at one place are refused, however it is spelled") {
   CHECK_FALSE(model::validate_mounts(std::vector<Mount>(300, mounts[0])));
 }
 
-TEST_CASE("each kind of mount has a source of its kind and a place below the root") {
+TEST_CASE("each mount type needs a matching source and a target below the root") {
   CHECK(mount_refusal(mount_of(MountType::volume, "data", "data")) ==
         "invalid mount target, must be an absolute path: data");
   CHECK(mount_refusal(mount_of(MountType::volume, "data", "")) ==
@@ -76,7 +76,7 @@ TEST_CASE("each kind of mount has a source of its kind and a place below the roo
         "invalid mount config for type \"bind\": a path holds a zero byte");
 }
 
-TEST_CASE("options of another kind of mount, and values that mean nothing, are refused") {
+TEST_CASE("options of another mount type and invalid values are rejected") {
   Mount bind = mount_of(MountType::bind, "/etc", "/e");
   bind.volume.emplace();
   CHECK(mount_refusal(bind) ==
@@ -104,7 +104,7 @@ TEST_CASE("options of another kind of mount, and values that mean nothing, are r
       "must not set ReadOnly mode when using anonymous volumes"));
 }
 
-TEST_CASE("a volume's name is Docker's") {
+TEST_CASE("volume names follow Docker's rules") {
   for (const char* good : {"ab", "0.1", "Data_2-x"}) CHECK(model::validate_volume_name(good));
   CHECK(model::validate_volume_name("a").error().message ==
         "volume name is too short, names should be at least two alphanumeric characters");
@@ -117,7 +117,7 @@ TEST_CASE("a volume's name is Docker's") {
   CHECK(mount_refusal(mount_of(MountType::volume, "-x", "/d")).starts_with("\"-x\" includes"));
 }
 
-TEST_CASE("the drivers that a node must have are those that not every node has") {
+TEST_CASE("required drivers exclude those that every node has") {
   std::vector<Mount> mounts(5, mount_of(MountType::volume, "data", "/data"));
   const std::vector<std::string> names = {"", "local", "volume-local", "nfs", "ceph"};
   for (size_t i = 0; i < names.size(); ++i) {
@@ -128,7 +128,7 @@ TEST_CASE("the drivers that a node must have are those that not every node has")
   CHECK(model::foreign_volume_drivers({mount_of(MountType::volume, "data", "/d")}).empty());
 }
 
-TEST_CASE("mounts go through Docker's JSON and back") {
+TEST_CASE("mounts round-trip through Docker's JSON") {
   const std::string mounts =
       R"([{"Type":"volume","Source":"data","Target":"/data","ReadOnly":true,)"
       R"("VolumeOptions":{"NoCopy":true,"Labels":{"a":"b"},)"
@@ -153,7 +153,7 @@ TEST_CASE("mounts go through Docker's JSON and back") {
         "TaskTemplate.ContainerSpec.Mounts");
 }
 
-TEST_CASE("kinds and options of mounts that aren't built are refused by name") {
+TEST_CASE("unimplemented mount types and options are rejected by name") {
   const auto refused = [](const std::string& mount) {
     const auto spec = parse_service_spec(service_with("[" + mount + "]"));
     if (spec) return std::string("accepted");
@@ -194,7 +194,7 @@ TEST_CASE(
         "accepted");
 }
 
-TEST_CASE("the words of a mount may be written in capitals, and one without a type is a bind") {
+TEST_CASE("mount keywords may be upper case, and the default type is bind") {
   const auto mount = [](const std::string& json) {
     const auto spec = parse_service_spec(service_with("[" + json + "]"));
     REQUIRE(spec);
@@ -223,7 +223,7 @@ TEST_CASE("the words of a mount may be written in capitals, and one without a ty
         R"(invalid MountPropagation: "Upwards")");
 }
 
-TEST_CASE("a volume is shown, listed and asked for as with Docker") {
+TEST_CASE("volume inspect, list and create documents match Docker's") {
   docker_json::VolumeView view;
   view.name = "data";
   view.driver = "local";
@@ -254,7 +254,7 @@ TEST_CASE("a volume is shown, listed and asked for as with Docker") {
   CHECK(cluster.error().message == "not implemented yet: ClusterVolumeSpec");
 }
 
-TEST_CASE("mounts in another order are the same template, since docker's command sorts them") {
+TEST_CASE("mount order doesn't change the template, since the docker CLI sorts mounts") {
   model::TaskSpec before;
   before.container.image = "httpd";
   Mount data{.source = "data", .target = "/data"};

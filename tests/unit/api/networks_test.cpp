@@ -97,7 +97,7 @@ std::string network_names(const Response& answer) {
   return names;
 }
 
-TEST_CASE("a network is created as it was asked for, and shown so") {
+TEST_CASE("a network is created and shown as requested") {
   ClusterWorld world;
   const Json sent = Json::parse(R"({"Name":"n","Driver":"overlay","Scope":"swarm","Attachable":true,
       "Internal":false,"EnableIPv4":true,"Labels":{"a":""},"Options":{"k":"v"},
@@ -115,7 +115,7 @@ TEST_CASE("a network is created as it was asked for, and shown so") {
   for (const auto& item : sent.items()) CHECK(shown.at(item.key()) == item.value());
 }
 
-TEST_CASE("a network that is wrong or not built is refused by name") {
+TEST_CASE("invalid or unimplemented network settings are rejected by name") {
   ClusterWorld world;
   const auto [members, status, words] = GENERATE(table<std::string, int, std::string>({
       {R"("Driver":"")", 501, "local networks"},
@@ -181,7 +181,7 @@ TEST_CASE("networks are read fresh when there is a leader, and as last known whe
   }
 }
 
-TEST_CASE("pruning takes the networks that no service uses and that the filters allow") {
+TEST_CASE("prune removes unused networks that match the filters") {
   ClusterWorld world;
   const auto prune = [&](const char* filters) {
     return told(world.ask_filtered("POST", "/networks/prune", filters));
@@ -234,7 +234,7 @@ TEST_CASE("an update that names its network keeps the template, and local networ
   CHECK(world.ask("GET", "/networks/host?scope=swarm").status == 501);
 }
 
-TEST_CASE("services and tasks show what was allocated beside what was asked for") {
+TEST_CASE("services and tasks show allocated as well as requested values") {
   ClusterWorld world;
   Json endpoint = world.get("/services/web")["Endpoint"];
   CHECK_FALSE(endpoint["Spec"]["Ports"].at(0).contains("PublishedPort"));

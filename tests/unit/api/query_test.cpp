@@ -24,7 +24,7 @@ void add_container(ApiWorld& world, const std::string& name, agent::ContainerSta
   world.containers.push_back(std::make_shared<const agent::Container>(container));
 }
 
-TEST_CASE("a query's boolean is false when it says so in any case, and true otherwise") {
+TEST_CASE("a query boolean is true unless it is a case-insensitive false value") {
   for (const char* no : {"", "0", "no", "false", "none", "False", "NONE", " no "}) {
     INFO(no);
     CHECK_FALSE(with("all", no).query_flag("all"));
@@ -36,7 +36,7 @@ TEST_CASE("a query's boolean is false when it says so in any case, and true othe
   CHECK_FALSE(Request{}.query_flag("all"));
 }
 
-TEST_CASE("a limit of -1 is none, as docker-py asks for containers") {
+TEST_CASE("a limit of -1, as docker-py sends it, means unlimited") {
   ApiWorld world;
   add_container(world, "a", agent::ContainerState::running, true);
   add_container(world, "b", agent::ContainerState::running, false);
@@ -52,7 +52,7 @@ TEST_CASE("a limit of -1 is none, as docker-py asks for containers") {
   CHECK(count("limit=0") == 2);
   CHECK(count("limit=") == 2);
   CHECK(count("limit=1") == 1);
-  CHECK(count("limit=5") == 3);  // a limit looks at stopped ones too
+  CHECK(count("limit=5") == 3);  // a limit includes stopped ones
   CHECK(world.ask("GET", "/containers/json?limit=many").status == 400);
 }
 
@@ -79,7 +79,7 @@ TEST_CASE("filters come as lists and as objects, and their booleans are checked"
   }
 }
 
-TEST_CASE("times are whole or broken seconds, also before 1970, dates, and durations") {
+TEST_CASE("times may be whole, fractional or negative seconds, dates or durations") {
   const model::WallTime now{100'000'000'000};
   const auto at = [&](const char* text) {
     const Result<model::WallTime> time = time_query(with("since", text), "since", now);

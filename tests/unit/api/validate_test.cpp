@@ -1,4 +1,4 @@
-// Each rule of a spec, and that its refusal names the field.
+// Tests each validation rule for specs, and that its error names the field.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 
@@ -42,7 +42,7 @@ TEST_CASE("a service name is a DNS label with underscores") {
   check_refused(spec, "Name");
 }
 
-TEST_CASE("resources below what the kernel can keep are refused") {
+TEST_CASE("resources below what the kernel can enforce are rejected") {
   ServiceSpec spec = good();
   spec.task.limits = Resources{0, 4 * 1024 * 1024 - 1, 0};
   check_refused(spec, "TaskTemplate.Resources.Limits.MemoryBytes");
@@ -56,7 +56,7 @@ TEST_CASE("resources below what the kernel can keep are refused") {
   check_refused(spec, "TaskTemplate.Resources.Reservations.MemoryBytes");
 }
 
-TEST_CASE("times are not negative and the ratio is a ratio") {
+TEST_CASE("durations are not negative and the ratio is between 0 and 1") {
   ServiceSpec spec = good();
   spec.task.restart.emplace().delay = Nanoseconds(-1);
   check_refused(spec, "TaskTemplate.RestartPolicy.Delay");
@@ -68,7 +68,7 @@ TEST_CASE("times are not negative and the ratio is a ratio") {
   check_refused(spec, "RollbackConfig.FailureAction");
 }
 
-TEST_CASE("times are short enough to be added to a date") {
+TEST_CASE("durations are short enough to be added to a date") {
   ServiceSpec spec = good();
   spec.task.container.stop_grace_period = std::chrono::hours(87'600);
   CHECK(validate_service_spec(spec));
@@ -79,7 +79,7 @@ TEST_CASE("times are short enough to be added to a date") {
   check_refused(spec, "UpdateConfig.Delay");
 }
 
-TEST_CASE("a stop signal is one that a container can be sent") {
+TEST_CASE("a stop signal must be valid for a container") {
   ServiceSpec spec = good();
   for (const char* signal : {"SIGTERM", "term", "SIGIOT", "Cld", "poll", "15", "64", "SIGRTMIN",
                              "RTMIN+3", "SIGRTMAX-1"}) {
@@ -94,7 +94,7 @@ TEST_CASE("a stop signal is one that a container can be sent") {
   }
 }
 
-TEST_CASE("a log's size and number of files can be read") {
+TEST_CASE("log size and file count must be parsable") {
   ServiceSpec spec = good();
   spec.task.log_driver = LogDriver{"json-file", {{"max-size", "100mb"}, {"max-file", "3"}}};
   CHECK(validate_service_spec(spec));
@@ -102,12 +102,12 @@ TEST_CASE("a log's size and number of files can be read") {
   check_refused(spec, "TaskTemplate.LogDriver.Options");
 }
 
-TEST_CASE("constraints and labels are judged when they are set, preferences are not") {
+TEST_CASE("constraints and labels are validated when set, but preferences are not") {
   ServiceSpec spec = good();
   spec.task.placement.emplace().constraints = {"node.rol==worker"};
   check_refused(spec, "TaskTemplate.Placement.Constraints");
   spec = good();
-  // As Docker, which spreads over labels and passes over every other word.
+  // Like Docker, which spreads over labels and ignores anything else.
   spec.task.placement.emplace().spread_over = {"node.role", "anything"};
   CHECK(validate_service_spec(spec));
   spec = good();
@@ -115,7 +115,7 @@ TEST_CASE("constraints and labels are judged when they are set, preferences are 
   check_refused(spec, "Labels");
 }
 
-TEST_CASE("image references are judged by their syntax") {
+TEST_CASE("image references are checked for syntax") {
   const std::string digest = "@sha256:" + std::string(64, 'a');
   for (const std::string& good_one :
        {std::string("httpd"), std::string("httpd:2.4.34"), "httpd" + digest,

@@ -1,4 +1,5 @@
-// The endpoints of volumes, as Docker's clients see them: statuses, sentences, filters, prune.
+// Tests the volume endpoints as Docker clients see them: statuses, error messages, filters and
+// prune.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -31,7 +32,7 @@ Names pruned(ApiWorld& world, const std::string& filters, const std::string& ver
   return Json::parse(answer.body)["VolumesDeleted"].get<Names>();
 }
 
-TEST_CASE("a volume that is asked for is made as asked, and shown") {
+TEST_CASE("a volume is created and shown as requested") {
   ApiWorld world;
   const Response made = world.ask("POST", "/v1.47/volumes/create",
                                   R"({"Name":"data","Driver":"nfs","DriverOpts":{"k":"v"},)"
@@ -52,7 +53,7 @@ TEST_CASE("a volume that is asked for is made as asked, and shown") {
   CHECK(world.volumes.wishes.back().name.empty());
 }
 
-TEST_CASE("what can't be a request for a volume is refused before anybody is asked") {
+TEST_CASE("an invalid volume request is rejected before it reaches the agent") {
   ApiWorld world;
   const auto refused = [&](const std::string& body) {
     return told(world.ask("POST", "/v1.47/volumes/create", body));
@@ -73,7 +74,7 @@ TEST_CASE("what can't be a request for a volume is refused before anybody is ask
       201);
 }
 
-TEST_CASE("why a volume can't be made comes with the status of its kind") {
+TEST_CASE("a failed create returns the status for its error kind") {
   ApiWorld world;
   const auto refused = [&](ErrorKind kind) {
     world.volumes.refusals.insert_or_assign("create data", Error{kind, "create data: why"});
@@ -87,7 +88,7 @@ TEST_CASE("why a volume can't be made comes with the status of its kind") {
   CHECK(world.volumes.volumes.empty());
 }
 
-TEST_CASE("a volume that isn't there is told in Docker's words, whatever its name") {
+TEST_CASE("a missing volume gets Docker's message, whatever its name") {
   ApiWorld world;
   CHECK(told(world.ask("GET", "/v1.47/volumes/data")) == "404 get data: no such volume");
   CHECK(told(world.ask("DELETE", "/v1.47/volumes/data")) == "404 get data: no such volume");
@@ -96,7 +97,7 @@ TEST_CASE("a volume that isn't there is told in Docker's words, whatever its nam
   CHECK(told(world.ask("PATCH", "/volumes/data")) == "404 page not found");
 }
 
-TEST_CASE("a volume is removed unless it is in use, and by force also if it isn't there") {
+TEST_CASE("a volume is removed unless in use, and force ignores a missing one") {
   ApiWorld world;
   world.volumes.add("data");
   world.volumes.add("busy").holders = {"c0ffee"};
@@ -111,7 +112,7 @@ TEST_CASE("a volume is removed unless it is in use, and by force also if it isn'
   CHECK(told(world.ask("DELETE", "/volumes/gone?force=0")) == "404 get gone: no such volume");
 }
 
-TEST_CASE("the list is an object with warnings, also without a volume") {
+TEST_CASE("the list is an object with warnings, even when empty") {
   ApiWorld world;
   CHECK(told(world.ask("GET", "/v1.47/volumes")) == R"(200 {"Volumes":[],"Warnings":[]})");
   world.volumes.add("b2");
@@ -120,7 +121,7 @@ TEST_CASE("the list is an object with warnings, also without a volume") {
   CHECK(listed(world, R"({"name":{}})") == Names{"a1", "b2"});
 }
 
-TEST_CASE("volumes are listed by name as Docker finds them: by a regular expression") {
+TEST_CASE("the volume name filter is a regular expression, as in Docker") {
   ApiWorld world;
   for (const char* name : {"data", "data-2", "metadata", "a.b", "axb"}) world.volumes.add(name);
   CHECK(listed(world, R"({"name":["data"]})") == Names{"data", "data-2", "metadata"});
@@ -128,13 +129,13 @@ TEST_CASE("volumes are listed by name as Docker finds them: by a regular express
   CHECK(listed(world, R"({"name":["^data"]})") == Names{"data", "data-2"});
   CHECK(listed(world, R"({"name":["a.b"]})") == Names{"a.b", "axb"});
   CHECK(listed(world, R"({"name":["a\\.b", "-[0-9]"]})") == Names{"a.b", "data-2"});
-  // What is no expression finds nothing and isn't an error, as with Docker.
+  // As in Docker, an invalid expression matches nothing and isn't an error.
   CHECK(listed(world, R"({"name":["data("]})").empty());
   CHECK(listed(world, R"({"name":["*", "axb"]})") == Names{"axb"});
   CHECK(listed(world, R"({"name":["(a*)*$"]})").size() == 5);
 }
 
-TEST_CASE("volumes are listed by driver, label and use, all of which must hold") {
+TEST_CASE("driver, label and use filters must all match") {
   ApiWorld world;
   world.volumes.add("plain");
   world.volumes.add("gold", {{"tier", "gold"}});
@@ -151,7 +152,7 @@ TEST_CASE("volumes are listed by driver, label and use, all of which must hold")
   CHECK(listed(world, R"({"dangling":{"1":true},"label":{"tier":true}})") == Names{"gold"});
 }
 
-TEST_CASE("filters that mean nothing are refused in Docker's words") {
+TEST_CASE("invalid filters are rejected with Docker's message") {
   ApiWorld world;
   const auto refused = [&](const std::string& filters) {
     return told(world.ask_filtered("GET", "/v1.47/volumes", filters));
@@ -165,7 +166,7 @@ TEST_CASE("filters that mean nothing are refused in Docker's words") {
   }
 }
 
-TEST_CASE("prune takes what nobody named, and all only if it is told so") {
+TEST_CASE("prune removes only anonymous volumes unless all is set") {
   ApiWorld world;
   world.volumes.add("named");
   world.volumes.add("nameless", kAnonymous);
@@ -180,7 +181,7 @@ TEST_CASE("prune takes what nobody named, and all only if it is told so") {
     CHECK(call.find("by force") == std::string::npos);
 }
 
-TEST_CASE("prune takes named volumes from clients of an older version") {
+TEST_CASE("prune removes named volumes for older API versions") {
   ApiWorld world;
   world.volumes.add("named");
   CHECK(pruned(world, "{}", "/v1.42").empty());
@@ -192,7 +193,7 @@ TEST_CASE("prune takes named volumes from clients of an older version") {
         "400 invalid filter 'all=[0 true]': only one value is expected");
 }
 
-TEST_CASE("all labels of a prune must hold, and all labels that spare one") {
+TEST_CASE("prune needs all labels to match, both to select and to spare a volume") {
   ApiWorld world;
   const auto fill = [&] {
     world.volumes.volumes.clear();
@@ -214,7 +215,7 @@ TEST_CASE("all labels of a prune must hold, and all labels that spare one") {
   CHECK(pruned(world, R"({"label":["tmp"]})").empty());
 }
 
-TEST_CASE("a prune that can't be meant removes nothing") {
+TEST_CASE("an invalid prune removes nothing") {
   ApiWorld world;
   world.volumes.add("nameless", kAnonymous);
   const auto refused = [&](const std::string& filters) {
@@ -231,7 +232,7 @@ TEST_CASE("a prune that can't be meant removes nothing") {
   CHECK(world.events().empty());
 }
 
-TEST_CASE("prune goes on after a volume that can't be removed, and tells which and why") {
+TEST_CASE("prune continues after a failed removal and reports the volume and reason") {
   ApiWorld world;
   for (const char* name : {"a1", "b2", "c3", "d4", "e5"}) {
     world.volumes.add(name, kAnonymous);
@@ -240,7 +241,7 @@ TEST_CASE("prune goes on after a volume that can't be removed, and tells which a
   world.volumes.refusals.emplace("remove b2",
                                  Error{ErrorKind::busy, "remove b2: somebody reads it"});
   world.volumes.refusals.emplace("remove a1", Error{ErrorKind::conflict, "remove a1: no"});
-  // These are taken into use and away in the last moment, which is nobody's mistake.
+  // One comes into use and one is removed at the last moment. Neither is an error.
   world.volumes.while_removed = [&](const std::string& name) {
     if (name == "c3") world.volumes.volumes[name].holders = {"c0ffee"};
     if (name == "d4") world.volumes.volumes.erase(name);
@@ -252,7 +253,7 @@ TEST_CASE("prune goes on after a volume that can't be removed, and tells which a
   CHECK(world.events() == Names{"volume prune  reclaimed=10 local"});
 }
 
-TEST_CASE("a volume whose bytes can't be counted counts as none, is removed, and this is told") {
+TEST_CASE("a volume of unknown size counts as zero bytes, is removed, and is reported") {
   ApiWorld world;
   world.volumes.add("a1", kAnonymous);
   world.volumes.add("b2", kAnonymous);
@@ -270,7 +271,7 @@ TEST_CASE("a volume whose bytes can't be counted counts as none, is removed, and
   CHECK(world.events() == Names{"volume prune  reclaimed=5 local"});
 }
 
-TEST_CASE("what changes while others are counted is looked at again before it is removed") {
+TEST_CASE("a volume that changes while others are measured is rechecked before removal") {
   ApiWorld world;
   for (const char* name : {"a1", "anew", "kept", "used", "z1"}) world.volumes.add(name);
   world.volumes.while_counted = [&](const std::string& name) {
@@ -279,7 +280,7 @@ TEST_CASE("what changes while others are counted is looked at again before it is
       world.volumes.add("kept", {{"keep", ""}});
       world.volumes.volumes["used"].holders = {"c0ffee"};
     }
-    // Removed by somebody, and made anew by somebody who wants it.
+    // Another client removes and recreates it.
     if (name == "anew") world.volumes.add("anew").created_at.unix_ns += 1;
   };
   CHECK(pruned(world, R"({"all":["1"],"label!":["keep"]})") == Names{"a1"});
@@ -287,7 +288,7 @@ TEST_CASE("what changes while others are counted is looked at again before it is
   CHECK(world.volumes.calls == Names{"usage a1", "remove a1", "usage anew"});
 }
 
-TEST_CASE("a prune that finds nothing answers Docker's two members, and is an event too") {
+TEST_CASE("an empty prune returns Docker's two members and still emits an event") {
   ApiWorld world;
   CHECK(told(world.ask("POST", "/v1.47/volumes/prune")) ==
         R"(200 {"VolumesDeleted":[],"SpaceReclaimed":0})");

@@ -1,4 +1,4 @@
-// skepd.toml: the defaults, and what an operator is told about a mistake.
+// Tests the defaults and error messages of skepd.toml.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/config.hpp"
 
@@ -45,7 +45,7 @@ TEST_CASE("a value of the wrong type is refused with its key") {
   CHECK(complaint("[log]\nlevel = \"loud\"\n").find("not 'loud'") != std::string::npos);
 }
 
-TEST_CASE("a mistake in a Docker volume plugin's section is told before the plugin appears") {
+TEST_CASE("an error in a Docker volume plugin's section is reported before the plugin appears") {
   CHECK(complaint("[volume_drivers.x]\nopts = 1\n") ==
         "skepd.toml:2: unknown key 'volume_drivers.x.opts'");
   CHECK(complaint("[volume_drivers.x]\noptions = { size = 1 }\n") ==
@@ -56,7 +56,7 @@ TEST_CASE("a plugin without a path is refused") {
   CHECK(complaint("[plugins.x]\n").find("'plugins.x.path' is missing") != std::string::npos);
 }
 
-// The name becomes a folder's, and part of the API's paths.
+// The name is used for a folder and in API paths.
 TEST_CASE("a plugin's name is short and plain") {
   const std::string long_name(64, 'a');
   for (const std::string name : {"..", "../x", "a/b", "", "A", "a b", "a.b", "-a", "ä"}) {
@@ -68,7 +68,7 @@ TEST_CASE("a plugin's name is short and plain") {
   CHECK(base::parse_config("[plugins.a-2]\npath = \"x.so\"\n", "skepd.toml"));
 }
 
-TEST_CASE("how far a plugin is kept apart is read, and checked") {
+TEST_CASE("a plugin's isolation is parsed and validated") {
   const auto config = base::parse_config(
       "balancers = [\"b\", \"a\"]\n[plugins.a]\npath = \"a.so\"\nisolation = \"in-process\"\n"
       "debug = true\n[plugins.b]\npath = \"b.so\"\n[plugins.b.limits]\n"
@@ -122,7 +122,7 @@ TEST_CASE("a bad list of balancers is refused with its line") {
   CHECK(complaint("balancers = ['z']").starts_with("skepd.toml:1: 'balancers' names 'z', which"));
 }
 
-TEST_CASE("text that is no TOML is refused with its line") {
+TEST_CASE("invalid TOML is rejected with its line") {
   CHECK(complaint("a = 1\nb = = 2\n").find("skepd.toml:2:") == 0);
 }
 
@@ -139,6 +139,6 @@ TEST_CASE("naming plugins replaces the default ones, and their section arrives a
   CHECK(mine.config_json.find("\"size\" : 3") != std::string::npos);
 }
 
-TEST_CASE("a configuration file that is named and not there is an error") {
+TEST_CASE("an explicitly named configuration file must exist") {
   CHECK_FALSE(base::load_config("/nonexistent/skepd.toml"));
 }

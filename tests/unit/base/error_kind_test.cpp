@@ -1,5 +1,4 @@
-// The table of error kinds against the contract with drivers: core may not include the SDK, so this
-// does.
+// Checks the table of error kinds against the driver contract, since core may not include the SDK.
 // SPDX-License-Identifier: Apache-2.0
 #include <skep/abi.h>
 
@@ -26,7 +25,7 @@ TEST_CASE("each error kind has the ABI code of the contract") {
   CHECK(info(ErrorKind::plugin_lost).abi_code == SKEP_E_PLUGIN_LOST);
 }
 
-TEST_CASE("each code of the contract reads as a kind, and an unknown one as internal") {
+TEST_CASE("each ABI code maps to a kind, and an unknown one to internal") {
   CHECK(error_kind_from_abi(SKEP_E_BUSY) == ErrorKind::busy);
   CHECK(error_kind_from_abi(SKEP_E_EXISTS) == ErrorKind::conflict);
   CHECK(error_kind_from_abi(SKEP_E_DENIED) == ErrorKind::denied);
@@ -36,12 +35,12 @@ TEST_CASE("each code of the contract reads as a kind, and an unknown one as inte
   CHECK(error_kind_from_abi(-99) == ErrorKind::internal);
 }
 
-TEST_CASE("what is in use is a conflict to an HTTP client, who can't tell the two apart") {
+TEST_CASE("in-use errors look like conflicts to HTTP clients") {
   CHECK(info(ErrorKind::busy).http_status == 409);
   CHECK(error_kind_from_http(409) == ErrorKind::conflict);
 }
 
-TEST_CASE("context is told from the outside in") {
+TEST_CASE("error context is printed outermost first") {
   const Error error{ErrorKind::invalid, "unknown key"};
   CHECK(error.within("constraint 'x'").within("service web").message ==
         "service web: constraint 'x': unknown key");

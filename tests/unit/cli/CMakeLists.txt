@@ -11,7 +11,7 @@ target_link_libraries(cli_tests PRIVATE skep_playground skep_cli_commands skep_c
 skep_warnings(cli_tests)
 add_test(NAME unit-cli COMMAND cli_tests)
 
-# Whole commands, as they are typed, against a daemon that only notes what it is asked.
+# Whole commands against a fake daemon that records requests.
 add_executable(cli_command_tests fake_daemon.cpp plugin_network_test.cpp service_commands_test.cpp
   network_commands_test.cpp volume_commands_test.cpp)
 target_include_directories(cli_command_tests PRIVATE ${CMAKE_SOURCE_DIR})
@@ -22,7 +22,7 @@ add_dependencies(cli_command_tests skep skep-plugin-host net-ip)
 skep_warnings(cli_command_tests)
 add_test(NAME unit-cli-commands COMMAND cli_command_tests)
 
-# What authors of plugins do with files and processes.
+# Commands for plugin authors, with real files and processes.
 add_executable(cli_plugin_tests plugin_console_test.cpp plugin_file_test.cpp plugin_project_test.cpp
   plugin_run_test.cpp plugin_view_test.cpp)
 target_include_directories(cli_plugin_tests PRIVATE ${CMAKE_SOURCE_DIR})

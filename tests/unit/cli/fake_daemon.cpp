@@ -1,4 +1,4 @@
-// HTTP as far as one program speaks it: a head, Content-Length, one exchange for a connection.
+// Just enough HTTP for the CLI: headers, Content-Length and one request per connection.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/cli/fake_daemon.hpp"
 
@@ -28,7 +28,7 @@ std::string unescaped(const std::string& text) {
   return plain;
 }
 
-// Head and body; empty when the client went away before it had said everything.
+// Headers and body; empty if the client disconnected early.
 std::string read_request(int connection) {
   std::string text;
   while (true) {
@@ -64,7 +64,7 @@ FakeDaemon::~FakeDaemon() {
   ::shutdown(listener_, SHUT_RDWR);  // ends accept()
   thread_.join();
   ::close(listener_);
-  std::error_code ignored;  // a folder in /tmp that stays is no reason to end the tests
+  std::error_code ignored;  // a leftover folder in /tmp shouldn't abort the tests
   std::filesystem::remove_all(folder_, ignored);
 }
 

@@ -1,7 +1,7 @@
-// A daemon for tests of commands: it notes what it is asked and answers what it was given.
+// A fake daemon for command tests. It records requests and returns canned responses.
 //
-// One thread of its own, one connection at a time, on a socket in a folder that goes with it. What
-// it has no answer to is 404, with Docker's sentence.
+// One thread serves one connection at a time, on a socket in a temporary folder. Unknown requests
+// get 404 with Docker's message.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,8 +45,8 @@ class FakeDaemon {
   std::thread thread_;
 };
 
-// What the program printed, on either stream, and "exit N" behind it if it isn't 0. `input` is what
-// it reads. `words` are quoted as for a shell.
+// Returns stdout and stderr, followed by "exit N" if N isn't 0. `input` is stdin. `words` are
+// quoted as for a shell.
 std::string run_skep(const FakeDaemon& daemon, const std::string& words,
                      const std::string& input = "");
 

@@ -1,4 +1,4 @@
-// The multiplexed stream, cut at every place it can be cut.
+// Tests the multiplexed stream, split at every offset.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/framed_stream.hpp"
 
@@ -15,7 +15,7 @@ std::string frame(char stream, std::string_view payload) {
 
 }  // namespace
 
-TEST_CASE("payloads come out on their streams wherever the bytes are cut") {
+TEST_CASE("payloads reach their streams wherever the input is split") {
   const std::string bytes = frame(1, "out\n") + frame(2, "err\n") + frame(1, "") + frame(1, "end");
   for (size_t cut = 0; cut <= bytes.size(); ++cut) {
     std::string out;
@@ -32,7 +32,7 @@ TEST_CASE("payloads come out on their streams wherever the bytes are cut") {
   }
 }
 
-TEST_CASE("a stream of something else is refused, and the daemon's error is passed on") {
+TEST_CASE("a malformed stream is rejected, and the daemon's error is passed on") {
   const auto sink = [](OutputStream, std::string_view) {};
   CHECK_FALSE(FramedStream().feed("HTTP/1.1 200 OK", sink));
   const auto status = FramedStream().feed(frame(3, "no such node"), sink);

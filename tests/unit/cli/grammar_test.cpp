@@ -1,4 +1,4 @@
-// How arguments are read, and what is said about wrong ones.
+// Tests argument parsing and its error messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/grammar.hpp"
 
@@ -77,15 +77,15 @@ TEST_CASE("elsewhere options and arguments mix, and short flags combine") {
   CHECK(seen.format == "{{.A}}");
 }
 
-TEST_CASE("an argument may be called like a command") {
+TEST_CASE("an argument may have the name of a command") {
   CHECK(parse({"service", "list", "run", "service"}).positionals == Words{"run", "service"});
 }
 
-TEST_CASE("the last mention of an option counts") {
+TEST_CASE("the last occurrence of an option wins") {
   CHECK(parse({"run", "--replicas=2", "--replicas", "3", "i"}).replicas == 3U);
 }
 
-TEST_CASE("a flag may be told its truth, and nothing else") {
+TEST_CASE("a flag accepts only a boolean value") {
   CHECK(parse({"service", "ls", "--tty"}).tty == true);
   CHECK(parse({"service", "ls", "--tty=false"}).tty == false);
   CHECK_FALSE(parse({"service", "ls"}).tty);
@@ -99,7 +99,7 @@ TEST_CASE("a command knows which options were given, whatever their values") {
   CHECK(parse({"service", "ls"}).given.empty());
 }
 
-TEST_CASE("an option that isn't built yet is understood, and nothing runs") {
+TEST_CASE("an unimplemented option is recognised, and nothing runs") {
   for (const Words& words :
        {Words{"service", "ls", "--tree"}, Words{"service", "ls", "--leaf", "a"},
         Words{"service", "ls", "--leaf=a", "--leaf", "b", "x"}}) {
@@ -126,7 +126,7 @@ TEST_CASE("wrong options exit with 125, wrong arguments with 1, and nothing runs
   }
 }
 
-TEST_CASE("the nearest word is offered only when it is near") {
+TEST_CASE("a suggestion is offered only for a close match") {
   const Words words = {"create", "inspect", "ls", "rm"};
   CHECK(nearest_word("creat", words) == "create");
   CHECK(nearest_word("inpsect", words) == "inspect");

@@ -30,8 +30,8 @@ int listening(const std::string& path) {
 
 }  // namespace
 
-// Each side waited for the other to read.
-TEST_CASE("a program that writes much before it reads any of its input gets both done") {
+// Regression: each side waited for the other to read.
+TEST_CASE("a program that writes a lot before reading does not deadlock") {
   const skep::testing::TemporaryFolder folder;
   const int listener = listening(folder.file("d.sock"));
   size_t heard = 0;

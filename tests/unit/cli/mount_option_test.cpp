@@ -1,4 +1,4 @@
-// `--mount`, word for word.
+// Tests the syntax of `--mount`.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/mount_option.hpp"
 
@@ -36,7 +36,7 @@ TEST_CASE("a quoted field may hold commas and quotes") {
   CHECK(refusal("target=/d,\"src=d") == "a quote is not closed in 'target=/d,\"src=d'");
 }
 
-TEST_CASE("binds and memory have options of their own") {
+TEST_CASE("bind and tmpfs mounts have their own options") {
   CHECK(parse_mount("type=Bind,src=/etc,dst=/e,ro=0,bind-propagation=rprivate").value() ==
         Json::parse(R"({"Type":"bind","Source":"/etc","Target":"/e","ReadOnly":false,
           "BindOptions":{"Propagation":"rprivate"}})"));
@@ -47,7 +47,7 @@ TEST_CASE("binds and memory have options of their own") {
             .value()["BindOptions"]["NonRecursive"] == true);
 }
 
-TEST_CASE("what can't be meant is refused in Docker's words") {
+TEST_CASE("an invalid mount is rejected with Docker's message") {
   CHECK(refusal("type=volume,source=d") == "target is required");
   CHECK(refusal("type=,target=/d") == "type is required");
   CHECK(refusal("target") == "invalid field 'target' must be a key=value pair");
@@ -64,8 +64,8 @@ TEST_CASE("what can't be meant is refused in Docker's words") {
         "cannot mix 'bind-*' options with mount type 'volume'");
 }
 
-// What Docker's command 28 sent and said, word for word.
-TEST_CASE("a bind's recursion is one of four words, whatever else was said of it before") {
+// The expected values are verbatim from docker CLI 28.
+TEST_CASE("bind recursion takes one of four values, regardless of earlier settings") {
   const std::string bind = "type=bind,src=/e,dst=/e,";
   const auto options = [&](const std::string& more) {
     const Result<Json> mount = parse_mount(bind + more);
@@ -93,7 +93,7 @@ TEST_CASE("a bind's recursion is one of four words, whatever else was said of it
         "conjunction");
 }
 
-TEST_CASE("keys may be written in capitals, values only where they are words of Docker's") {
+TEST_CASE("keys are case-insensitive, but values only if they are Docker keywords") {
   CHECK(parse_mount("Type=Bind,SRC=/A,Target=/X,BIND-Propagation=RPrivate,Consistency=Cached")
             .value() == Json::parse(R"({"Type":"bind","Source":"/A","Target":"/X",
           "Consistency":"cached","BindOptions":{"Propagation":"rprivate"}})"));
@@ -105,7 +105,7 @@ TEST_CASE("keys may be written in capitals, values only where they are words of 
   CHECK(refusal("src=d,dst=/x,Foo") == "invalid field 'Foo' must be a key=value pair");
 }
 
-TEST_CASE("a label or an option without a key is none, and an image's part is passed on") {
+TEST_CASE("a label or option without a key is ignored, and an image subpath is passed on") {
   CHECK(parse_mount("src=d,dst=/x,volume-label==v,volume-opt==v,volume-label=a").value() ==
         Json::parse(R"({"Type":"volume","Source":"d","Target":"/x",
           "VolumeOptions":{"Labels":{"a":""},"DriverConfig":{"Options":{}}}})"));

@@ -1,4 +1,4 @@
-// `skep network` and a service's networks as typed: what the daemon is asked, and what is printed.
+// Tests the requests and output of `skep network` and of a service's network options.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -21,7 +21,7 @@ TEST_CASE("creating a network sends its options and prints its id") {
   CHECK(run_skep(daemon, "network connect n c").starts_with("not implemented yet"));
 }
 
-TEST_CASE("removing networks goes on after a failure, and --force ignores missing ones") {
+TEST_CASE("removing networks continues after a failure, and --force ignores missing ones") {
   FakeDaemon daemon;
   daemon.answer("DELETE /networks/n", 204, "");
   daemon.answer("DELETE /networks/used", 409, R"({"message":"in use"})");
@@ -30,7 +30,7 @@ TEST_CASE("removing networks goes on after a failure, and --force ignores missin
             .starts_with("Error response from daemon: in use\nn\nexit 1"));
 }
 
-TEST_CASE("the exit code of net check tells differences from repairs and from silent nodes") {
+TEST_CASE("the exit code of net check distinguishes differences, repairs and silent nodes") {
   const auto check = [](const std::string& state) {
     FakeDaemon daemon;
     daemon.answer("POST /skep/v1/net/check", 200,

@@ -1,7 +1,7 @@
-// What the playground takes for its own when it can't find out: nothing.
+// The playground claims nothing when it can't determine ownership.
 //
-// Each case that needs an odd machine makes one: a child process in namespaces of its own, whose
-// exit code says what came.
+// Cases that need an unusual machine run in a child process with private namespaces, and report
+// through its exit code.
 // SPDX-License-Identifier: Apache-2.0
 #include <sched.h>
 #include <sys/mount.h>
@@ -32,7 +32,7 @@ bool hide(const char* folder) {
   return mount("none", folder, "tmpfs", 0, nullptr) == 0;
 }
 
-// The first process of new PID, mount and network namespaces runs `work`; whether it returned true.
+// Runs `work` as process 1 of new PID, mount and network namespaces, and returns its result.
 bool on_another_machine(const std::function<bool()>& work) {
   const pid_t outside = fork();
   if (outside == 0) {
@@ -52,7 +52,7 @@ bool on_another_machine(const std::function<bool()>& work) {
 
 }  // namespace
 
-TEST_CASE("a node's processes are those of its PID namespace and what descends from them") {
+TEST_CASE("a node's processes are those in its PID namespace and their descendants") {
   const Process init{.pid = 10, .parent = 1, .arguments = {"skep"}, .pid_namespace = "pid:[2]"};
   const std::vector<Process> all = {
       {.pid = 1, .arguments = {"systemd"}, .pid_namespace = "pid:[1]"},
@@ -66,8 +66,8 @@ TEST_CASE("a node's processes are those of its PID namespace and what descends f
         std::vector<std::string>{"init", "skepd", "process:sh", "process:sleep"});
 }
 
-// `pause` stopped every process of the machine.
-TEST_CASE("where PID namespaces can't be read, a node has only what descends from its init") {
+// Regression: `pause` stopped every process on the machine.
+TEST_CASE("if PID namespaces are unreadable, a node has only its init's descendants") {
   const Process init{.pid = 10, .parent = 1, .arguments = {"skep"}};
   const std::vector<Process> all = {{.pid = 1, .arguments = {"systemd"}},
                                     {.pid = 5, .parent = 1, .arguments = {"sshd"}},
@@ -92,13 +92,13 @@ TEST_CASE("a node does not start with mounts that it can't list") {
   }));
 }
 
-TEST_CASE("a playground that can't be looked at counts as up") {
+TEST_CASE("a playground that can't be inspected counts as up") {
   if (geteuid() != 0) {
     WARN("skipped: namespaces need root");
     return;
   }
   const skep::testing::TemporaryFolder folder;
-  std::filesystem::create_symlink("other", folder.file("other"));  // leads nowhere, in a circle
+  std::filesystem::create_symlink("other", folder.file("other"));  // a symlink loop
   CHECK(on_another_machine([&] {
     if (!hide("/run")) return false;
     std::ofstream(kOwnerFile) << folder.file("other") << "\n";

@@ -1,4 +1,4 @@
-// What `skep plugin` refuses before it asks a daemon.
+// Tests what `skep plugin` rejects before contacting a daemon.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -14,7 +14,7 @@ using namespace skep::cli;
 
 namespace {
 
-// What a command whose daemon is not there says to standard error.
+// A command's stderr when there is no daemon.
 std::string said_without_daemon(Words words) {
   Session session;
   session.host = "unix:///no/daemon/here.sock";
@@ -42,7 +42,7 @@ std::string said_without_daemon(Words words) {
 
 }  // namespace
 
-TEST_CASE("a log level that is none is refused before a daemon is asked") {
+TEST_CASE("an invalid log level is rejected before contacting the daemon") {
   CHECK(said_without_daemon({"plugin", "log-level", "my-disk", "loud"}) ==
         "a log level is debug, info, warning or error, not 'loud'\n");
   CHECK(said_without_daemon({"plugin", "log-level", "my-disk", ""}) ==

@@ -1,4 +1,4 @@
-// Lines of `skep plugin run`, and what its book would restore.
+// Tests the input lines of `skep plugin run` and its record of objects to restore.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -38,7 +38,7 @@ void saw(ObjectBook& book, std::string_view name, std::string_view request,
 
 }  // namespace
 
-TEST_CASE("a line is an operation by its short or its full name, with a document or without") {
+TEST_CASE("a line is an operation's short or full name with an optional document") {
   const ConsoleCall publish = call(R"(  publish {"volume": "a"} )", kVolume);
   CHECK(full_name(*publish.operation) == "volume.publish");
   CHECK(publish.request == R"({"volume": "a"})");
@@ -49,14 +49,15 @@ TEST_CASE("a line is an operation by its short or its full name, with a document
   CHECK(call(R"(! remove {"volume": "a"})", kVolume).has_to_fail);
 }
 
-TEST_CASE("a name that two tables have is the kind's own one, the other is named in full") {
+TEST_CASE(
+    "an ambiguous short name means the kind's main table, and the other needs its full name") {
   CHECK(full_name(*call("create", kRuntime).operation) == "runtime.create");
   CHECK(full_name(*call("runtime.exec.create", kRuntime).operation) == "runtime.exec.create");
   CHECK(full_name(*call("dump", {"skep.base/1", "skep.lb/1"}).operation) == "lb.dump");
   CHECK(full_name(*call("base.dump", {"skep.base/1", "skep.lb/1"}).operation) == "base.dump");
 }
 
-TEST_CASE("empty lines and comments are nothing, words of the console are words") {
+TEST_CASE("empty lines and comments are ignored, and console commands are recognised") {
   CHECK(std::holds_alternative<Nothing>(*parse_console_line("   ", kVolume)));
   CHECK(std::holds_alternative<Nothing>(*parse_console_line("# publish", kVolume)));
   const Result<ConsoleLine> log = parse_console_line("log debug", kVolume);
@@ -65,7 +66,7 @@ TEST_CASE("empty lines and comments are nothing, words of the console are words"
   CHECK(std::get<ConsoleWord>(*log).argument == "debug");
 }
 
-TEST_CASE("what can't be understood is told with the nearest word") {
+TEST_CASE("an unknown word is reported with a suggestion") {
   CHECK(refusal("publsh {}") == "there is no operation \"publsh\"; did you mean publish?");
   CHECK(refusal("xyzzy") == "there is no operation \"xyzzy\"; \"ops\" lists what there is");
   CHECK(refusal("endpoint_create {}") ==
@@ -75,7 +76,7 @@ TEST_CASE("what can't be understood is told with the nearest word") {
   CHECK(refusal("list {\"a\": }").find("the request is no JSON: ") == 0);
 }
 
-TEST_CASE("the book restores what has a handle, with its holders, until it is removed") {
+TEST_CASE("an object with a handle is restored with its holders until it is removed") {
   ObjectBook book;
   CHECK(book.restore_requests().empty());
   CHECK(book.restore_done_request() == R"({"ids":[]})");
@@ -95,7 +96,7 @@ TEST_CASE("the book restores what has a handle, with its holders, until it is re
         std::vector<std::string>{R"({"id":"a","handle":8,"holders":["c1"]})"});
 }
 
-TEST_CASE("a book that is written down is the same when it is read") {
+TEST_CASE("the restore records survive saving and loading") {
   ObjectBook book;
   saw(book, "create", R"({"volume": "a"})", R"({"handle": {"version": 1}})");
   saw(book, "publish", R"({"volume": "a", "holder": "c1", "holders": []})", "{}");

@@ -1,4 +1,4 @@
-// What `skep plugin inspect FILE` finds out: all that is wrong at once, and nothing is ever run.
+// `skep plugin inspect FILE` reports all problems at once and never runs the plugin.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/stat.h>
 #include <unistd.h>
@@ -35,7 +35,7 @@ using Folder = skep::testing::TemporaryFolder;
 
 }  // namespace
 
-TEST_CASE("a good plugin's page tells who it is and that nothing is wrong") {
+TEST_CASE("a valid plugin's report shows its identity and no problems") {
   const PluginFileReport report = examined(built("fake-behaviour"));
   REQUIRE(report.identity);
   CHECK(report.identity->id == "fake-behaviour");
@@ -57,8 +57,8 @@ TEST_CASE("a good plugin's page tells who it is and that nothing is wrong") {
   CHECK(document["problems"].empty());
 }
 
-TEST_CASE("a plugin that ends its process when it is loaded can be looked at") {
-  // Both would abort in a constructor; the note alone condemns them.
+TEST_CASE("a plugin that aborts on load can be inspected") {
+  // Both would abort in a constructor. The note is enough to reject them.
   CHECK_THAT(examined(built("fake-old-abi")).problems.at(0), StartsWith("abi_major: "));
   CHECK_THAT(examined(built("fake-new-host")).problems.at(0), StartsWith("host_too_old: "));
   const PluginFileReport report = examined(built("fake-no-note"));
@@ -68,7 +68,7 @@ TEST_CASE("a plugin that ends its process when it is loaded can be looked at") {
   CHECK_THAT(to_text(report), Contains("Problems:\n  no_note: "));
 }
 
-TEST_CASE("what a plugin exports beside its entry is told, unique symbols too") {
+TEST_CASE("extra exports are reported, including unique symbols") {
   const PluginFileReport report = examined(built("fake-exports-much"));
   CHECK(report.problems.empty());
   REQUIRE(report.elf);
@@ -78,14 +78,14 @@ TEST_CASE("what a plugin exports beside its entry is told, unique symbols too") 
   CHECK_THAT(report.warnings[1], StartsWith("unique_symbols: ") && Contains("shared_by_accident"));
 }
 
-TEST_CASE("a shared object without the entry can't be a plugin") {
+TEST_CASE("a shared object without the entry point is not a plugin") {
   const PluginFileReport report = examined(SKEP_TEST_NO_PLUGIN);
   REQUIRE(report.problems.size() == 2);
   CHECK_THAT(report.problems[0], StartsWith("no_note: "));
   CHECK_THAT(report.problems[1], StartsWith("missing_symbol: "));
 }
 
-TEST_CASE("every fault of owner and mode is told at once, with its remedy") {
+TEST_CASE("all owner and mode problems are reported at once, with remedies") {
   const Folder folder;
   const std::string path = folder.path() + "/copy.so";
   fs::copy_file(built("fake-behaviour"), path);
@@ -101,7 +101,7 @@ TEST_CASE("every fault of owner and mode is told at once, with its remedy") {
   CHECK(to_json(report)["places"][2]["ok"] == true);  // /tmp: sticky and root's
 }
 
-TEST_CASE("what is no file, or no shared object, is told in the loader's own words") {
+TEST_CASE("a path that is not a file or shared object gets the loader's error") {
   const Folder folder;
   const auto refusal = [](const std::string& path) {
     const Result<PluginFileReport> report = examine_plugin_file(path);
@@ -117,7 +117,7 @@ TEST_CASE("what is no file, or no shared object, is told in the loader's own wor
   CHECK(examined(text).problems.size() == 1);
 }
 
-TEST_CASE("a file cut short anywhere is a sentence, never a crash") {
+TEST_CASE("a file truncated anywhere gives an error, never a crash") {
   const Folder folder;
   const std::string path = folder.path() + "/cut.so";
   fs::copy_file(built("fake-behaviour"), path);

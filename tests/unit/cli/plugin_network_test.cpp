@@ -1,4 +1,4 @@
-// `skep plugin run` with a network driver: whose network it changes.
+// Tests which network namespace `skep plugin run` lets a network driver change.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -8,8 +8,8 @@
 
 namespace {
 
-// Makes a network by hand, in a namespace that stands for the machine's; whether its bridge is
-// there afterwards.
+// Creates a network from a namespace that simulates the machine's. Returns whether the bridge
+// appears there.
 bool leaves_a_bridge(const std::string& option) {
   const std::string line = R"(create {"network": "n1", "name": "mine"})";
   const std::string script = "echo '" + line + "' | " SKEP_TEST_PROGRAM " plugin run " + option +

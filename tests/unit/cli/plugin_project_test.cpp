@@ -1,4 +1,4 @@
-// A new plugin's folder: whole, named right, or not there at all.
+// A new plugin's folder is either complete and correctly named, or absent.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/project.hpp"
 #include "tests/unit/temporary_folder.hpp"
@@ -54,7 +54,7 @@ TEST_CASE("a new plugin gets the files of its kind and language, with its name f
   CHECK((status.st_mode & 07777) == 0755);
 }
 
-TEST_CASE("a name that can't be a plugin's makes nothing") {
+TEST_CASE("an invalid plugin name creates nothing") {
   const ProjectFolder folder;
   for (const std::string& name :
        {std::string(), std::string("Disk"), std::string("1disk"), std::string("-disk"),
@@ -67,7 +67,7 @@ TEST_CASE("a name that can't be a plugin's makes nothing") {
   CHECK(folder.entries() == 0);
 }
 
-TEST_CASE("a kind or language without a template is answered with those there are") {
+TEST_CASE("an unknown kind or language lists the available templates") {
   const ProjectFolder folder;
   const Status kind = folder.make({.kind = "volum", .language = "c", .name = "a"});
   REQUIRE(!kind);
@@ -80,7 +80,7 @@ TEST_CASE("a kind or language without a template is answered with those there ar
   CHECK(folder.entries() == 0);
 }
 
-TEST_CASE("what already has the name stays as it is") {
+TEST_CASE("an existing path is left untouched") {
   const ProjectFolder folder;
   fs::create_directory(folder.path() + "/taken");
   REQUIRE_FALSE(symlink("nowhere", (folder.path() + "/link").c_str()));

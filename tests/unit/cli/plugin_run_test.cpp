@@ -1,7 +1,6 @@
 // `skep plugin run` as a script, over real drivers in real helper processes.
 //
-// What a driver says of its own number, folder and times differs from run to run, so answers are
-// looked for, not compared whole.
+// A driver's pid, folder and timings vary between runs, so tests match substrings of the output.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -66,7 +65,7 @@ int code(const Ran& ran) {
   return *ran.outcome;
 }
 
-// The folder of the first line.
+// The folder named in the first line.
 std::string folder_of(const Ran& ran) {
   const std::string before = "its folders below ";
   const size_t at = ran.output.find(before) + before.size();
@@ -99,7 +98,7 @@ constexpr const char* kRecovery =
 
 }  // namespace
 
-TEST_CASE("a script is echoed and answered, and does what it says") {
+TEST_CASE("a script is echoed and run, and its replies are printed") {
   for (const bool in_process : {false, true}) {
     const Ran ran =
         volume("# nothing\n\ncreate {\"volume\": \"a\"}\nlist\n", {.in_process = in_process});
@@ -111,7 +110,7 @@ TEST_CASE("a script is echoed and answered, and does what it says") {
   }
 }
 
-TEST_CASE("a driver that was killed is started again and told of its objects and their holders") {
+TEST_CASE("a killed driver is restarted and restored with its objects and holders") {
   const Ran ran = volume(kRecovery);
   CHECK(code(ran) == 0);
   CHECK_THAT(ran.output, Contains("> kill\nkilled\n> restart\n"));
@@ -120,7 +119,7 @@ TEST_CASE("a driver that was killed is started again and told of its objects and
   CHECK_THAT(ran.output, Contains("error BUSY: ") && Contains("c1"));
 }
 
-TEST_CASE("a script ends with 1 when a line failed, or did not fail though it had to") {
+TEST_CASE("a script exits with 1 on an unexpected failure or success") {
   CHECK(code(volume("get {\"volume\": \"none\"}\n")) == 1);
   CHECK(code(volume("! get {\"volume\": \"none\"}\n")) == 0);
   const Ran surprising = volume("! list\n");
@@ -134,7 +133,7 @@ TEST_CASE("a script ends with 1 when a line failed, or did not fail though it ha
   CHECK(code(volume("kill\n", {.in_process = true})) == 1);
 }
 
-TEST_CASE("folders that are to be kept are kept, and the next run finds what this one left") {
+TEST_CASE("folders are kept on request, and the next run finds their state") {
   const RunFolder folder;
   CHECK(code(volume("create {\"volume\": \"kept\"}\n", {.keep = folder.path()})) == 0);
   const Ran again = volume("list\n", {.keep = folder.path()});
@@ -147,14 +146,14 @@ TEST_CASE("folders that are to be kept are kept, and the next run finds what thi
   CHECK_THAT(wrong.outcome.error().message, Contains("/objects: this is no list of objects"));
 }
 
-TEST_CASE("a driver that is watched is started anew, with its objects, when its file has changed") {
+TEST_CASE("a watched driver is restarted with its objects when its file changes") {
   const RunFolder folder;
   const std::string plugin = folder.path() + "/watched.so";
   const std::string seen = folder.path() + "/output";
   fs::copy_file(SKEP_TEST_VOLUME_PLUGIN, plugin);
   int ends[2];
   REQUIRE(pipe(ends) == 0);
-  // Types, builds anew and waits for what comes of it, while the console runs on this thread.
+  // Types, rebuilds and waits for the result, while the console runs on the test's thread.
   std::thread author([&] {
     const std::string create = "create {\"volume\": \"a\"}\n";
     bool done = write(ends[1], create.data(), create.size()) > 0 && shows(seen, "\"handle\"");
@@ -176,7 +175,7 @@ TEST_CASE("a driver that is watched is started anew, with its objects, when its 
   CHECK_THAT(text_of(seen), Contains("the file has changed\nvolume-dir-c"));
 }
 
-TEST_CASE("a driver that dies is told with its signal, fails the script, and can be restarted") {
+TEST_CASE("a driver crash reports its signal, fails the script, and allows a restart") {
   const Ran ran = runtime("inspect {\"id\": \"a\"}\nlist\nrestart\nlist\n");
   CHECK(code(ran) == 1);
   CHECK_THAT(ran.output, Contains("the driver's process is gone: killed by signal 6"));
@@ -192,7 +191,7 @@ TEST_CASE("a stream's items are shown until the script has listened long enough"
   CHECK_THAT(ran.output, Contains("error CANCELLED: the host asked for it"));
 }
 
-TEST_CASE("a call that outlives its deadline is cancelled, and given up when that is not heard") {
+TEST_CASE("a call is cancelled at its deadline, and abandoned if it ignores that") {
   const Ran heard = runtime("! events\n", {.deadline_ms = 50});
   CHECK(code(heard) == 0);
   CHECK_THAT(heard.output, Contains("error CANCELLED: "));
@@ -202,7 +201,7 @@ TEST_CASE("a call that outlives its deadline is cancelled, and given up when tha
   CHECK_THAT(deaf.output, Contains("\"containers\": []"));
 }
 
-TEST_CASE("what the driver logs stands beside the answer, from the level that was asked for") {
+TEST_CASE("driver logs at or above the requested level are shown with the reply") {
   const Ran ran = runtime("list\nlog debug\nlist\nlog loud\n");
   CHECK(code(ran) == 1);
   const std::string first = ran.output.substr(0, ran.output.find("> log debug"));
@@ -212,7 +211,7 @@ TEST_CASE("what the driver logs stands beside the answer, from the level that wa
   CHECK_THAT(ran.output, Contains("error: log wants debug, info, warning or error"));
 }
 
-TEST_CASE("the configuration that is given reaches the driver, and what is none is refused") {
+TEST_CASE("the configuration reaches the driver, and an invalid one is rejected") {
   const Ran ran = runtime("dump\n", {.config = R"({"a": [1]})"});
   CHECK(code(ran) == 0);
   CHECK_THAT(ran.output, Contains("> dump\n{\n    \"a\": ["));
@@ -222,7 +221,7 @@ TEST_CASE("the configuration that is given reaches the driver, and what is none 
   CHECK_THAT(refused.outcome.error().message, Contains("configure: INVALID: "));
 }
 
-TEST_CASE("what can't be loaded is refused before any line is read") {
+TEST_CASE("an unloadable plugin is rejected before any line is read") {
   const auto refusal = [](ConsoleOptions options) {
     const Ran ran = run("list\n", std::move(options));
     return ran.outcome ? "loaded" : ran.outcome.error().message;

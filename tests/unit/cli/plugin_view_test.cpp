@@ -1,4 +1,4 @@
-// How the daemon's plugins are shown: one word for their state, and a page for one of them.
+// Tests how plugins are shown: the one-word state and the detail page.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -33,7 +33,7 @@ std::string state(const std::string& run, const std::string& probe, const std::s
 
 }  // namespace
 
-TEST_CASE("a plugin's state is one word, with its reason when it isn't the good one") {
+TEST_CASE("a plugin's state is one word, plus the reason if it isn't healthy") {
   CHECK(state("serving", "ready", "ignored") == "ready");
   CHECK(state("serving", "not_ready", "no pool") == "not ready: no pool");
   CHECK(state("serving", "broken", "no kernel support") == "broken: no kernel support");
@@ -53,7 +53,7 @@ TEST_CASE("a plugin's kind is that of its first interface beyond the base") {
   CHECK(kind(Json::array()) == "-");
 }
 
-TEST_CASE("the list stands in the order of the names, and tells which balancer is used") {
+TEST_CASE("the list is sorted by name and marks the active balancer") {
   Json balancer = plugin("lb-null", "serving", "ready");
   balancer["interfaces"] = {"skep.base/1", "skep.lb/1"};
   const Json answer = {
@@ -81,7 +81,7 @@ TEST_CASE("a balancer that doesn't serve is listed with the reason") {
   CHECK(skep::cli::plugin_rows(answer).at(0)["State"] == "not used: no IPVS");
 }
 
-TEST_CASE("a plugin's page shows each operation with its errors and times, and its own figures") {
+TEST_CASE("a plugin's page shows errors and latencies per operation, and its own metrics") {
   Json one = plugin("a", "serving", "ready");
   one["recent_losses"] = 2;
   one["config"] = {{"root", "/srv"}};

@@ -50,7 +50,7 @@ TEST_CASE("a service has converged when it ran for the monitor time") {
   CHECK(line_of(step, "verify") == "Service svc converged");
 }
 
-TEST_CASE("a task that dies meanwhile starts the monitor time anew") {
+TEST_CASE("a task that dies restarts the monitor time") {
   Progress progress;
   (void)progress.step(view_of(1, {"running"}), {0});
   REQUIRE(progress.converged());
@@ -76,7 +76,7 @@ TEST_CASE("tasks on dead nodes don't count") {
   CHECK(line_of(progress.step(view, {0}), "overall progress") == "0 out of 1 tasks");
 }
 
-TEST_CASE("the replacement stands for its slot, not what it replaces") {
+TEST_CASE("a slot is represented by the replacement, not the old task") {
   ProgressView view = view_of(1, {"starting"});
   view.tasks.push_back({.slot = 1,
                         .node = "n",
@@ -87,7 +87,7 @@ TEST_CASE("the replacement stands for its slot, not what it replaces") {
   CHECK(line_of(progress.step(view, {0}), "1/1") == "starting ");
 }
 
-TEST_CASE("why a task waits is shown in its line") {
+TEST_CASE("a waiting task's line shows the reason") {
   ProgressView view = view_of(1, {"pending"});
   view.tasks[0].node.clear();
   view.tasks[0].error = "no suitable node\n(insufficient resources on 3 nodes)";
@@ -121,7 +121,7 @@ TEST_CASE("an update or a rollback that ended without all of its tasks is a fail
   }
 }
 
-TEST_CASE("an update that is complete ends the wait, unless the monitor time runs") {
+TEST_CASE("a completed update ends the wait, unless the monitor time is still running") {
   ProgressView view = view_of(1, {"running"});
   view.update_state = "completed";
   CHECK(Progress().step(view, {0}).end == ProgressEnd::succeeded);
@@ -148,7 +148,7 @@ TEST_CASE("a rollback that only adds tasks is waited for until they run") {
   CHECK(line_of(step, "rollback") == "rollback completed");
 }
 
-TEST_CASE("an update that is rolled back by itself says why, once, and ends well") {
+TEST_CASE("an automatic rollback prints its reason once and succeeds") {
   ProgressView view = view_of(1, {"starting"});
   view.update_state = "updating";
   Progress progress;
@@ -164,7 +164,7 @@ TEST_CASE("an update that is rolled back by itself says why, once, and ends well
   CHECK(progress.step(view, {2 + 5 * kSecond}).end == ProgressEnd::succeeded);
 }
 
-TEST_CASE("a service scaled to nothing converges without tasks") {
+TEST_CASE("a service scaled to zero converges without tasks") {
   Progress progress;
   (void)progress.step(view_of(0, {}), {0});
   CHECK(progress.converged());

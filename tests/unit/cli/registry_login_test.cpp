@@ -1,4 +1,4 @@
-// Which of docker's logins goes to the daemon with an image.
+// Tests which docker login is sent to the daemon with an image.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/registry_login.hpp"
 
@@ -7,7 +7,7 @@
 
 using namespace skep::cli;
 
-TEST_CASE("an image goes with the login of its registry, as docker's command sends it") {
+TEST_CASE("an image is sent with its registry's login, as by the docker CLI") {
   // "dTpwOnE=" is u:p:q. The expected values were seen in docker's requests.
   const Json config = Json::parse(R"({"auths":{"https://index.docker.io/v1/":{"auth":"dTpw"},
     "reg.example:5000":{"auth":"dTpwOnE="},"https://other.example/v2/":{"auth":"dTpw"}}})");
@@ -25,7 +25,7 @@ TEST_CASE("an image goes with the login of its registry, as docker's command sen
   CHECK(registry_login(Json::object(), "httpd") == "e30=");
 }
 
-TEST_CASE("a login that a helper keeps is refused, not left out") {
+TEST_CASE("a login stored in a credential helper is an error, not omitted") {
   CHECK_FALSE(registry_login(Json::parse(R"({"credsStore":"x"})"), "httpd"));
   const Json config = Json::parse(R"({"credHelpers":{"reg.example":"x"}})");
   CHECK_FALSE(registry_login(config, "reg.example/a"));

@@ -1,5 +1,4 @@
-// `skep service update` and `rollback` as typed: what the daemon is asked, what is printed while an
-// update goes on, and how it ends.
+// Tests the requests, progress output and exit status of `skep service update` and `rollback`.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <sstream>
@@ -46,7 +45,7 @@ TEST_CASE("a detached update sends the whole spec with its version, and waits fo
   CHECK(daemon.asked().size() == 2);
 }
 
-TEST_CASE("an update ends well when the tasks ran for the monitor time") {
+TEST_CASE("an update succeeds once the tasks have run for the monitor time") {
   FakeDaemon daemon;
   serve(daemon, R"({"State":"updating","Message":"update in progress"})");
   CHECK(run_skep(daemon, "service update --force web") ==
@@ -68,7 +67,7 @@ TEST_CASE("an update or a rollback that paused is a failure, with the daemon's r
         "careful\nweb\nservice rollback paused: rollback paused " + why + "\nexit 1\n");
 }
 
-TEST_CASE("a rollback is asked for by either command, and shown as one") {
+TEST_CASE("either command requests a rollback and shows it as one") {
   FakeDaemon daemon;
   serve(daemon, R"({"State":"rollback_started","Message":"manually requested rollback"})");
   const std::string shown =
@@ -84,7 +83,7 @@ TEST_CASE("a rollback is asked for by either command, and shown as one") {
   CHECK(updates(daemon) == call + call);
 }
 
-TEST_CASE("a rollback goes with no other change") {
+TEST_CASE("a rollback can't be combined with other changes") {
   FakeDaemon daemon;
   serve(daemon, "null");
   for (const std::string option :
@@ -114,7 +113,7 @@ constexpr const char* kOptions =
     "ulimit-rm update-delay update-failure-action update-max-failure-ratio update-monitor "
     "update-order update-parallelism user with-registry-auth workdir ";
 
-TEST_CASE("service update knows every option of docker's") {
+TEST_CASE("service update recognises every docker option") {
   FakeDaemon daemon;
   const std::string help = run_skep(daemon, "service update --help");
   std::istringstream options(kOptions);

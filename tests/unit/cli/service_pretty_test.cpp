@@ -1,5 +1,5 @@
-// `service inspect --pretty`. The expected texts are what docker's command (28.2) printed for the
-// same services.
+// Tests `service inspect --pretty`. The expected output is from docker CLI 28.2, for the same
+// services.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_pretty.hpp"
 
@@ -18,7 +18,7 @@ std::string words_of(const std::string& service) {
 
 }  // namespace
 
-TEST_CASE("an update under way and both policies stand in docker's words and order") {
+TEST_CASE("a running update and both policies use docker's wording and order") {
   CHECK(words_of(R"({"ID":"svc","Spec":{"Name":"web","Labels":{"b":"","a":"1"},
     "TaskTemplate":{"ContainerSpec":{"Image":"httpd:2.4","Args":["a"],"Env":["A=1","B=2"],
         "CapabilityAdd":["CAP_KILL"],"Ulimits":[{"Name":"nofile","Soft":1,"Hard":2}],
@@ -51,7 +51,7 @@ TEST_CASE("an update under way and both policies stand in docker's words and ord
         "Endpoint Mode:\tvip\n\n");
 }
 
-TEST_CASE("when it was completed stands only with an update, not with a rollback") {
+TEST_CASE("the completion time is shown for an update but not for a rollback") {
   const auto status = [](const std::string& state) {
     const std::string words =
         words_of(R"({"Spec":{},"UpdateStatus":{"StartedAt":"2026-01-01T00:00:00Z",)"

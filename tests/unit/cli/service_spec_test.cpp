@@ -1,4 +1,4 @@
-// Specs made and edited from options.
+// Tests building and editing specs from options.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -30,7 +30,7 @@ TEST_CASE("replicas of a global service are refused before anything is sent") {
   CHECK_FALSE(make_spec(options, {"httpd"}));
 }
 
-TEST_CASE("an edit keeps what it doesn't know") {
+TEST_CASE("an edit preserves unknown fields") {
   Json spec = Json::parse(R"({"Name":"web","Labels":{"a":"1","b":"2"},"Later":{"x":1},
     "Mode":{"Replicated":{"Replicas":1}},
     "TaskTemplate":{"ForceUpdate":4,"ContainerSpec":{"Image":"httpd","Env":["A=1","B=2"]},

@@ -1,6 +1,5 @@
-// What `service update` makes of a spec, option by option. The values are those that docker's
-// command (28.2) was seen to send for the same words and the same service. Where the order of a
-// list means nothing, it is ours.
+// Tests how each `service update` option changes a spec. The expected values are what docker CLI
+// 28.2 sent for the same arguments and service. Lists whose order doesn't matter use our order.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -62,7 +61,7 @@ void check(const std::string& below, const std::vector<Change>& changes) {
 
 }  // namespace
 
-TEST_CASE("an update of the container's words replaces them") {
+TEST_CASE("updated container settings replace the old values") {
   check("/TaskTemplate/ContainerSpec",
         {{"--image httpd", "/Image", R"("httpd:latest")"},
          {"--args \"one 'two three'\"", "/Args", R"(["one","two three"])"},
@@ -79,7 +78,7 @@ TEST_CASE("an update of the container's words replaces them") {
          {"--oom-score-adj 100", "/OomScoreAdj", "100"}});
 }
 
-TEST_CASE("what is added takes the place of what has its name, and the rest stays") {
+TEST_CASE("an added item replaces the one with the same name and keeps the rest") {
   check("/TaskTemplate/ContainerSpec",
         {{"--env-add A=9 --env-add C=3", "/Env", R"(["Z=0","A=9","B=2","C=3"])"},
          {"--env-rm A --env-rm Z=0", "/Env", R"(["Z=0","B=2"])"},
@@ -100,7 +99,7 @@ TEST_CASE("what is added takes the place of what has its name, and the rest stay
         Json::parse(R"({"a":"9","c":""})"));
 }
 
-TEST_CASE("a mount is known by its target, and mounts are left in docker's order") {
+TEST_CASE("mounts are identified by target and sorted as by docker") {
   const std::string aaa = R"({"Type":"volume","Source":"aaa","Target":"/aaa"})";
   const std::string data = R"({"Type":"volume","Source":"data","Target":"/data"})";
   check("/TaskTemplate/ContainerSpec",
@@ -113,7 +112,7 @@ TEST_CASE("a mount is known by its target, and mounts are left in docker's order
   CHECK(updated("--mount-add source=a,target=/n --mount-add source=b,target=/n").is_null());
 }
 
-TEST_CASE("a host's name is taken out of the lines that have it") {
+TEST_CASE("a host name is removed from every line that has it") {
   check("/TaskTemplate/ContainerSpec",
         {{"--host-add three:10.0.0.3", "/Hosts",
           R"(["10.0.0.1 one uno","10.0.0.2 two","10.0.0.3 three"])"},
@@ -124,7 +123,7 @@ TEST_CASE("a host's name is taken out of the lines that have it") {
          {"--host-rm two:10.0.0.9", "/Hosts", R"(["10.0.0.1 one uno","10.0.0.2 two"])"}});
 }
 
-TEST_CASE("a capability is first given back, then added, and the other way round") {
+TEST_CASE("adding a capability first undoes a drop, and vice versa") {
   const auto lists = [](const std::string& words) {
     const Json spec = updated(words);
     const Json& container = value_at(spec, "/TaskTemplate/ContainerSpec");
@@ -164,7 +163,7 @@ TEST_CASE("an update of resources, placement and log driver changes what it name
        {"--force", "/ForceUpdate", "4"}});
 }
 
-TEST_CASE("the first word about how to update brings docker's defaults for the others") {
+TEST_CASE("the first update option brings docker's defaults for the others") {
   check("", {{"--update-parallelism 2 --update-delay 1m30s", "/UpdateConfig",
               R"({"Parallelism":2,"FailureAction":"pause","Monitor":5000000000,)"
               R"("MaxFailureRatio":0,"Order":"stop-first","Delay":90000000000})"},
@@ -176,7 +175,7 @@ TEST_CASE("the first word about how to update brings docker's defaults for the o
              {"--replicas 0", "/Mode/Replicated/Replicas", "0"}});
 }
 
-TEST_CASE("a port that is removed leaves the other protocol, and may be published twice") {
+TEST_CASE("removing a port keeps the other protocol, and a port may be published twice") {
   const std::string tcp =
       R"({"Protocol":"tcp","TargetPort":53,"PublishedPort":53,"PublishMode":"ingress"})";
   const std::string udp =
@@ -193,7 +192,7 @@ TEST_CASE("a port that is removed leaves the other protocol, and may be publishe
             R"(,{"Protocol":"tcp","TargetPort":53,"PublishedPort":54,"PublishMode":"ingress"}])");
 }
 
-TEST_CASE("what docker's command can't read isn't sent either") {
+TEST_CASE("input that the docker CLI rejects isn't sent") {
   for (const std::string words :
        {"--host-add six", "--host-add six:notip", "--dns-add foo", "--dns-search-add 'a b'",
         "--dns-search-add a..b", "--ulimit-add nofile", "--ulimit-add nofile=6:5",

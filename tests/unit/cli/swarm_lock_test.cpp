@@ -1,4 +1,4 @@
-// How the unlock key gets from a person into the program.
+// Tests how the CLI reads the unlock key.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/swarm_lock.hpp"
 
@@ -33,7 +33,7 @@ bool echoes(int terminal) {
 
 }  // namespace
 
-TEST_CASE("a key that is piped in is the first line, without blanks around it") {
+TEST_CASE("a piped key is the first line, trimmed") {
   CHECK(read_from_pipe("SWMKEY-1-abc\n") == "SWMKEY-1-abc");
   CHECK(read_from_pipe("  SWMKEY-1-abc\t\r\nand more\n") == "SWMKEY-1-abc");
   CHECK(read_from_pipe("SWMKEY-1-abc") == "SWMKEY-1-abc");
@@ -42,7 +42,7 @@ TEST_CASE("a key that is piped in is the first line, without blanks around it") 
   CHECK(read_from_pipe(std::string(10'000, 'x')).error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE("a key that is typed is not shown, and afterwards what is typed is shown again") {
+TEST_CASE("a typed key is not echoed, and echo is restored afterwards") {
   const int person = ::posix_openpt(O_RDWR | O_NOCTTY);
   REQUIRE(person >= 0);
   REQUIRE(::grantpt(person) == 0);

@@ -1,4 +1,4 @@
-// The look of lists.
+// Tests table layout.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/table.hpp"
 
@@ -6,7 +6,7 @@
 
 using skep::cli::format_table;
 
-TEST_CASE("columns are as wide as their widest cell and three spaces, at least ten") {
+TEST_CASE("columns are as wide as their widest cell plus three spaces, and at least ten") {
   CHECK(format_table({{"ID", "A LONG HEADING", "PORTS"}, {"abcdefghijkl", "x", ""}}) ==
         "ID             A LONG HEADING   PORTS\n"
         "abcdefghijkl   x                \n");

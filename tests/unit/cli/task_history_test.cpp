@@ -7,7 +7,7 @@
 using skep::cli::arrange;
 using skep::cli::TaskLine;
 
-TEST_CASE("what a slot ran before stands under what it runs now") {
+TEST_CASE("a slot's earlier tasks are listed below its current one") {
   std::vector<TaskLine> lines = {{"web.10", "2026-01-01T00:00:00Z", 0},
                                  {"web.2", "2026-01-01T00:00:00Z", 1},
                                  {"web.2", "2026-01-01T00:00:09.5Z", 2},

@@ -1,4 +1,4 @@
-// Go's templates, as far as we go.
+// Tests our subset of Go templates.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/template.hpp"
 
@@ -38,12 +38,12 @@ TEST_CASE("range and if print their bodies") {
   CHECK(printed("{{if .Empty}}yes{{else}}no{{end}}") == "no");
 }
 
-TEST_CASE("a field that isn't there is an error at the top and no value below") {
+TEST_CASE("a missing field is an error at the top level and no value below it") {
   CHECK(printed("{{.Nope}}").starts_with("failed: "));
   CHECK(printed("{{.Spec.Nope}}") == "<no value>");
 }
 
-TEST_CASE("what is not understood is refused, not guessed") {
+TEST_CASE("unsupported syntax is rejected") {
   CHECK(printed("{{.ID | upper}}").starts_with("refused: "));
   CHECK(printed("{{with .Spec}}x{{end}}").starts_with("refused: "));
   CHECK(printed("{{if .ID}}x").starts_with("refused: "));
@@ -51,7 +51,7 @@ TEST_CASE("what is not understood is refused, not guessed") {
   CHECK(printed("x{{end}}").starts_with("refused: "));
 }
 
-TEST_CASE("a table's heading is the column's, or the field's own in capitals as docker has it") {
+TEST_CASE("a table heading is the column's, or the upper-case field name as in docker") {
   const Json names = Json::parse(R"({"Name":"VOLUME NAME"})");
   CHECK(Template::parse("{{.Name}}\\t{{.Size}}\\t{{.CreatedAt}}\\t{{.ID}}")->header(names) ==
         "VOLUME NAME\tSIZE\tCREATED AT\tID");

@@ -1,4 +1,4 @@
-// Durations, sizes, CPUs, ages and times: what is read, what is refused, what is printed.
+// Tests parsing and printing of durations, sizes, CPUs, ages and times.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/values.hpp"
 
@@ -54,7 +54,7 @@ TEST_CASE("CPUs are read as billionths") {
   CHECK_FALSE(parse_nano_cpus("0.00000000001"));
 }
 
-TEST_CASE("ages are told as a person would") {
+TEST_CASE("ages are printed in human-readable form") {
   using namespace std::chrono_literals;
   CHECK(human_duration(300ms) == "Less than a second");
   CHECK(human_duration(1s) == "1 second");
@@ -70,7 +70,7 @@ TEST_CASE("ages are told as a person would") {
   CHECK(human_duration(24h * 800) == "2 years");
 }
 
-TEST_CASE("times are RFC 3339, and Go's zero time is no time") {
+TEST_CASE("times are RFC 3339, and Go's zero time means unset") {
   CHECK(parse_time("1970-01-01T00:00:01.5Z").value().unix_ns == kOneSecond * 3 / 2);
   CHECK(parse_time("1970-01-01T02:00:00+02:00").value().unix_ns == 0);
   CHECK_FALSE(parse_time("0001-01-01T00:00:00Z"));
@@ -79,7 +79,7 @@ TEST_CASE("times are RFC 3339, and Go's zero time is no time") {
   CHECK(format_rfc3339({kOneSecond * 3 / 2}) == "1970-01-01T00:00:01.500000000Z");
 }
 
-TEST_CASE("a moment is a time, unix seconds, or so long before now") {
+TEST_CASE("a point in time is a timestamp, unix seconds or a duration before now") {
   const skep::model::WallTime noon{1'000 * kOneSecond};
   CHECK(parse_moment("1m", noon).value() == "940.000000000");
   CHECK(parse_moment("12.5", noon).value() == "12.5");
@@ -87,7 +87,7 @@ TEST_CASE("a moment is a time, unix seconds, or so long before now") {
   CHECK_FALSE(parse_moment("soon", noon));
 }
 
-TEST_CASE("a cut text ends in an ellipsis and is cut between characters") {
+TEST_CASE("text is truncated at a character boundary and ends in an ellipsis") {
   CHECK(ellipsis("short", 10) == "short");
   CHECK(ellipsis("0123456789", 5) == "0123…");
   CHECK(ellipsis("äöüäöü", 3) == "äö…");

@@ -1,4 +1,4 @@
-// `skep volume`: what it asks the daemon, what it prints, and what it refuses before it asks.
+// Tests the requests, output and client-side validation of `skep volume`.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -9,7 +9,7 @@ namespace {
 
 using Words = std::vector<std::string>;
 
-TEST_CASE("volume create asks for what docker's command asks for, and prints the name") {
+TEST_CASE("volume create sends the same request as the docker CLI and prints the name") {
   FakeDaemon daemon;
   daemon.answer("POST /volumes/create", 201, R"({"Name":"data"})");
   CHECK(run_skep(daemon, "volume create -d nfs -o a=b=c -o flag --label tier=gold data") ==
@@ -21,7 +21,7 @@ TEST_CASE("volume create asks for what docker's command asks for, and prints the
               R"(POST /volumes/create {"Name":"","Driver":"local","DriverOpts":{},"Labels":{}})"});
 }
 
-TEST_CASE("what volume create can't mean is refused before the daemon is asked") {
+TEST_CASE("an invalid volume create is rejected before contacting the daemon") {
   FakeDaemon daemon;
   CHECK(run_skep(daemon, "volume create --label =x data") ==
         "invalid argument \"=x\" for \"--label\" flag: invalid label '=x': empty name\nexit 1\n");
@@ -29,7 +29,7 @@ TEST_CASE("what volume create can't mean is refused before the daemon is asked")
   CHECK(daemon.asked().empty());
 }
 
-TEST_CASE("every option of docker's for volumes of the cluster is known, and refused by its name") {
+TEST_CASE("every docker option for cluster volumes is recognised and rejected by name") {
   FakeDaemon daemon;
   for (const std::string option :
        {"availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing",
@@ -44,7 +44,7 @@ TEST_CASE("every option of docker's for volumes of the cluster is known, and ref
   CHECK(daemon.asked().empty());
 }
 
-TEST_CASE("help names every option that docker's has") {
+TEST_CASE("help lists every docker option") {
   FakeDaemon daemon;
   const auto has = [&](const std::string& command, const Words& options) {
     const std::string help = run_skep(daemon, "volume " + command + " --help");
@@ -84,7 +84,7 @@ TEST_CASE("volume ls sends its filters as they are, and lists in docker's order 
         "\n");
 }
 
-TEST_CASE("volume rm goes on after one that can't be removed, and fails in the end") {
+TEST_CASE("volume rm continues after a failure and exits with an error") {
   FakeDaemon daemon;
   daemon.answer("DELETE /volumes/b", 204, "");
   daemon.answer("DELETE /volumes/a", 409, R"({"message":"remove a: volume is in use - [c]"})");
@@ -95,7 +95,7 @@ TEST_CASE("volume rm goes on after one that can't be removed, and fails in the e
         Words{"DELETE /volumes/a", "DELETE /volumes/b", "DELETE /volumes/b?force=1"});
 }
 
-TEST_CASE("volume prune prints what went and what could not, once it was told to go on") {
+TEST_CASE("once confirmed, volume prune prints removals and failures") {
   FakeDaemon daemon;
   daemon.answer(
       "POST /volumes/prune", 200,

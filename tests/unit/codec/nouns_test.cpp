@@ -1,4 +1,4 @@
-// Each noun survives the trip through bytes, and bytes that are wrong are told apart by field.
+// Each model type round-trips through bytes, and decoding errors name the field.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -39,8 +39,8 @@ void survives(const Model& value) {
   CHECK(*still == value);
 }
 
-// No field of the message is left unset by the sample: a field added to a .proto and forgotten in
-// the sample, or in the codec, shows here.
+// Checks that the sample sets every field. This catches a new .proto field that is missing from the
+// sample or the codec.
 void every_field_is_set(const google::protobuf::Message& message) {
   const google::protobuf::Descriptor* type = message.GetDescriptor();
   const google::protobuf::Reflection* reflection = message.GetReflection();
@@ -70,7 +70,7 @@ void sample_is_full(const Model& value) {
 
 }  // namespace
 
-TEST_CASE("every noun with every field set comes back equal") {
+TEST_CASE("every model type round-trips with all fields set") {
   survives<proto::Cluster>(samples::cluster());
   survives<proto::Node>(samples::node());
   survives<proto::NodeDescription>(samples::node().description);
@@ -126,7 +126,7 @@ TEST_CASE("an id of the wrong length is an error that names the field") {
   CHECK(result.error().message == "task: node: an id is 16 bytes, this is 3");
 }
 
-TEST_CASE("an id that may not be absent is an error when it is") {
+TEST_CASE("a missing required id is an error") {
   proto::Service message;
   codec::encode(samples::service(), &message);
   message.clear_id();
@@ -135,14 +135,14 @@ TEST_CASE("an id that may not be absent is an error when it is") {
   CHECK(codec::decode(message).error().message == "service: id: the id is all zero");
 }
 
-TEST_CASE("an enum value nobody knows is an error that names the field") {
+TEST_CASE("an unknown enum value is an error that names the field") {
   proto::Node message;
   codec::encode(samples::node(), &message);
   message.mutable_status()->set_state(static_cast<proto::NodeState>(77));
   CHECK(codec::decode(message).error().message == "node: status: state: unknown value 77");
 }
 
-TEST_CASE("a map key that stands twice is an error that names the field") {
+TEST_CASE("a duplicate map key is an error that names the field") {
   proto::Network message;
   codec::encode(samples::network(), &message);
   *message.mutable_spec()->add_labels() = message.spec().labels(0);

@@ -1,4 +1,4 @@
-// The group's messages: what goes in comes out, and what a hostile manager sends is an error.
+// Raft messages round-trip, and input from a hostile manager is an error.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -48,7 +48,7 @@ std::vector<MessageBody> bodies() {
           ReadIndexReply{{31}, std::nullopt}};
 }
 
-// The bytes of `from` after `change` was done to them as a protobuf.
+// Encodes `from` and applies `change` to the protobuf.
 template <class Change>
 std::string changed(MessageBody from, Change change) {
   proto::RaftMessage wire;
@@ -66,7 +66,7 @@ void refused(const std::string& sent, const std::string& why) {
 
 }  // namespace
 
-TEST_CASE("every message of the group comes out as it went in") {
+TEST_CASE("every raft message round-trips") {
   for (const MessageBody& body : bodies()) {
     const std::string sent = encode(message(body));
     const Result<Message> read = decode_message(sent);
@@ -76,7 +76,7 @@ TEST_CASE("every message of the group comes out as it went in") {
   }
 }
 
-TEST_CASE("entries keep their places, kinds and bytes") {
+TEST_CASE("entries keep their indexes, kinds and bytes") {
   const Result<Message> read = decode_message(encode(message(append())));
   REQUIRE(read);
   CHECK(read->cluster == model::ClusterId{{7, 9}});
@@ -94,8 +94,9 @@ TEST_CASE("entries keep their places, kinds and bytes") {
   CHECK(body.round == 77);
 }
 
-// Such a leader's snapshot once could be sent and not be read. Guard: decode_first_configuration.
-TEST_CASE("a snapshot from below the entry that made its sender a member names nobody") {
+// Regression: such a leader's snapshot could be sent but not decoded. Guard:
+// decode_first_configuration.
+TEST_CASE("a snapshot from before its sender became a member has an empty configuration") {
   SnapshotChunk chunk{{{4}, {3}, {}}, 0, std::make_shared<const std::string>("x"), 1, true};
   const Result<Message> read = decode_message(encode(message(chunk)));
   REQUIRE(read);
@@ -106,7 +107,7 @@ TEST_CASE("a snapshot from below the entry that made its sender a member names n
   CHECK(std::get<SnapshotChunk>(named->body).at == chunk.at);
 }
 
-TEST_CASE("an unanswered read is told from one answered with zero") {
+TEST_CASE("an unanswered read is distinguished from one answered with zero") {
   const Result<Message> none = decode_message(encode(message(ReadIndexReply{{31}, std::nullopt})));
   const Result<Message> zero = decode_message(encode(message(ReadIndexReply{{31}, Index{0}})));
   REQUIRE((none && zero));
@@ -114,7 +115,7 @@ TEST_CASE("an unanswered read is told from one answered with zero") {
   CHECK(std::get<ReadIndexReply>(zero->body).index == Index{0});
 }
 
-TEST_CASE("a message that breaks a bound is refused and says which") {
+TEST_CASE("a message that exceeds a limit is rejected with the limit's name") {
   refused("no protobuf at all", "not a message");
   refused(changed(TimeoutNow{}, [](auto& wire) { wire.clear_timeout_now(); }), "does not know");
   refused(changed(TimeoutNow{}, [](auto& wire) { wire.set_from(0); }), "no sender");
@@ -155,7 +156,7 @@ TEST_CASE("a message that breaks a bound is refused and says which") {
           "too large");
 }
 
-TEST_CASE("a message that is cut short anywhere is an error or another message, never a crash") {
+TEST_CASE("a truncated message is an error or another message, never a crash") {
   for (const MessageBody& body : bodies()) {
     const std::string whole = encode(message(body));
     for (size_t length = 0; length < whole.size(); ++length) {

@@ -1,5 +1,5 @@
-// One value of each noun with every field set to something that is not its default, so that a field
-// forgotten in a codec shows as a difference.
+// A sample of each model type with non-default values in all fields, so that a field missing from a
+// codec shows as a difference.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

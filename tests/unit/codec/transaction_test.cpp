@@ -1,4 +1,4 @@
-// A transaction survives the trip through bytes; a broken one is an error that says which change.
+// A transaction round-trips through bytes, and decoding errors name the change.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -64,14 +64,14 @@ TEST_CASE("a transaction with every kind of change comes back equal and in order
   }
 }
 
-TEST_CASE("every noun of the store's list has its field and its number in a transaction") {
+TEST_CASE("every row type has a field and a number in a transaction") {
   each_noun([]<class T>() {
     const int number = static_cast<int>(Noun<T>::kind);
     INFO("row kind " << number);
     CHECK(proto::RowKind_IsValid(number));
     T row;
     row.id.bits = {1, 2};
-    // An empty row may be refused, but as one of this noun.
+    // An empty row may be rejected, but the error must name this type.
     const Result<Transaction> put = decode_transaction(encode({{}, {upsert(row)}, {}}));
     if (put) {
       CHECK(std::holds_alternative<Upsert<T>>(put->changes.at(0)));

@@ -1,8 +1,8 @@
 # The conformance kit itself: as a program, and against a driver for every mistake.
 add_executable(conformance_kit_test kit_test.cpp)
 add_executable(conformance_wrong_drivers_test wrong_drivers_test.cpp)
-# A sanitizer looks at the kit, and what the kit thinks of others' mistakes is the same with it. So it meets the
-# drivers without one, and those that kit_test.cpp takes.
+# Sanitizers check the kit itself and don't change its verdicts. So they run only the correct drivers and those that
+# kit_test.cpp uses.
 set(parts right right-net right-run)
 set(time_limit 300)
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")

@@ -1,4 +1,4 @@
-// The kit as a program: what it runs, what it prints, how it ends, and what it leaves behind.
+// Tests the kit as a program: case selection, output, exit code and cleanup.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sched.h>
@@ -45,8 +45,7 @@ std::string fake(const std::string& name) {
 
 using Folder = skep::testing::TemporaryFolder;
 
-// Notes in a file where its cases leave things, and can't take them away from a folder that says
-// so.
+// Records its cases' leftovers in a file. Its cleanup fails for a marked folder.
 class LeavingKind : public Kind {
  public:
   explicit LeavingKind(std::string notes) : notes_(std::move(notes)) {}
@@ -76,7 +75,7 @@ std::string text_of(const std::string& path) {
 
 }  // namespace
 
-TEST_CASE("a case that fails prints its rule, the call, what was expected and what came") {
+TEST_CASE("a failing case prints its rule, the call, and the expected and actual result") {
   const Ran ran = run({fake("volumes-removes-what-is-held"), "--filter", "volume.remove.held"});
   CHECK(ran.code == 1);
   CHECK(ran.out.find("FAIL  volume.remove.held") != std::string::npos);
@@ -89,7 +88,7 @@ TEST_CASE("a case that fails prints its rule, the call, what was expected and wh
   CHECK(ran.out.find("0 passed, 1 failed, 0 skipped") != std::string::npos);
 }
 
-TEST_CASE("a watch that the filter did not select still tells what was seen") {
+TEST_CASE("a watch excluded by the filter still reports what it saw") {
   const Ran ran = run({fake("volumes-completes-twice"), "--filter", "volume.usage"});
   CHECK(ran.code == 1);
   CHECK(ran.out.find("FAIL  generic.watch.completion") != std::string::npos);
@@ -111,20 +110,20 @@ TEST_CASE("one case in-process runs in the kit's own process, for a debugger") {
   CHECK(text_of("/proc/self/maps").find("wrong-volumes-nothing.so") != std::string::npos);
 }
 
-// It set every interface down where /proc/1/ns/net could not be read.
-TEST_CASE("the network that the kit is started in stays as it is, in both modes") {
+// Regression: the kit took every interface down if /proc/1/ns/net was unreadable.
+TEST_CASE("the kit leaves its starting network unchanged in both modes") {
   if (geteuid() != 0) {
     WARN("skipped: network namespaces need root");
     return;
   }
-  REQUIRE(unshare(CLONE_NEWNET) == 0);  // from here on this stands for the machine's network
+  REQUIRE(unshare(CLONE_NEWNET) == 0);  // this now simulates the machine's network
   const int machine = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   REQUIRE(std::system("ip link add machine0 type bridge && ip link set machine0 up") == 0);
   for (const std::string mode : {"--patience-ms=60000", "--in-process"}) {
     const Ran ran = run({fake("networks-nothing"), "--filter", "network.check.drift", mode});
     INFO(ran.out);
     CHECK(ran.out.find("ok    network.check.drift") != std::string::npos);
-    REQUIRE(setns(machine, CLONE_NEWNET) == 0);  // one case in-process takes this thread along
+    REQUIRE(setns(machine, CLONE_NEWNET) == 0);  // a single in-process case moves this thread
     std::vector<std::string> up;
     for (const InterfaceSeen& one : interfaces_seen()) {
       if (one.up) up.push_back(one.name);
@@ -176,7 +175,7 @@ TEST_CASE("a profile's configuration, options and skips are used") {
   CHECK(skipped.out.find("not today") != std::string::npos);
 }
 
-TEST_CASE("what can't run ends with 2 and one sentence") {
+TEST_CASE("a run that can't start exits with 2 and one error message") {
   const auto refused = [](const std::vector<std::string>& words, const std::string& sentence) {
     const Ran ran = run(words);
     INFO(ran.err);
@@ -236,7 +235,7 @@ TEST_CASE("nothing is removed where the list of mounts can't be read") {
   CHECK(text_of(precious + "/data") == "mine");
 }
 
-TEST_CASE("what a failed case left is taken away before the next one, and only that") {
+TEST_CASE("only a failed case's leftovers are removed, before the next case") {
   const Folder folder;
   const std::string notes = folder.path() + "/notes";
   const LeavingKind kind(notes);
@@ -281,7 +280,7 @@ TEST_CASE("what a failed case left is taken away before the next one, and only t
         "expected:  it can be taken away\ncame:      it is stuck");
 }
 
-TEST_CASE("an answer is not waited for longer than the user is patient, whatever the case asks") {
+TEST_CASE("the user's timeout caps every wait, whatever the case requests") {
   const Folder folder;
   KitOptions options;
   options.file = fake("volumes-forgets-to-complete");

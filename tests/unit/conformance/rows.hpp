@@ -1,9 +1,8 @@
 // Which case finds which mistake: the table of wrong_drivers_test.cpp.
 //
-// `must` are the cases that fail with the fake, `may` globs over those that meet the mistake too,
-// all of them or some, depending on time. Only the cases that `look` selects are run: those of the
-// part of the contract that the mistake is about and its neighbours (but for life.silent-end, which
-// listens for a while, where nothing is said late).
+// `must` lists the cases that fail with the fake. `may` has globs for cases that can also fail,
+// depending on timing. Only the cases selected by `look` run: those for the affected part of the
+// contract and its neighbours. The slow life.silent-end is left out unless the fake replies late.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,9 +17,9 @@ struct Row {
   std::string fake;
   std::vector<std::string> must;
   std::vector<std::string> may;
-  Mode mode = Mode::in_process;  // quicker, and a crash is as plain
+  Mode mode = Mode::in_process;  // faster, and shows crashes too
   int64_t patience_ms = 4'000;   // short where an answer never comes
-  std::string look = {};         // in place of the group's
+  std::string look = {};         // overrides the group's
 };
 
 struct Group {
@@ -28,8 +27,8 @@ struct Group {
   std::vector<Row> rows;
 };
 
-// A patience that makes a row quick in which an answer never comes. It may be too short for a right
-// driver on a busy machine, so such a row looks at what must fail and at nothing else.
+// A short timeout for rows where a reply never comes. It may be too short for a correct driver on a
+// busy machine, so such rows run only the cases that must fail.
 inline constexpr int64_t short_ms = 1'000;
 inline Row alone(std::string fake, std::vector<std::string> must, std::vector<std::string> may = {},
                  Mode mode = Mode::in_process, int64_t patience_ms = short_ms) {
@@ -151,7 +150,7 @@ inline Group completion_group() {
       }};
 }
 
-// Each call that is never answered is waited for, so these are few.
+// Each unanswered call costs a timeout, so keep these few.
 inline Group silence_group() {
   return {"*.fuzz.not-json,generic.base.no-exception,volume.usage",
           {
@@ -186,7 +185,7 @@ inline Group life_group() {
           }};
 }
 
-// Each waits for the moment at which it can be wrong, so nothing else is looked at.
+// Each fake waits for the chance to misbehave, so no other case runs.
 inline Group overlap_group() {
   return {"volume.overlap.reads",
           {{"volumes-reads-fail-during-changes", {"volume.overlap.reads"}, {}}}};
@@ -219,7 +218,7 @@ inline Group restart_group() {
       }};
 }
 
-// These are caught when the driver's process is killed, and by nothing less.
+// Only killing the driver's process exposes these.
 inline Group kill_group() {
   return {"volume.crash.[ab]*,volume.restart.data*,volume.restart.orderly",
           {
@@ -339,7 +338,7 @@ inline Group balancer_restart_group() {
             Mode::process}}};
 }
 
-// Those that wait for a restart of the driver are run with it in a process of its own.
+// Cases that need a driver restart run out of process.
 inline Group network_group() {
   constexpr const char* all = "network.*";
   return {"network.check.*,network.[ejnu]*,network.leave.*,network.life.[!s]*,network.remove.*",
@@ -485,7 +484,7 @@ inline Group end_group() {
   return {"runtime.stop.ended,runtime.signal.*,runtime.run.[eo]*",
           {
               {"containers-stop-of-an-ended-one-fails", {"runtime.stop.ended"}, {}},
-              // The stop is still under way when the case ends.
+              // The stop is still in progress when the case ends.
               alone("containers-a-stop-keeps-signals-out", {"runtime.signal.beside-stop"},
                     {"generic.seen.rule-24"}),
               {"containers-a-signal-to-an-ended-one-is-done", {"runtime.signal.delivery"}, {}},
@@ -539,7 +538,7 @@ inline Group container_restart_group() {
           }};
 }
 
-// What a crash after an answer shows whatever the moment; one that comes earlier may show it too.
+// A crash at any time after the reply exposes these. An earlier crash may too.
 inline Group container_crash_group() {
   const auto by_a_crash = [](const std::string& mistake, std::vector<std::string> must) {
     return alone("containers-" + mistake, std::move(must), {}, Mode::process);

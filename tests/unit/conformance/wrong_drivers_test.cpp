@@ -1,8 +1,8 @@
 // Every mistake is found by the case of the rule it breaks, and no unrelated case complains.
 //
-// The table is rows.hpp: a row names a fake of tests/fakes/wrong, the cases that must fail with it,
-// and those that may. A fake without a row fails the test, and so does a row without its fake, and
-// a case of the kit that no fake fails: it may be unable to.
+// Each row in rows.hpp names a fake from tests/fakes/wrong and the cases that must or may fail with
+// it. The test fails for a fake without a row, a row without a fake, or a case that no fake fails,
+// since that case might be unable to fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <fnmatch.h>
 #include <signal.h>
@@ -73,7 +73,7 @@ void check_row(const Row& row, const std::string& look, const std::string& profi
   }
 }
 
-// What the kit can't know of the volume fakes.
+// The kit's profile for the volume fakes.
 class VolumesProfile {
  public:
   VolumesProfile() {
@@ -100,8 +100,7 @@ void check_network_group(const Group& group) {
   for (const Row& row : group.rows) check_row(row, row.look.empty() ? group.look : row.look);
 }
 
-// What runs as a container of one fake, below a control group and a folder of its own; all of it
-// ends with this.
+// A private cgroup and folder for one fake's containers. The destructor removes everything.
 class Containers {
  public:
   Containers() : folder_((fs::temp_directory_path() / "wrong-containers-XXXXXX").string()) {
@@ -149,7 +148,7 @@ void check_container_group(const Group& group) {
 
 }  // namespace
 
-TEST_CASE("a driver without a mistake passes everything, in both modes", "[right]") {
+TEST_CASE("a correct driver passes everything in both modes", "[right]") {
   const VolumesProfile profile;
   for (const std::string fake : {"volumes-nothing", "balancer-nothing"}) {
     for (const Mode mode : {Mode::process, Mode::in_process}) {
@@ -178,7 +177,7 @@ TEST_CASE("mistakes with completion and replies are caught", "[completion]") {
   check_group(completion_group());
   check_group(silence_group());
 }
-TEST_CASE("mistakes in an object's life are caught", "[life]") {
+TEST_CASE("object lifecycle mistakes are caught", "[life]") {
   check_group(life_group());
   check_group(overlap_group());
   check_group(cancelled_group());
@@ -191,16 +190,16 @@ TEST_CASE("mistakes with volumes and holders are caught", "[volume]") {
   check_group(volume_group());
   check_group(sharing_group());
 }
-TEST_CASE("mistakes with what a volume is made of are caught", "[create]") {
+TEST_CASE("mistakes with volume parameters are caught", "[create]") {
   check_group(create_group());
 }
-TEST_CASE("mistakes of balancers are caught", "[lb]") {
+TEST_CASE("balancer mistakes are caught", "[lb]") {
   check_group(balancer_group());
   check_group(many_services_group());
   check_group(balancer_restart_group());
 }
 
-TEST_CASE("a network driver without a mistake passes everything, in both modes", "[right-net]") {
+TEST_CASE("a correct network driver passes everything in both modes", "[right-net]") {
   if (!can_run("network namespaces")) return;
   for (const Mode mode : {Mode::process, Mode::in_process}) {
     std::ostringstream out;
@@ -210,18 +209,18 @@ TEST_CASE("a network driver without a mistake passes everything, in both modes",
     CHECK(report.cases.size() > 50);
   }
 }
-TEST_CASE("mistakes of networks are caught", "[network]") {
+TEST_CASE("network mistakes are caught", "[network]") {
   check_network_group(network_group());
   check_network_group(traffic_group());
 }
 TEST_CASE("mistakes that only traffic shows are caught", "[traffic]") {
   check_network_group(tampered_group());
 }
-TEST_CASE("mistakes of networks around restarts are caught", "[network-restart]") {
+TEST_CASE("network mistakes around restarts are caught", "[network-restart]") {
   check_network_group(network_restart_group());
 }
 
-TEST_CASE("a runtime driver without a mistake passes everything, in both modes", "[right-run]") {
+TEST_CASE("a correct runtime driver passes everything in both modes", "[right-run]") {
   if (!can_run("control groups")) return;
   for (const Mode mode : {Mode::process, Mode::in_process}) {
     const Containers containers;
@@ -236,22 +235,22 @@ TEST_CASE("a runtime driver without a mistake passes everything, in both modes",
 TEST_CASE("mistakes with streams and waits are caught", "[streams]") {
   check_container_group(stream_group());
 }
-TEST_CASE("mistakes of runtimes are caught", "[runtime]") {
+TEST_CASE("runtime mistakes are caught", "[runtime]") {
   check_container_group(made_group());
   check_container_group(container_group());
 }
-TEST_CASE("mistakes with any call of a runtime, and with ends, are caught", "[runtime-calls]") {
+TEST_CASE("mistakes with any runtime call and with exits are caught", "[runtime-calls]") {
   check_container_group(call_group());
   check_container_group(end_group());
 }
-TEST_CASE("mistakes with further processes and images are caught", "[exec]") {
+TEST_CASE("exec and image mistakes are caught", "[exec]") {
   check_container_group(exec_group());
   check_container_group(image_group());
 }
-TEST_CASE("mistakes of runtimes around restarts are caught", "[runtime-restart]") {
+TEST_CASE("runtime mistakes around restarts are caught", "[runtime-restart]") {
   check_container_group(container_restart_group());
 }
-TEST_CASE("what a runtime loses by a crash is caught", "[runtime-crash]") {
+TEST_CASE("a runtime that loses state in a crash is caught", "[runtime-crash]") {
   check_container_group(container_crash_group());
 }
 
@@ -270,7 +269,7 @@ TEST_CASE("every fake has its row, and every row its fake", "[rows]") {
 }
 
 TEST_CASE("every case of the kit is failed by some fake", "[rows]") {
-  // A case of the common part goes by its name without the kind: it is the same code for all.
+  // Common cases share code across kinds, so identify them without the kind.
   const auto common = [](const std::string& kind, const std::string& name) {
     return name.substr(kind.size());
   };

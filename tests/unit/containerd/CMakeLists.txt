@@ -1,5 +1,5 @@
-# The containerd driver's parts that need no containerd: its calls when nobody answers, or when a
-# callback throws; and the first content of a volume. Compiled from the driver's own source, because a driver exports one symbol alone.
+# The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and volume population.
+# Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp strays_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
@@ -16,8 +16,8 @@ target_link_libraries(containerd_test PRIVATE skep_test_main skep::sdk skep_cont
   PkgConfig::SKEP_GRPC Threads::Threads)
 skep_warnings(containerd_test)
 if(CMAKE_CXX_FLAGS MATCHES "fsanitize=thread")
-  # Debian's gRPC is not built for ThreadSanitizer, which then sees none of its locks and takes every hand-over
-  # between threads for a race.
+  # Debian's gRPC isn't built for ThreadSanitizer, which misses its locks and reports every hand-over between threads as
+  # a race.
   add_test(NAME unit.containerd COMMAND sh -c
     "echo 'SKIP: gRPC was not built for ThreadSanitizer, so all it could report here is gRPC'; exit 77")
   set_tests_properties(unit.containerd PROPERTIES SKIP_RETURN_CODE 77)

@@ -1,8 +1,8 @@
-// The first content of a volume: copied once, whole, by nobody else's leave, and also when it was
-// cut off before.
+// Tests populating a volume from an image: once, completely, without depending on others, and after
+// an interruption.
 //
-// The surprise: this program has a readdir of its own, which a test can make fail, because no file
-// system at hand does. It is found before the C library's by everything in the program.
+// Note that this program overrides the C library's readdir for all its code. Tests can make it
+// fail, which no available file system does.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate.hpp"
 
@@ -94,13 +94,13 @@ class Image {
     return filling;
   }
   void fill(const std::string& target = "/srv/site") const { populate(filling(target)); }
-  // A program in cp's place; it is given -a FROM TO.
+  // A replacement for cp. Its arguments are -a FROM TO.
   std::string copier(const std::string& lines) const {
     write("copier", "#!/bin/sh\n" + lines + "\n");
     fs::permissions(at("copier"), fs::perms(0755));
     return at("copier").string();
   }
-  // What a crash leaves: our folder in the volume, and the record that says so.
+  // Simulates a crash's leftovers: our staging folder in the volume, and its record.
   void leave_half(const std::string& stage) const {
     fs::create_directories(at("state"));
     write("state/.skep-1234." + stage, at("volume").string());
@@ -148,7 +148,7 @@ sdk::Failure failure_of(const Filling& filling) {
   return sdk::Failure(SKEP_OK, "it was filled");
 }
 
-TEST_CASE("an empty volume gets what the image has there, as it is there") {
+TEST_CASE("an empty volume gets an exact copy of the image's folder") {
   if (!can_run()) return;
   const Image image;
   image.fill();
@@ -175,12 +175,12 @@ TEST_CASE("another node's unfinished copy neither keeps a shared volume empty no
   image.check_whole();
 }
 
-TEST_CASE("a container's lock on its volume is in nobody's way") {
+TEST_CASE("a container's lock on its volume blocks nothing") {
   if (!can_run()) return;
   const Image image;
   const int held = open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   REQUIRE(flock(held, LOCK_EX) == 0);
-  alarm(20);  // it once waited for ever
+  alarm(20);  // it used to hang forever
   SECTION("on an empty one") {
     image.fill();
     image.check_whole();
@@ -194,7 +194,7 @@ TEST_CASE("a container's lock on its volume is in nobody's way") {
   close(held);
 }
 
-TEST_CASE("whichever descriptors are free, the copy finds its own") {
+TEST_CASE("the copy works whichever descriptors are free") {
   if (!can_run()) return;
   for (int lowest = 3; lowest < 13; ++lowest) {
     const Image image;
@@ -223,7 +223,7 @@ TEST_CASE("a folder that can't be read is an error, and not an empty folder") {
   CHECK(image.read("volume/page") == "mine");
 }
 
-TEST_CASE("whatever a container puts into its volume, it is the container's data") {
+TEST_CASE("anything a container puts in its volume is treated as its data") {
   if (!can_run()) return;
   const Image image;
   for (const std::string name : {".skep-populate", ".skep-populated", ".skep-1234"}) {
@@ -244,7 +244,7 @@ TEST_CASE("whatever a container puts into its volume, it is the container's data
   }
 }
 
-TEST_CASE("what a crash cut off is begun anew or finished, whichever part it was") {
+TEST_CASE("a copy interrupted at any stage is restarted or finished") {
   if (!can_run()) return;
   const Image image;
   SECTION("half copied") {
@@ -266,20 +266,20 @@ TEST_CASE("what a crash cut off is begun anew or finished, whichever part it was
     image.fill();
     image.check_whole();
   }
-  SECTION("moved, but for the record") {
+  SECTION("moved, with the record left over") {
     image.fill();
     image.leave_half("moving");
     fs::remove(image.at("volume/.skep-1234"));
     image.fill();
     image.check_whole();
   }
-  SECTION("moved, but for the record, and then made anew") {
+  SECTION("moved, with the record left over, then recreated") {
     image.leave_half("moving");
     fs::remove(image.at("volume/.skep-1234"));
     image.fill();
     image.check_whole();
   }
-  SECTION("killed while it copied") {
+  SECTION("killed while copying") {
     const pid_t driver = fork();
     if (driver == 0) {
       Filling filling = image.filling();
@@ -291,24 +291,24 @@ TEST_CASE("what a crash cut off is begun anew or finished, whichever part it was
     REQUIRE(waitpid(driver, &status, 0) == driver);
     CHECK(WIFSIGNALED(status));
     CHECK(image.entries() == 1);
-    alarm(20);  // the copier ends with its driver: its lock is free
+    alarm(20);  // the copier dies with its driver, freeing the lock
     image.fill();
     alarm(0);
     image.check_whole();
   }
 }
 
-TEST_CASE("what somebody put into the volume meanwhile is never touched") {
+TEST_CASE("data written to the volume meanwhile is never touched") {
   if (!can_run()) return;
   const Image image;
   image.write("volume/page", "mine");
-  SECTION("after a crash while it was copied, it stays alone") {
+  SECTION("after a crash during the copy, only that data remains") {
     image.leave_half("gathering");
     image.write("volume/.skep-1234/deep", "ours");
     image.fill();
     CHECK(image.entries() == 1);
   }
-  SECTION("after a crash while it was moved, it is what counts") {
+  SECTION("after a crash during the move, that data wins") {
     image.leave_half("moving");
     image.write("volume/.skep-1234/page", "ours");
     image.write("volume/.skep-1234/other", "ours");
@@ -316,7 +316,7 @@ TEST_CASE("what somebody put into the volume meanwhile is never touched") {
     CHECK(image.entries() == 2);
     CHECK(image.read("volume/other") == "ours");
   }
-  SECTION("while it is copied, it stays alone") {
+  SECTION("during the copy, only that data remains") {
     fs::remove(image.at("volume/page"));
     Filling filling = image.filling();
     filling.copier = image.copier(R"(cp "$@" && echo -n mine > "$3/../page")");
@@ -327,7 +327,7 @@ TEST_CASE("what somebody put into the volume meanwhile is never touched") {
   image.check_nothing_owed();
 }
 
-TEST_CASE("a copy that nobody waits for ends at once, and the next one is whole") {
+TEST_CASE("an abandoned copy stops at once, and the next one is complete") {
   if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
@@ -347,7 +347,7 @@ TEST_CASE("a copy that nobody waits for ends at once, and the next one is whole"
   image.check_whole();
 }
 
-TEST_CASE("a volume that somebody else fills is waited for, as long as one wants") {
+TEST_CASE("a caller waits for a concurrent copy until it gives up") {
   if (!can_run()) return;
   const Image image;
   Filling slow = image.filling();
@@ -369,10 +369,10 @@ TEST_CASE("a volume that somebody else fills is waited for, as long as one wants
   first.join();
 }
 
-TEST_CASE("a volume that holds something is waited for too, while somebody may be filling it") {
+TEST_CASE("a caller also waits for a non-empty volume that may still be filling") {
   if (!can_run()) return;
   const Image image;
-  image.write("volume/page", "new");  // the first of what comes
+  image.write("volume/page", "new");  // the first copied file
   const File folder(open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   const Stop never;
   std::optional<File> lock(FillingRecords(image.at("state")).lock(folder.number(), never));
@@ -387,7 +387,7 @@ TEST_CASE("a volume that holds something is waited for too, while somebody may b
   CHECK(image.entries() == 1);
 }
 
-TEST_CASE("a file system that can't rename without replacing is asked first") {
+TEST_CASE("without no-replace renames, the target is checked first") {
   const Image image;
   const auto folder = [&](const char* name) {
     fs::create_directory(image.at(name));
@@ -408,7 +408,7 @@ TEST_CASE("a file system that can't rename without replacing is asked first") {
   }
 }
 
-TEST_CASE("a copy writes through no link that a container put in its way") {
+TEST_CASE("a copy does not follow links planted by a container") {
   if (!can_run()) return;
   const Image image;
   REQUIRE(mkfifo(image.at("outside/fifo").c_str(), 0666) == 0);
@@ -422,7 +422,7 @@ TEST_CASE("a copy writes through no link that a container put in its way") {
   image.check_whole();
 }
 
-TEST_CASE("a copy reaches nothing but the volume, whatever lies in its way") {
+TEST_CASE("a copy never escapes the volume, whatever is in its way") {
   if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
@@ -439,7 +439,7 @@ TEST_CASE("a copy reaches nothing but the volume, whatever lies in its way") {
   CHECK(fs::is_symlink(image.at("volume/far")));
 }
 
-TEST_CASE("an image of many layers fills a volume as any other") {
+TEST_CASE("an image with many layers fills a volume") {
   if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
@@ -453,7 +453,7 @@ TEST_CASE("an image of many layers fills a volume as any other") {
   image.check_whole();
 }
 
-TEST_CASE("a volume that is too small is told, and not left full") {
+TEST_CASE("a volume that is too small is reported and not left full") {
   if (!can_run()) return;
   const Image image;
   image.write("upper/srv/site/page", std::string(1 << 20, 'x'));
@@ -474,7 +474,7 @@ TEST_CASE("a volume that is too small is told, and not left full") {
 }
 
 TEST_CASE(
-    "an image without such a folder leaves the volume as it is, and no link leads out of it") {
+    "an image without the folder leaves the volume unchanged, and no link escapes the image") {
   if (!can_run()) return;
   const Image image;
   image.fill("/nothing/here");
@@ -496,7 +496,7 @@ TEST_CASE("an image of one layer fills a volume too") {
   CHECK(image.read("volume/page") == "old");
 }
 
-TEST_CASE("a volume that isn't there is an error that names it, and so is a copy that fails") {
+TEST_CASE("a missing volume or a failed copy gives an error that names the volume") {
   if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();

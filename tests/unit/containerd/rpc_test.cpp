@@ -1,5 +1,5 @@
-// The callback thread of the containerd driver: it lives in the daemon's process, so nothing that a
-// callback throws may leave it. No containerd is needed: a socket that isn't there answers, too.
+// The containerd driver's callback thread runs in the daemon's process, so no exception may escape
+// it. The tests need no containerd: calls to a missing socket complete too.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/rpc.hpp"
 
@@ -33,7 +33,7 @@ struct Nowhere {
           }};
 };
 
-TEST_CASE("a callback that throws is told so as an error, and the next call works") {
+TEST_CASE("a callback that throws is called with the error, and the next call works") {
   Nowhere nowhere;
   std::promise<RpcStatus> second;
   int told = 0;
@@ -49,7 +49,7 @@ TEST_CASE("a callback that throws is told so as an error, and the next call work
   CHECK(nowhere.lines()[0].find("over the wall") != std::string::npos);
 }
 
-TEST_CASE("a callback that throws even at the error is only logged") {
+TEST_CASE("a callback that also throws on the error is only logged") {
   Nowhere nowhere;
   const auto done = [](RpcStatus) { throw std::runtime_error("no way"); };
   nowhere.rpc.stream(

@@ -1,4 +1,4 @@
-// What containerd leaves behind when it had no time to clean up after a task whose making was cut off.
+// Tests cleanup of containerd's leftovers from an interrupted task creation.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/strays.hpp"
 

@@ -1,4 +1,4 @@
-// Who sees which name, and what the replies look like on the wire.
+// Tests name visibility and the replies' wire format.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/answer.hpp"
 
@@ -33,7 +33,8 @@ struct TwoNetworks {
   std::minstd_rand random;
 };
 
-TEST_CASE_METHOD(TwoNetworks, "a name is found in any case, by alias and with its network's name") {
+TEST_CASE_METHOD(TwoNetworks,
+                 "a name resolves case-insensitively, by alias and with its network's name") {
   const Reply reply = ask(GENERATE("web", "WEB", "www", "web.Front_net"));
   CHECK(reply.answers == Texts{"10.0.1.2"});
   CHECK(reply.ttl <= 5);
@@ -52,13 +53,14 @@ TEST_CASE_METHOD(TwoNetworks, "other types of a known name get an empty answer, 
   CHECK(reply.answers.empty());
 }
 
-TEST_CASE_METHOD(TwoNetworks, "an address leads back to its first name, if DNS can carry that") {
+TEST_CASE_METHOD(TwoNetworks, "a reverse lookup returns the first name, if DNS can represent it") {
   CHECK(ask("2.1.0.10.IN-ADDR.arpa", LDNS_RR_TYPE_PTR).answers == Texts{"Web.front_net."});
   add("front", record("10.0.1.2", {std::string(64, 'x')}));
   CHECK(ask("2.1.0.10.in-addr.arpa", LDNS_RR_TYPE_PTR).answers.empty());
 }
 
-TEST_CASE_METHOD(TwoNetworks, "the own stack's name wins, and otherwise the first network's") {
+TEST_CASE_METHOD(TwoNetworks,
+                 "a name in the task's own stack wins, then one in the first network") {
   client.zones = {"front", "back"};
   add("front", record("10.0.1.3", {"a_app", "app"}, "a"));
   add("front", record("10.0.1.4", {"b_app", "app"}, "b"));
@@ -88,8 +90,7 @@ TEST_CASE_METHOD(TwoNetworks, "a record that is replaced or removed leaves no na
   CHECK(forwards("2.1.0.10.in-addr.arpa"));
 }
 
-TEST_CASE_METHOD(TwoNetworks,
-                 "many replicas are shuffled, and truncated to what the client takes") {
+TEST_CASE_METHOD(TwoNetworks, "many replicas are shuffled and truncated to the client's limit") {
   for (int host = 10; host < 110; ++host)
     add("front", record("10.0.1." + std::to_string(host), {"tasks.web"}));
   const Reply plain = ask("Tasks.web");
@@ -106,7 +107,7 @@ TEST_CASE_METHOD(TwoNetworks,
   CHECK(Reply(decision(query_for("tasks.web"), Transport::tcp).reply).answers.size() == 100);
 }
 
-TEST_CASE_METHOD(TwoNetworks, "a message that is no ordinary query gets an error or no reply") {
+TEST_CASE_METHOD(TwoNetworks, "anything but an ordinary query gets an error or no reply") {
   const std::string query = query_for("web", LDNS_RR_TYPE_A, 1232);
   const auto code_with = [&](size_t offset, char byte) {
     return Reply(decision(std::string(query).replace(offset, 1, 1, byte)).reply).code;

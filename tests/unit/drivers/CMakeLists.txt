@@ -11,7 +11,7 @@ add_dependencies(drivers_test skep-plugin-host fake-crashes fake-keeper fake-lb 
   fake-differs fake-no-note fake-undefined)
 skep_warnings(drivers_test)
 add_test(NAME drivers COMMAND drivers_test)
-# Limits of addresses are not for a sanitizer's run time, which reserves terabytes.
+# Address space limits don't work with sanitizers, which reserve terabytes.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(drivers_test PRIVATE SKEP_SANITIZED)
 endif()

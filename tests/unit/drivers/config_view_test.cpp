@@ -1,4 +1,4 @@
-// What of a configuration may be shown.
+// Tests the redaction of secrets in a driver's configuration.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/config_view.hpp"
 
@@ -6,7 +6,7 @@
 
 using skep::drivers::shown_config;
 
-TEST_CASE("what the schema marks as secret is hidden, wherever it stands") {
+TEST_CASE("values that the schema marks as secret are hidden at any position") {
   const std::string schema = R"({
     "properties": {
       "user": {"type": "string"},
@@ -25,7 +25,7 @@ TEST_CASE("what the schema marks as secret is hidden, wherever it stands") {
   CHECK(shown_config(config, schema) == shown);
 }
 
-TEST_CASE("a secret is hidden too where a pattern, a place in a list or a condition describes it") {
+TEST_CASE("secrets described by a pattern, list position or condition are hidden too") {
   const std::string schema = R"({
     "patternProperties": {"^token_": {"secret": true}},
     "properties": {
@@ -45,7 +45,7 @@ TEST_CASE("a secret is hidden too where a pattern, a place in a list or a condit
   }
 }
 
-TEST_CASE("nothing is shown for a driver whose schema nobody knows yet") {
+TEST_CASE("nothing is shown while a driver's schema is unknown") {
   skep::drivers::DriverFacts facts;
   CHECK(shown_config(R"({"a":1})", facts) == "null");
   facts.known = true;
@@ -57,7 +57,7 @@ TEST_CASE("a secret object is hidden as a whole") {
         R"x({"s":"(hidden)"})x");
 }
 
-TEST_CASE("a schema that refers to itself without end, or to nowhere, does no harm") {
+TEST_CASE("circular or dangling schema references are harmless") {
   const std::string round = R"({"properties":{"a":{"$ref":"#/properties/a"}}})";
   CHECK(shown_config(R"({"a":1})", round) == R"x({"a":"(hidden)"})x");
   for (const std::string target : {"#/nowhere", "#nonsense", "http://x/y", "#/~x"}) {
@@ -66,7 +66,7 @@ TEST_CASE("a schema that refers to itself without end, or to nowhere, does no ha
   }
 }
 
-TEST_CASE("without a schema all is shown, and what is no JSON is not") {
+TEST_CASE("without a schema everything is shown, except invalid JSON") {
   CHECK(shown_config(R"({"a":1})", "") == R"({"a":1})");
   CHECK(shown_config("no json", "{}") == "{}");
 }

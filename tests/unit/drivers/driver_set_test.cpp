@@ -60,7 +60,7 @@ PluginConfig apart(const std::string& name, const std::string& fake,
 
 }  // namespace
 
-TEST_CASE_METHOD(Fixture, "each plugin's state is told, refused ones with their reason") {
+TEST_CASE_METHOD(Fixture, "each plugin's state is reported, with the reason if it was refused") {
   PluginConfig absent = inside("absent", "fake-behaviour");
   absent.path = "/does/not/exist.so";
   load({inside("good", "fake-behaviour"), absent,
@@ -93,7 +93,7 @@ TEST_CASE_METHOD(Fixture, "each plugin's state is told, refused ones with their 
   CHECK(set->plugin("good").has_value());
 }
 
-TEST_CASE_METHOD(Fixture, "the runtime client carries a request there and a state back") {
+TEST_CASE_METHOD(Fixture, "the runtime client sends a request and returns a state") {
   load({inside("runtime", "fake-sdk")});
   REQUIRE(set->runtime().has_value());
   RuntimeDriver& runtime = **set->runtime();
@@ -150,7 +150,7 @@ TEST_CASE_METHOD(Fixture, "the runtime client carries a request there and a stat
   CHECK(run(loop, runtime.restore_done({"c1"})).has_value());
 }
 
-TEST_CASE_METHOD(Fixture, "a create that fills a folder has the time that a large image takes") {
+TEST_CASE_METHOD(Fixture, "a create that populates a folder gets enough time for a large image") {
   load({inside("runtime", "fake-sdk")});
   REQUIRE(set->runtime().has_value());
   ContainerRequest request;
@@ -188,14 +188,13 @@ TEST_CASE_METHOD(Fixture, "the runtime client passes errors on and survives bad 
   const auto ended =
       run(loop, runtime.events([&](RuntimeEvent event) { events.push_back(std::move(event)); }));
   CHECK(ended.error().kind == ErrorKind::unavailable);
-  REQUIRE(events.size() == 2);  // the one of an unknown type was passed over
+  REQUIRE(events.size() == 2);  // the unknown type was skipped
   CHECK(events[0].type == RuntimeEvent::Type::gap);
   CHECK(events[1].type == RuntimeEvent::Type::exited);
   CHECK(events[1].exit_code == 3);
 }
 
-TEST_CASE_METHOD(Fixture,
-                 "the first balancer of the list that is ready is used, and why not the others") {
+TEST_CASE_METHOD(Fixture, "the first ready balancer is used, with reasons for the others") {
   const std::string unready = R"({"ready": false})";
   const std::vector<PluginConfig> configs = {
       apart("lb-a", "fake-lb", unready), apart("lb-b", "fake-lb"), inside("lb-c", "fake-lb"),
@@ -295,7 +294,7 @@ TEST_CASE_METHOD(Fixture, "a plugin of two kinds is refused") {
   CHECK(set->states()[0].refused->message.find("a plugin is of one kind") != std::string::npos);
 }
 
-TEST_CASE_METHOD(Fixture, "a name comes before an id, and states tell of processes") {
+TEST_CASE_METHOD(Fixture, "a name takes precedence over an id, and states describe processes") {
   load({apart("a", "fake-keeper"), inside("fake-keeper", "fake-lb"), apart("c", "fake-lb")});
   CHECK((*set->plugin("fake-keeper"))->identity().id == "fake-lb");
   CHECK((*set->plugin("fake-lb"))->name() == "fake-keeper");
@@ -309,7 +308,7 @@ TEST_CASE_METHOD(Fixture, "a name comes before an id, and states tell of process
   CHECK(set->states()[0].run.pid == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "what is known of a driver stays known while it is asked again") {
+TEST_CASE_METHOD(Fixture, "a driver's last state stays visible during a probe") {
   load({apart("lb-a", "fake-lb")});
   REQUIRE(set->states()[0].probe == ProbeState::ready);
   bool ended = false;
@@ -323,7 +322,7 @@ TEST_CASE_METHOD(Fixture, "what is known of a driver stays known while it is ask
 }
 
 TEST_CASE_METHOD(Fixture,
-                 "a driver that hangs over its start holds up neither others nor the node") {
+                 "a driver that hangs at startup blocks neither other drivers nor the node") {
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   const std::string hang = keeper_config("configure", "hang", there);
@@ -344,7 +343,7 @@ TEST_CASE_METHOD(Fixture,
   CHECK(set->runtime().has_value());
 }
 
-TEST_CASE_METHOD(Fixture, "a driver that comes up late serves, and its calls have waited for it") {
+TEST_CASE_METHOD(Fixture, "calls wait for a driver that starts late") {
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
@@ -357,7 +356,7 @@ TEST_CASE_METHOD(Fixture, "a driver that comes up late serves, and its calls hav
                  [&](std::exception_ptr, const skep::Result<std::string>& reply) {
                    answered = reply.has_value();
                  });
-  run(loop, set->probe());  // it is away, so nobody asks it
+  run(loop, set->probe());  // it is down and isn't probed
   CHECK_FALSE(answered.has_value());
   CHECK(set->probe_pause() == std::chrono::seconds(10));
   std::filesystem::remove(there);
@@ -369,7 +368,7 @@ TEST_CASE_METHOD(Fixture, "a driver that comes up late serves, and its calls hav
   CHECK(set->states()[0].run.restarts == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "a refusal that comes late is a loss, told with its sentence") {
+TEST_CASE_METHOD(Fixture, "a late refusal counts as a loss and reports its error") {
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
@@ -382,7 +381,7 @@ TEST_CASE_METHOD(Fixture, "a refusal that comes late is a loss, told with its se
   CHECK(set->states()[0].run.reason.find("99 is too much") != std::string::npos);
 }
 
-TEST_CASE_METHOD(Fixture, "what needs a runtime or a network waits for it, however long it takes") {
+TEST_CASE_METHOD(Fixture, "runtime and network drivers are waited for indefinitely") {
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   DriverSetOptions options;
@@ -405,7 +404,7 @@ TEST_CASE_METHOD(Fixture, "what needs a runtime or a network waits for it, howev
   CHECK(set->states()[0].probe == ProbeState::ready);
 }
 
-TEST_CASE_METHOD(Fixture, "drivers that hang at their end do so at the same time") {
+TEST_CASE_METHOD(Fixture, "hanging drivers are shut down concurrently") {
   const std::string there = where.file("there");
   const std::string hang = keeper_config("shutdown", "hang", there);
   load({apart("a", "fake-keeper", hang), apart("b", "fake-keeper", hang),
@@ -415,7 +414,7 @@ TEST_CASE_METHOD(Fixture, "drivers that hang at their end do so at the same time
   for (const DriverState& state : set->states()) CHECK(state.run.pid == 0);
 }
 
-TEST_CASE_METHOD(Fixture, "a driver that isn't ready is asked again soon, then ever more seldom") {
+TEST_CASE_METHOD(Fixture, "an unready driver is probed again soon, then with backoff") {
   using std::chrono::milliseconds;
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
@@ -431,7 +430,7 @@ TEST_CASE_METHOD(Fixture, "a driver that isn't ready is asked again soon, then e
   run(loop, set->probe());
   CHECK(set->states()[0].probe == ProbeState::ready);
   CHECK(set->probe_pause() == milliseconds(10'000));
-  // One that came back is asked at once.
+  // A restarted driver is probed immediately.
   kill(set->states()[1].run.pid, SIGKILL);
   REQUIRE(skep::test::until(loop, [&] { return set->states()[1].run.restarts == 1; }));
   REQUIRE(skep::test::until(loop, [&] { return set->states()[1].run.state == RunState::serving; }));
@@ -440,7 +439,7 @@ TEST_CASE_METHOD(Fixture, "a driver that isn't ready is asked again soon, then e
   CHECK(set->probe_pause() == milliseconds(10'000));
 }
 
-TEST_CASE_METHOD(Fixture, "a key that is gone at a reload means what it means at a start") {
+TEST_CASE_METHOD(Fixture, "a key removed before a reload reverts to its default") {
   PluginConfig fresh;
   DriverSetOptions options;
   options.fresh_config = [&](const std::string&) { return fresh; };
@@ -459,11 +458,11 @@ TEST_CASE_METHOD(Fixture, "a key that is gone at a reload means what it means at
           "restart of skepd");
     CHECK((*set->plugin("p"))->config().config == "{}");
   }
-  SECTION("in a process of its own, where the mode by default may be another") {
+  SECTION("out of process, where the default mode may differ") {
     load({apart("p", "fake-lb")}, options);
     fresh = apart("p", "fake-lb");
     fresh.isolation.reset();
-    CHECK(reload().has_value());  // nobody trusts a balancer of somebody else's
+    CHECK(reload().has_value());  // third-party balancers aren't trusted
     fresh.shipped = true;
     CHECK(reload().error().message.find("its default") != std::string::npos);
     fresh.isolation = Isolation::process;
@@ -473,7 +472,7 @@ TEST_CASE_METHOD(Fixture, "a key that is gone at a reload means what it means at
           "plugin p runs in a process of its own, and as it is configured now it is to run in the "
           "process of skepd: that needs a restart of skepd");
   }
-  SECTION("a pin, limits and a file that go") {
+  SECTION("a removed pin, limits and file") {
     const bool in_process = GENERATE(false, true);
     const Isolation isolation = in_process ? Isolation::in_process : Isolation::process;
     PluginConfig first = plugin_config("p", "fake-keeper", isolation, R"({"size": 4})");

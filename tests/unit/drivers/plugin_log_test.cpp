@@ -1,4 +1,4 @@
-// What of a driver's lines reaches the daemon's log.
+// Tests which driver log lines reach the daemon's log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_log.hpp"
 
@@ -28,7 +28,7 @@ class Kept final : public spdlog::sinks::base_sink<std::mutex> {
   void flush_() override {}
 };
 
-// The daemon's logger with a sink that keeps, until the end of the test.
+// Captures the daemon's log until the test ends.
 struct Listening {
   Listening() { spdlog::set_default_logger(std::make_shared<spdlog::logger>("test", kept)); }
   ~Listening() { spdlog::set_default_logger(before); }
@@ -41,7 +41,7 @@ struct Listening {
 
 }  // namespace
 
-TEST_CASE("a driver that talks without end does not fill the log, and is told of") {
+TEST_CASE("a driver that floods the log is throttled and reported") {
   const Listening listening;
   const skep::drivers::PluginLog log("loud", SKEP_LOG_INFO);
   const std::vector<std::string>& lines = listening.kept->lines;

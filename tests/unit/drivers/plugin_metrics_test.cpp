@@ -1,4 +1,4 @@
-// Counting calls, and a driver's own figures.
+// Tests call counters and a driver's own metrics.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_metrics.hpp"
 
@@ -12,7 +12,7 @@ using skep::drivers::DriverMetrics;
 using skep::drivers::LatencyHistogram;
 using std::chrono::microseconds;
 
-TEST_CASE("a quantile is at most a quarter above the latency it stands for, and never below") {
+TEST_CASE("a quantile is at most a quarter above the true latency, and never below") {
   for (const int64_t latency : {0, 1, 3, 4, 5, 7, 8, 100, 1000, 12'345, 999'999, 86'400'000}) {
     LatencyHistogram histogram;
     for (int i = 0; i < 10; ++i) histogram.add(microseconds(latency));
@@ -23,7 +23,7 @@ TEST_CASE("a quantile is at most a quarter above the latency it stands for, and 
   }
 }
 
-TEST_CASE("quantiles part the fast from the slow") {
+TEST_CASE("quantiles separate fast from slow calls") {
   LatencyHistogram histogram;
   CHECK(histogram.quantile(0.5).count() == 0);
   for (int i = 0; i < 98; ++i) histogram.add(microseconds(10));
@@ -53,7 +53,7 @@ TEST_CASE("calls are counted by operation, with their errors by kind") {
   CHECK(one.errors.at(ErrorKind::busy) == 1);
 }
 
-TEST_CASE("a driver's figures add up or are set, and their number is bounded") {
+TEST_CASE("a driver's metrics are added to or set, and their number is bounded") {
   DriverMetrics metrics;
   CHECK(metrics.note("turns", 2, false));
   CHECK(metrics.note("turns", 3, false));
@@ -70,7 +70,7 @@ TEST_CASE("a driver's figures add up or are set, and their number is bounded") {
   CHECK(metrics.note("turns", 1, false));
 }
 
-TEST_CASE("a driver's counter stays at the end of its range") {
+TEST_CASE("a driver's counter saturates") {
   DriverMetrics metrics;
   constexpr int64_t most = std::numeric_limits<int64_t>::max();
   constexpr int64_t least = std::numeric_limits<int64_t>::min();

@@ -1,4 +1,4 @@
-// What is refused before any code of a plugin runs, and with which words.
+// Tests the checks that run before any plugin code, and their error messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/note.hpp"
 
@@ -45,8 +45,7 @@ class Folder : public skep::testing::TemporaryFolder {
   }
 };
 
-// The code word of the refusal; "loaded" when there was none. `isolation` makes no difference: what
-// is refused in one place is refused in the other, in the same words.
+// The refusal's code word, or "loaded". The result and message must not depend on `isolation`.
 std::string refusal_in(Isolation isolation, const std::string& path,
                        const std::optional<std::string>& sha256) {
   PluginConfig config;
@@ -72,7 +71,7 @@ std::string refusal(const std::string& path, std::optional<std::string> sha256 =
 
 }  // namespace
 
-TEST_CASE("a good plugin's note tells who it is") {
+TEST_CASE("a valid plugin's note identifies it") {
   const Result<CheckedFile> file = CheckedFile::open(fake_plugin("fake-behaviour"), std::nullopt);
   if (!file) FAIL(file.error().message);
   const auto identity = skep::host::read_note(*file);
@@ -82,7 +81,7 @@ TEST_CASE("a good plugin's note tells who it is") {
   CHECK(identity->interfaces == std::vector<std::string>{"skep.base/1", "skep.x-test/1"});
 }
 
-TEST_CASE("files that are no plugins for this host are refused by name") {
+TEST_CASE("files that aren't plugins for this host are rejected by name") {
   const Folder folder;
   CHECK(refusal("/does/not/exist.so") == "not_a_file");
   CHECK(refusal("relative.so") == "not_a_file");
@@ -98,10 +97,10 @@ TEST_CASE("files that are no plugins for this host are refused by name") {
   CHECK(refusal(fake_plugin("fake-behaviour")) == "loaded");
 }
 
-TEST_CASE("a cut plugin is refused, wherever it was cut") {
+TEST_CASE("a plugin truncated anywhere is rejected") {
   const Folder folder;
   const std::string path = folder.copy_of("fake-behaviour");
-  // Behind the loaded segments only tables for debuggers follow; 5000 lies well inside them.
+  // Only debug tables follow the loaded segments. 5000 is well inside the segments.
   for (const uintmax_t length : {5000, 700, 200, 64, 20}) {
     std::filesystem::resize_file(path, length);
     CHECK(refusal(path) != "loaded");
@@ -125,7 +124,7 @@ TEST_CASE("owner, mode and links are checked up to the root") {
   CHECK(refusal(path) == "bad_owner");
 }
 
-TEST_CASE("a pinned hash lets only that content in") {
+TEST_CASE("a pinned hash accepts only that content") {
   const Folder folder;
   const std::string path = folder.copy_of("fake-behaviour");
   const Result<CheckedFile> file = CheckedFile::open(path, std::nullopt);
@@ -138,7 +137,7 @@ TEST_CASE("a pinned hash lets only that content in") {
   CHECK(refusal(path, hash) == "bad_hash");
 }
 
-TEST_CASE("what was checked can't be changed before it is run") {
+TEST_CASE("a checked file can't be changed before it runs") {
   Result<CheckedFile> file = CheckedFile::open(fake_plugin("fake-behaviour"), std::nullopt);
   REQUIRE(file);
   const std::string copy = "/proc/self/fd/" + std::to_string(file->descriptor());
@@ -154,7 +153,7 @@ TEST_CASE("what was checked can't be changed before it is run") {
   CHECK(first == '\x7f');
 }
 
-TEST_CASE("a note that can't be understood is named") {
+TEST_CASE("a malformed note is reported") {
   CHECK(parse_note("abi=1.0;host=0;id=a;ver=1;ifs=x y", "p").has_value());
   for (const char* text : {"", "abi=1;host=0;id=a;ifs=x", "abi=x.0;host=0;id=a;ifs=x",
                            "abi=1.0;id=a;ifs=x", "abi=1.0;host=0;ifs=x", "abi=1.0;host=0;id=a"}) {
@@ -162,8 +161,7 @@ TEST_CASE("a note that can't be understood is named") {
   }
 }
 
-TEST_CASE(
-    "a note that is no text, or an id that is none, is refused in words that can be printed") {
+TEST_CASE("a binary note or an invalid id is rejected with a printable message") {
   const std::string path = "p";
   for (const std::string& id :
        {std::string("../x"), std::string("a b"), std::string("A"), std::string("a\xff\x1b[31m"),

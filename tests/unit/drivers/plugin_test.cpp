@@ -1,4 +1,4 @@
-// Every way in which a driver ends a call, or fails to, in both places it may run in.
+// Tests every way a driver completes a call or fails to, in and out of process.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin.hpp"
 
@@ -94,7 +94,8 @@ TEST_CASE_METHOD(OnePlugin, "a reply comes from inside the call or from a later 
   CHECK(call(echo_later) == Reply("{\"a\":1}"));
 }
 
-TEST_CASE_METHOD(OnePlugin, "a driver's error keeps its kind, and a broken promise is internal") {
+TEST_CASE_METHOD(OnePlugin,
+                 "a driver's error keeps its kind, and a contract violation is internal") {
   CHECK(call(fails).error().kind == ErrorKind::busy);
   CHECK(call(lies).error().kind == ErrorKind::internal);
   CHECK(call(SKEP_OPERATION(SKEP_BASE_1, skep_base_1, dump)).error().kind ==
@@ -110,7 +111,7 @@ TEST_CASE_METHOD(OnePlugin, "a second completion changes nothing") {
   CHECK(call(echo) == Reply("{\"a\":1}"));
 }
 
-TEST_CASE_METHOD(OnePlugin, "an exception that crosses is the call's error") {
+TEST_CASE_METHOD(OnePlugin, "an exception that crosses the ABI becomes the call's error") {
   const Operation misbehave{
       SKEP_TEST_CRASHES, "misbehave", offsetof(skep_test_crashes, misbehave), {}};
   plugin = open("fake-crashes");
@@ -129,17 +130,17 @@ TEST_CASE_METHOD(OnePlugin, "a driver without skep.base/1 is refused") {
   CHECK(opened.error().message.find("has no skep.base/1") != std::string::npos);
 }
 
-TEST_CASE_METHOD(OnePlugin, "a passed deadline ends the wait and cancels the operation") {
+TEST_CASE_METHOD(OnePlugin, "an expired deadline ends the wait and cancels the operation") {
   const Reply reply = call(until_cancelled, within_ms(30));
   REQUIRE_FALSE(reply.has_value());
   CHECK(reply.error().kind == ErrorKind::deadline);
-  // The driver's late answer goes nowhere, and the plugin ends without waiting for its patience.
+  // The late reply is dropped, and the plugin shuts down without waiting for its timeout.
   const auto start = std::chrono::steady_clock::now();
   plugin.reset();
   CHECK(std::chrono::steady_clock::now() - start < std::chrono::seconds(4));
 }
 
-TEST_CASE_METHOD(OnePlugin, "cancelling the coroutine gives cancelled and tells the driver") {
+TEST_CASE_METHOD(OnePlugin, "cancelling the coroutine returns cancelled and notifies the driver") {
   asio::cancellation_signal signal;
   std::optional<Reply> reply;
   asio::co_spawn(loop, plugin->call(until_cancelled, "", "{}", within_ms(-1)),
@@ -155,7 +156,7 @@ TEST_CASE_METHOD(OnePlugin, "cancelling the coroutine gives cancelled and tells 
   plugin.reset();  // ends, because the operation saw that it was cancelled
 }
 
-TEST_CASE_METHOD(OnePlugin, "ending a plugin wakes who waits for it") {
+TEST_CASE_METHOD(OnePlugin, "shutting down a plugin wakes its waiters") {
   std::vector<Reply> replies;
   start(until_cancelled, "", "{}", replies, within_ms(-1));
   asio::steady_timer later(loop, std::chrono::milliseconds(20));
@@ -165,7 +166,7 @@ TEST_CASE_METHOD(OnePlugin, "ending a plugin wakes who waits for it") {
   CHECK(replies[0].error().kind == ErrorKind::cancelled);
 }
 
-TEST_CASE("a loop that goes before its plugin takes its waiting coroutines along") {
+TEST_CASE("a loop destroyed before its plugin destroys its waiting coroutines") {
   const Place place;
   std::unique_ptr<Plugin> plugin;
   {
@@ -209,7 +210,7 @@ TEST_CASE_METHOD(OnePlugin, "a hundred calls at once use no more than the bounde
   CHECK(std::stoi(*replies.back()) <= 32);
 }
 
-TEST_CASE_METHOD(OnePlugin, "items of a stream come in order and before its end") {
+TEST_CASE_METHOD(OnePlugin, "stream items arrive in order and before completion") {
   std::vector<std::string> seen;
   CallOptions options;
   options.on_item = [&](std::string_view item) { seen.emplace_back(item); };
@@ -218,7 +219,8 @@ TEST_CASE_METHOD(OnePlugin, "items of a stream come in order and before its end"
   for (size_t i = 0; i < seen.size(); ++i) CHECK(seen[i] == "{\"n\":" + std::to_string(i) + "}");
 }
 
-TEST_CASE_METHOD(OnePlugin, "a call that waits for its key until its deadline costs no life") {
+TEST_CASE_METHOD(OnePlugin,
+                 "a call that times out waiting for its key does not restart the driver") {
   std::vector<Reply> replies;
   for (int i = 0; i < 20; ++i) start(sleeps, "k", "{}", replies);  // one second in all
   Reply late = skep::fail(ErrorKind::internal, "");

@@ -1,4 +1,4 @@
-// The arithmetic of restarts, on moments that are made up.
+// Tests restart backoff with a fake clock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/restart_policy.hpp"
 
@@ -13,7 +13,7 @@ struct Clock {
   RestartPolicy policy;
   RestartPolicy::TimePoint now{};
 
-  // The wait after a life of this length, which passes as well.
+  // Returns the backoff after this uptime, and advances the clock by both.
   RestartPolicy::Milliseconds lost_after(RestartPolicy::Milliseconds lived) {
     now += lived;
     const RestartPolicy::Milliseconds wait = policy.lost(now, lived);
@@ -24,7 +24,7 @@ struct Clock {
 
 }  // namespace
 
-TEST_CASE("the first restart is at once, and short lives make the next ones wait longer") {
+TEST_CASE("the first restart is immediate, and short uptimes increase the backoff") {
   Clock clock;
   CHECK(clock.lost_after(1ms) == 0ms);
   CHECK(clock.lost_after(1ms) == 250ms);
@@ -33,7 +33,7 @@ TEST_CASE("the first restart is at once, and short lives make the next ones wait
   CHECK_FALSE(clock.policy.open());
 }
 
-TEST_CASE("after a good life nothing is held against it") {
+TEST_CASE("a long uptime resets the backoff") {
   Clock clock;
   clock.lost_after(1ms);
   CHECK(clock.lost_after(1ms) == 250ms);
@@ -69,7 +69,7 @@ TEST_CASE("five losses in a longer time do not") {
   }
 }
 
-TEST_CASE("a start on trial that is lost young opens the breaker again at once") {
+TEST_CASE("a trial start that dies early reopens the breaker at once") {
   Clock clock;
   for (int i = 0; i < 5; ++i) clock.lost_after(1ms);
   clock.policy.served();
@@ -78,7 +78,7 @@ TEST_CASE("a start on trial that is lost young opens the breaker again at once")
   CHECK(clock.policy.open());
 }
 
-TEST_CASE("a start on trial that lives well closes the breaker for good") {
+TEST_CASE("a trial start that stays up closes the breaker") {
   Clock clock;
   for (int i = 0; i < 5; ++i) clock.lost_after(1ms);
   clock.policy.served();

@@ -1,8 +1,7 @@
-// Runs a coroutine to its end on a loop, and gives its value; and the two places a driver may run
-// in.
+// Helpers to run a coroutine to completion, and to run drivers in and out of process.
 //
-// A loop that watches a driver's process never runs dry, so it is turned until what is waited for
-// is there, with a deadline.
+// A loop that watches a driver's process never runs out of work, so it is run until a condition
+// holds or a deadline expires.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,7 +28,7 @@ inline std::string fake_plugin(const std::string& name) {
   return std::string(SKEP_TEST_PLUGINS) + "/" + name + ".so";
 }
 
-// Turns the loop until `there` says so; false when that takes longer than `limit`.
+// Runs the loop until `there` holds. Returns false after `limit`.
 inline bool until(boost::asio::io_context& loop, const std::function<bool()>& there,
                   std::chrono::milliseconds limit = std::chrono::seconds(20)) {
   const auto end = std::chrono::steady_clock::now() + limit;
@@ -63,7 +62,7 @@ inline void run(boost::asio::io_context& loop, boost::asio::awaitable<void> work
       loop, [&] { return ended; }, std::chrono::minutes(2)));
 }
 
-// A folder for drivers, gone with its owner.
+// A temporary folder for drivers.
 class Place : public testing::TemporaryFolder {
  public:
   drivers::PluginPlace place() const {

@@ -1,4 +1,4 @@
-// A driver in a process of its own: how each way to die is told, and how it comes back.
+// Tests how an out-of-process driver's crashes are reported, and how it recovers.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
 #include <sys/ptrace.h>
@@ -95,8 +95,7 @@ struct Supervised {
   }
 };
 
-// A process that a stranger traces stays, once it is killed, until the stranger lets go: to whoever
-// waits for it that is the same as one that the kernel holds.
+// A killed process lingers until its tracer detaches. To its parent, it looks stuck in the kernel.
 class Stranger {
  public:
   explicit Stranger(pid_t traced) {
@@ -130,7 +129,7 @@ class Stranger {
   pid_t pid_ = 0;
 };
 
-// It has ended, and nobody has asked how.
+// True if it has exited but hasn't been reaped.
 bool is_zombie(pid_t pid) {
   std::ifstream stat("/proc/" + std::to_string(pid) + "/stat");
   std::string number;
@@ -150,7 +149,8 @@ const std::string restored = "\"configure; restore a; restore gone; restore b; d
 
 }  // namespace
 
-TEST_CASE_METHOD(Supervised, "however a driver dies, its call says so and the next one is served") {
+TEST_CASE_METHOD(Supervised,
+                 "however a driver dies, the call reports it and the next call succeeds") {
   struct Row {
     const char* way;
     ErrorKind kind;
@@ -181,7 +181,7 @@ TEST_CASE_METHOD(Supervised, "however a driver dies, its call says so and the ne
   open("fake-crashes");
   const pid_t first = plugin->report().pid;
   CHECK(first > 0);
-  // Long enough for a bomb to fill its memory on a busy machine.
+  // Long enough for the memory bomb to reach its limit on a busy machine.
   const auto limit = row.kind == ErrorKind::deadline ? 1500ms : 30'000ms;
   const Reply reply = call(misbehave, "\"" + std::string(row.way) + "\"", within(limit));
   REQUIRE_FALSE(reply.has_value());
@@ -207,7 +207,7 @@ TEST_CASE_METHOD(Supervised, "a driver that is killed serves again within 50 ms"
   const auto took =
       std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - killed);
   WARN("a killed driver served again after " << took.count() << " ms");
-  CHECK(took < 500ms);  // 50 on a machine that does nothing else
+  CHECK(took < 500ms);  // 50 on an idle machine
 }
 
 TEST_CASE_METHOD(Supervised, "objects are restored in order before any other call, at each start") {
@@ -224,13 +224,12 @@ TEST_CASE_METHOD(Supervised, "objects are restored in order before any other cal
   CHECK(told() == restored);
   CHECK(gone == std::vector<std::string>{"gone"});
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
-  // Asked for at once: it waits until the restores are over.
+  // An immediate call waits for the restores to finish.
   CHECK(told() == restored);
   CHECK(gone.size() == 2);
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "a driver whose objects aren't all known hears no end of its restores") {
+TEST_CASE_METHOD(Supervised, "restore_done is not sent while some objects are unknown") {
   open("fake-keeper");
   const RestoreSource source = [] {
     RestorePlan made = plan();
@@ -257,7 +256,7 @@ TEST_CASE_METHOD(Supervised,
     asio::co_spawn(loop, plugin->call(wait, "", "{}", within(-1ms)),
                    [&](std::exception_ptr, Reply reply) { replies.push_back(std::move(reply)); });
   }
-  CHECK(told() == "\"configure\"");  // they are on their way
+  CHECK(told() == "\"configure\"");  // they are in flight
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
   REQUIRE(until(loop, [&] { return replies.size() == 3; }));
   for (const Reply& reply : replies) {
@@ -267,7 +266,8 @@ TEST_CASE_METHOD(Supervised,
   }
 }
 
-TEST_CASE_METHOD(Supervised, "a wait beyond its deadline is cancelled, and costs no life") {
+TEST_CASE_METHOD(Supervised,
+                 "a wait past its deadline is cancelled without restarting the driver") {
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
   CHECK(call(wait, "{}", within(30ms)).error().kind == ErrorKind::deadline);
@@ -276,7 +276,7 @@ TEST_CASE_METHOD(Supervised, "a wait beyond its deadline is cancelled, and costs
   CHECK(plugin->report().pid == first);
 }
 
-TEST_CASE_METHOD(Supervised, "a caller that goes early leaves the driver the time it was given") {
+TEST_CASE_METHOD(Supervised, "a driver keeps its full deadline when the caller leaves early") {
   open("fake-keeper");
   asio::cancellation_signal signal;
   bool ended = false;
@@ -290,16 +290,15 @@ TEST_CASE_METHOD(Supervised, "a caller that goes early leaves the driver the tim
   REQUIRE(until(loop, [&] { return ended; }));
   REQUIRE(until(
       loop, [&] { return plugin->report().restarts == 1; }, 5s));
-  CHECK(steady_clock::now() - gone > 1300ms);  // the deadline, and half a second
+  CHECK(steady_clock::now() - gone > 1300ms);  // the deadline plus half a second
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "a call that comes while the driver is away waits within its deadline") {
+TEST_CASE_METHOD(Supervised, "a call to an unavailable driver waits within its deadline") {
   const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
-  // Its restarts fail one after the other, ever more slowly.
+  // Its restarts keep failing, with growing backoff.
   REQUIRE(until(loop, [&] { return plugin->report().restarts >= 2; }));
   const Reply late = call(history, "{}", within(50ms));
   REQUIRE_FALSE(late.has_value());
@@ -361,7 +360,7 @@ TEST_CASE_METHOD(Supervised, "a driver that dies at its start is unhealthy, not 
   CHECK(told() == restored);
 }
 
-TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and ends the old one") {
+TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and stops the old one") {
   open("fake-keeper", R"({"size": 1})");
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   const pid_t old = plugin->report().pid;
@@ -377,7 +376,7 @@ TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and en
   CHECK(plugin->config().config == fresh.config);
   CHECK(told() == restored);
   REQUIRE(until(loop, [&] { return waited.has_value(); }));
-  CHECK(waited->error().kind == ErrorKind::plugin_lost);  // whoever waits asks the new one
+  CHECK(waited->error().kind == ErrorKind::plugin_lost);  // waiters retry on the new one
   CHECK(plugin->report().recent_losses == 0);
 }
 
@@ -422,8 +421,7 @@ TEST_CASE_METHOD(Supervised,
         std::string::npos);
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "a driver with a run time of its own is refused in the daemon's process") {
+TEST_CASE_METHOD(Supervised, "a driver with its own language runtime is refused in-process") {
   const auto inside = try_open(plugin_config("fake", "fake-own-run-time", Isolation::in_process));
   REQUIRE_FALSE(inside.has_value());
   CHECK(inside.error().message.find("isolation = \"process\"") != std::string::npos);
@@ -431,7 +429,8 @@ TEST_CASE_METHOD(Supervised,
   CHECK(told() == "\"configure\"");
 }
 
-TEST_CASE_METHOD(Supervised, "only shipped drivers of the trusted kinds run inside by themselves") {
+TEST_CASE_METHOD(Supervised,
+                 "only shipped drivers of the trusted kinds run in-process by default") {
   PluginConfig config = plugin_config("fake", "fake-lb", Isolation::process);
   config.isolation.reset();
   open(config);
@@ -451,7 +450,7 @@ TEST_CASE_METHOD(Supervised,
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   const auto turns = [&](int64_t value) {
-    // In its own process figures are gathered for a moment.
+    // Out of process, metrics are batched briefly.
     return until(loop, [&] {
       const auto values = plugin->driver_metrics().values();
       return values.contains("turns") && values.at("turns").value == value;
@@ -465,7 +464,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(turns(6));
   if (isolation == Isolation::in_process) return;
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
-  CHECK(call(count) == Reply("\"debug\""));  // the next life has it too
+  CHECK(call(count) == Reply("\"debug\""));  // it survives a restart
   CHECK(turns(9));
 }
 
@@ -496,10 +495,10 @@ TEST_CASE_METHOD(Supervised,
   CHECK(plugin->config().config == R"({"size": 2})");
 }
 
-TEST_CASE_METHOD(Supervised, "an ended plugin leaves no process behind") {
+TEST_CASE_METHOD(Supervised, "a stopped plugin leaves no process behind") {
   open("fake-keeper");
   const pid_t pid = plugin->report().pid;
-  SECTION("in good order") {
+  SECTION("gracefully") {
     run(loop, plugin->end());
     CHECK(kill(pid, 0) != 0);
     CHECK(call(history).error().kind == ErrorKind::cancelled);
@@ -507,11 +506,11 @@ TEST_CASE_METHOD(Supervised, "an ended plugin leaves no process behind") {
   SECTION("at once") {
     plugin.reset();
     CHECK(until(
-        loop, [&] { return kill(pid, 0) != 0; }, 5s));  // reaped beside us
+        loop, [&] { return kill(pid, 0) != 0; }, 5s));  // reaped elsewhere
   }
 }
 
-TEST_CASE_METHOD(Supervised, "a helper program that is missing is told") {
+TEST_CASE_METHOD(Supervised, "a missing helper program is reported") {
   skep::drivers::PluginPlace nowhere = place.place();
   nowhere.helper = "/does/not/exist";
   const auto opened =
@@ -520,8 +519,8 @@ TEST_CASE_METHOD(Supervised, "a helper program that is missing is told") {
   CHECK(opened.error().message.find("/does/not/exist") != std::string::npos);
 }
 
-// The answer and the end of the process come in one turn of the loop: it is kept busy meanwhile.
-TEST_CASE_METHOD(Supervised, "a driver that dies right after its first answer is started again") {
+// The loop is kept busy, so that the reply and the exit arrive in one iteration.
+TEST_CASE_METHOD(Supervised, "a driver that dies right after its first reply is restarted") {
   const std::string marker = place.folder + "/marker";
   const std::string config =
       R"({"die": "configure", "how": "afterwards", "while": ")" + marker + "\"}";
@@ -539,16 +538,16 @@ TEST_CASE_METHOD(Supervised, "a driver that dies right after its first answer is
     std::ofstream(marker) << "x";
     asio::post(loop, watch);
   };
-  SECTION("at the start of the node") {
+  SECTION("at node startup") {
     arm();
     open("fake-keeper", config);
   }
-  SECTION("when it is started again") {
+  SECTION("on a restart") {
     open("fake-keeper", config);
     arm();
     CHECK(call(die).error().kind == ErrorKind::plugin_lost);
   }
-  SECTION("in a reload, which fails then") {
+  SECTION("during a reload, which then fails") {
     open("fake-keeper");
     arm();
     const pid_t old = plugin->report().pid;
@@ -564,8 +563,7 @@ TEST_CASE_METHOD(Supervised, "a driver that dies right after its first answer is
   watching = false;
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "an attempt that fails after a reload has healed the driver says nothing") {
+TEST_CASE_METHOD(Supervised, "a start attempt that fails after a successful reload is ignored") {
   const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "how": "hang", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
@@ -585,7 +583,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(plugin->report().recent_losses == 0);
 }
 
-TEST_CASE_METHOD(Supervised, "an object whose restore takes a driver too long costs it no life") {
+TEST_CASE_METHOD(Supervised, "a restore that times out does not restart the driver") {
   const std::string marker = place.folder + "/marker";
   std::ofstream(marker) << "x";
   open("fake-keeper", R"({"die": "restore", "how": "deadline", "while": ")" + marker + "\"}");
@@ -605,10 +603,10 @@ TEST_CASE_METHOD(Supervised, "an object whose restore takes a driver too long co
   CHECK(plugin->report().restarts == 1);
 }
 
-TEST_CASE_METHOD(Supervised, "a call that comes between a driver's death and its notice waits") {
+TEST_CASE_METHOD(Supervised, "a call made before a driver's death is reported waits") {
   open("fake-keeper");
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
-  // Until the end has been seen, but nobody was told of it.
+  // Wait until the exit has been seen but not yet reported.
   REQUIRE(until(loop, [&] { return plugin->report().pid == 0; }));
   REQUIRE(plugin->report().state == RunState::serving);
   // On a loop of its own, so that it begins before anything else happens here.
@@ -625,14 +623,13 @@ TEST_CASE_METHOD(Supervised, "a call that comes between a driver's death and its
   CHECK(*reply == Reply("\"configure\""));
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "pending calls of a driver that is ended are cancelled, in both modes") {
+TEST_CASE_METHOD(Supervised, "stopping a driver cancels its pending calls, in both modes") {
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   std::optional<Reply> waited;
   asio::co_spawn(loop, plugin->call(wait, "", "{}", within(-1ms)),
                  [&](std::exception_ptr, Reply reply) { waited = std::move(reply); });
-  CHECK(told() == "\"configure\"");  // it is on its way
+  CHECK(told() == "\"configure\"");  // it is in flight
   const auto asked = steady_clock::now();
   plugin.reset();
   CHECK(steady_clock::now() - asked < 2s);
@@ -640,7 +637,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(waited->error().kind == ErrorKind::cancelled);
 }
 
-TEST_CASE_METHOD(Supervised, "in the daemon's process a changed file is not said to be taken up") {
+TEST_CASE_METHOD(Supervised, "an in-process reload does not claim to have loaded a changed file") {
   PluginConfig config = plugin_config("fake", "fake-keeper", Isolation::in_process);
   const std::string copy = place.folder + "/copy.so";
   std::filesystem::copy_file(config.path, copy);
@@ -662,8 +659,7 @@ TEST_CASE_METHOD(Supervised, "in the daemon's process a changed file is not said
   CHECK(run(loop, plugin->reload(config)).error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "a driver that does not even die is left behind, and another is started") {
+TEST_CASE_METHOD(Supervised, "an unkillable driver is abandoned, and another is started") {
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
   Stranger stranger(first);
@@ -672,7 +668,7 @@ TEST_CASE_METHOD(Supervised,
     REQUIRE(until(
         loop, [&] { return plugin->report().restarts == 1; }, 6s));
   }
-  SECTION("when a reload ends it") {
+  SECTION("when a reload stops it") {
     CHECK(run(loop, plugin->reload(plugin->config())).has_value());
   }
   CHECK(call(history, "{}", within(5s)) == Reply("\"configure\""));
@@ -680,11 +676,10 @@ TEST_CASE_METHOD(Supervised,
   CHECK(kill(first, 0) == 0);  // still there
   stranger.let_go();
   CHECK(until(
-      loop, [&] { return kill(first, 0) != 0; }, 5s));  // reaped beside us
+      loop, [&] { return kill(first, 0) != 0; }, 5s));  // reaped elsewhere
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "a call that comes while objects are restored waits for the last of them") {
+TEST_CASE_METHOD(Supervised, "a call during a restore waits for the last object") {
   open("fake-keeper");
   std::optional<Status> back;
   asio::co_spawn(loop, plugin->restore_from([] { return plan(); }),
@@ -694,8 +689,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(back->has_value());
 }
 
-TEST_CASE_METHOD(Supervised,
-                 "calls wait until neither a restore nor a reload works on the objects") {
+TEST_CASE_METHOD(Supervised, "calls wait until both a restore and a reload have finished") {
   const std::string slow = place.folder + "/slow";
   const std::string slower = place.folder + "/slower";
   open("fake-keeper", lingers("restore", slow));
@@ -712,7 +706,7 @@ TEST_CASE_METHOD(Supervised,
   std::optional<Status> reloaded;
   asio::co_spawn(loop, plugin->reload(fresh),
                  [&](std::exception_ptr, Status status) { reloaded = std::move(status); });
-  // The reload waits ten seconds for the old process to be quiet.
+  // The reload waits ten seconds for the old process to become idle.
   pid_t new_one = 0;
   REQUIRE(until(loop, [&] { return bool(std::ifstream(slower + ".now") >> new_one); }));
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).error().message ==
@@ -743,7 +737,7 @@ TEST_CASE_METHOD(Supervised,
 }
 
 TEST_CASE_METHOD(Supervised,
-                 "a reload that fails while the attempt it replaced is ended leaves one") {
+                 "a start attempt remains if a reload fails while stopping the previous one") {
   const std::string slow = place.folder + "/slow";
   const std::string slower = place.folder + "/slower";
   const std::string config = lingers("configure", slow);
@@ -753,7 +747,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
   pid_t attempt = 0;
   REQUIRE(until(loop, [&] { return bool(std::ifstream(slow + ".now") >> attempt); }));
-  Stranger stranger(attempt);  // so that its end takes long
+  Stranger stranger(attempt);  // delays its exit
   PluginConfig fresh = plugin->config();
   fresh.config = lingers("configure", slower, R"(, "size": 99)");
   std::optional<Status> reloaded;

@@ -1,4 +1,4 @@
-// Who may call what: the table of the design page, row by row.
+// Tests the design's access table, row by row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/access.hpp"
 
@@ -16,7 +16,7 @@ TEST_CASE("anyone may fetch the root and ask for a certificate, and nothing else
   }
 }
 
-TEST_CASE("a worker may not call what belongs to the managers") {
+TEST_CASE("a worker may not call manager methods") {
   const std::set<Method> closed = {Method::raft,       Method::snapshot,  Method::forward,
                                    Method::read_index, Method::join_raft, Method::write,
                                    Method::get_config};
@@ -26,7 +26,7 @@ TEST_CASE("a worker may not call what belongs to the managers") {
   }
 }
 
-TEST_CASE("an unknown number is no method") {
+TEST_CASE("an unknown method number is rejected") {
   CHECK(find_method(0) == nullptr);
   CHECK(find_method(999) == nullptr);
   REQUIRE(find_method(12) != nullptr);

@@ -1,4 +1,4 @@
-// When certificates are renewed, on numbers.
+// Tests the certificate renewal schedule.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/renewal.hpp"
 
@@ -20,7 +20,7 @@ CertificateLife lasting(model::Nanoseconds life) {
 
 }  // namespace
 
-TEST_CASE("a certificate is renewed between 50 and 80 % of its life, all over that time") {
+TEST_CASE("renewals are spread between 50 and 80 % of a certificate's lifetime") {
   std::mt19937_64 random(1);
   model::Nanoseconds earliest = hours(24 * 90);
   model::Nanoseconds latest{0};
@@ -35,23 +35,23 @@ TEST_CASE("a certificate is renewed between 50 and 80 % of its life, all over th
   CHECK(latest > hours(24 * 72 - 2));
 }
 
-TEST_CASE("the hour that a certificate is dated back doesn't age the shortest one") {
+TEST_CASE("the hour of backdating doesn't age the shortest certificate") {
   const model::Nanoseconds after = renewal_time(lasting(hours(1)), 0) - kIssued;
   CHECK(after == minutes(30));
 }
 
-TEST_CASE("the moment is the certificate's own: the same draw, the same moment") {
+TEST_CASE("the same random draw gives the same renewal time") {
   CHECK(renewal_time(lasting(hours(2160)), 77) == renewal_time(lasting(hours(2160)), 77));
   CHECK(renewal_time(lasting(hours(2160)), 77) != renewal_time(lasting(hours(2160)), 78'000'000));
 }
 
-TEST_CASE("a certificate whose life is over or turned round is due in its past, not never") {
+TEST_CASE("a certificate with an expired or inverted lifetime is overdue") {
   const CertificateLife turned{kIssued, kIssued + (-hours(5))};
   CHECK(renewal_time(turned, ~uint64_t{0}) <= kIssued);
   CHECK(renewal_time({kIssued, kIssued}, 5) == kIssued);
 }
 
-TEST_CASE("what is wanted otherwise is due when it is said, once") {
+TEST_CASE("a requested renewal is due immediately, and only once") {
   Renewal renewal(lasting(hours(2160)), 3);
   const model::WallTime now = kIssued + hours(1);
   renewal.want("the node is to be a manager", now);
@@ -59,11 +59,11 @@ TEST_CASE("what is wanted otherwise is due when it is said, once") {
   CHECK(renewal.why() == "the node is to be a manager");
   renewal.failed(now);
   const model::WallTime again = renewal.due();
-  renewal.want("the node is to be a manager", now);  // said with each row of the session
+  renewal.want("the node is to be a manager", now);  // repeated with each session row
   CHECK(renewal.due() == again);
 }
 
-TEST_CASE("failures are tried again with pauses that double to five minutes") {
+TEST_CASE("failures are retried with a backoff that doubles up to five minutes") {
   Renewal renewal(lasting(hours(1)), 3);
   model::WallTime now = renewal.due();
   model::Nanoseconds expected = kRenewalPauseMin;

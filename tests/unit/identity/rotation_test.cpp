@@ -1,4 +1,4 @@
-// What the cluster's row says of trust before, during and after a rotation.
+// Tests the trust state in the cluster row before, during and after a rotation.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/rotation.hpp"
 
@@ -26,7 +26,7 @@ model::RootRotation to(const std::string& name) {
 }  // namespace
 
 TEST_CASE(
-    "during a rotation both roots are trusted, and the new one signs with what A says of it") {
+    "during a rotation both roots are trusted, and the new one signs with its cross-signed chain") {
   model::Cluster row = cluster();
   CHECK(trusted_roots(row) == "A.");
   CHECK(wanted_root(row) == "A.");
@@ -45,7 +45,7 @@ TEST_CASE(
   CHECK_FALSE(row.root_rotation);
 }
 
-TEST_CASE("a second rotation replaces the target and keeps the root that signs across") {
+TEST_CASE("a second rotation replaces the target and keeps the cross-signing root") {
   model::Cluster row = cluster();
   REQUIRE(begin_rotation(row, to("B"), "A."));
   REQUIRE(begin_rotation(row, to("C"), "A."));
@@ -53,7 +53,7 @@ TEST_CASE("a second rotation replaces the target and keeps the root that signs a
   CHECK(signing_root(row).chain_pem == "A on C");
 }
 
-TEST_CASE("the same target again changes nothing, the present root calls the rotation off") {
+TEST_CASE("repeating the target changes nothing, and the current root cancels the rotation") {
   model::Cluster row = cluster();
   REQUIRE(begin_rotation(row, to("B"), "A."));
   const model::Cluster before = row;
@@ -66,7 +66,7 @@ TEST_CASE("the same target again changes nothing, the present root calls the rot
   CHECK(trusted_roots(row) == "A.");
 }
 
-TEST_CASE("what another root than the present one signed across is out of sequence") {
+TEST_CASE("a root not cross-signed by the current root is out of sequence") {
   model::Cluster row = cluster();
   const Status late = begin_rotation(row, to("C"), "B.");
   REQUIRE_FALSE(late);

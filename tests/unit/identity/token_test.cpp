@@ -1,5 +1,5 @@
-// Join tokens: the text form and its one-to-one relation with the bytes, and which role they open.
-// The expected digits were worked out by hand from the definition (35 is "z", 36 is "10").
+// Tests the one-to-one mapping between a join token's text and bytes, and the role that it grants.
+// The expected digits were computed by hand from the definition (35 is "z", 36 is "10").
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/token.hpp"
 
@@ -29,7 +29,7 @@ TEST_CASE("a token is prefix, padded digest, padded secret") {
         "SWMTKN-1-" + std::string(49, '0') + "z-" + std::string(23, '0') + "10");
 }
 
-TEST_CASE("the largest digest and secret fit and come back") {
+TEST_CASE("the largest digest and secret round-trip") {
   JoinToken token;
   token.root_digest.fill(0xff);
   token.secret.fill(0xff);
@@ -42,7 +42,7 @@ TEST_CASE("the largest digest and secret fit and come back") {
   CHECK(same_token(*back, token));
 }
 
-TEST_CASE("a malformed token is told what is wrong with it") {
+TEST_CASE("the error for a malformed token says what is wrong") {
   const std::string good = token_of(1, 2).str();
   CHECK(why(good) == "accepted");
   CHECK(why("") == "invalid join token: it is empty");
@@ -58,13 +58,13 @@ TEST_CASE("a malformed token is told what is wrong with it") {
   CHECK(why(upper) == "invalid join token: its digest isn't a number in base 36 (0-9, a-z)");
 }
 
-TEST_CASE("a text whose number is too large for the bytes is refused") {
+TEST_CASE("a token whose number overflows its bytes is rejected") {
   const std::string good = token_of(1, 2).str();
   CHECK(why(good.substr(0, 60) + std::string(25, 'z')) ==
         "invalid join token: its secret isn't a number in base 36 (0-9, a-z)");
 }
 
-TEST_CASE("the token decides the role, and an old one opens nothing") {
+TEST_CASE("the token determines the role, and an old token grants nothing") {
   const std::string worker = token_of(9, 1).str();
   const std::string manager = token_of(9, 2).str();
   CHECK(role_of_token(worker, worker, manager) == model::NodeRole::worker);

@@ -1,4 +1,5 @@
-// Maglev tables: even shares, the same on every node, and little movement when a backend goes.
+// Maglev tables have even shares, are the same on every node, and change little when a backend is
+// removed.
 // SPDX-License-Identifier: Apache-2.0
 #include "plugins/lb-ebpf/maglev.hpp"
 

@@ -1,5 +1,4 @@
-// What a node is sent, as the node reads it: the feed of the manager against the state of the
-// agent.
+// Tests the manager's assignment feed against the agent's assignment state.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/assignments.hpp"
 
@@ -49,7 +48,7 @@ struct FeedWorld {
   }
 };
 
-// Takes all items there are; returns how many. Each must be small, and only the last complete.
+// Delivers all items and returns their count. Each must be small, and only the last complete.
 size_t deliver(manager::AssignmentFeed& feed, const FeedWorld& world, agent::AssignmentState& to) {
   size_t items = 0;
   manager::EndpointFeed no_endpoints(world.store);
@@ -83,7 +82,7 @@ TEST_CASE("a full state that is larger than a frame arrives in several items") {
   CHECK(state.set().tasks.size() == 120);
 }
 
-TEST_CASE("a node with nothing to do is told so in one complete item") {
+TEST_CASE("an idle node gets one complete item") {
   FeedWorld world;
   manager::AssignmentFeed feed(world.node);
   agent::AssignmentState state;
@@ -91,7 +90,7 @@ TEST_CASE("a node with nothing to do is told so in one complete item") {
   CHECK(state.set().tasks.empty());
 }
 
-TEST_CASE("a spec whose last task goes in one item comes again with the task that needs it next") {
+TEST_CASE("a spec dropped with its last task is resent with the next task that needs it") {
   FeedWorld world;
   const model::Service service = world.service(10);
   const model::Task first = world.task(service, 1);
@@ -99,7 +98,8 @@ TEST_CASE("a spec whose last task goes in one item comes again with the task tha
   manager::AssignmentFeed feed(world.node);
   agent::AssignmentState state;
   deliver(feed, world, state);
-  // Erased and replaced by tasks of other services with so much between them that they are parted.
+  // Put enough of other services' tasks between the removal and the replacement to split them into
+  // separate items.
   std::vector<store::Change> changes{store::erase(store::Kind::task, first.id)};
   for (int i = 0; i < 8; ++i) {
     changes.push_back(store::upsert(world.task(world.service(500'000), 1)));
@@ -112,7 +112,7 @@ TEST_CASE("a spec whose last task goes in one item comes again with the task tha
   CHECK(state.set().tasks.size() == 9);
 }
 
-TEST_CASE("a difference for another generation than the known one is refused as a gap") {
+TEST_CASE("a diff against another generation is rejected as a gap") {
   FeedWorld world;
   agent::AssignmentState state;
   rpc::AssignmentsItem item;

@@ -44,7 +44,7 @@ struct FedNode {
             .status = {.state = model::TaskState::running, .local_address = {0xac1e0000 + number}},
             .addresses = {{net.id, {{0x0a010000 + number}, 16}}}};
   }
-  // Gives the bytes that were sent.
+  // Returns the number of bytes sent.
   size_t deliver() {
     size_t bytes = 0;
     while (const std::optional<std::string> text = session.next(rows, feed)) {
@@ -79,7 +79,7 @@ struct FedNode {
   std::map<endpoints::Topic, endpoints::Table> tables;
 };
 
-TEST_CASE_METHOD(FedNode, "a node lists all networks, and hears the endpoints of its own only") {
+TEST_CASE_METHOD(FedNode, "a node lists all networks but gets endpoints only for its own") {
   apply({store::upsert(task(2, there))});
   deliver();
   CHECK(tables.at(endpoints::kDirectory).all<endpoints::NetworkEntry>().size() == 2);
@@ -92,7 +92,8 @@ TEST_CASE_METHOD(FedNode, "a node lists all networks, and hears the endpoints of
   CHECK_FALSE(tables.contains(net.id));
 }
 
-TEST_CASE_METHOD(FedNode, "a backend serves until it is to stop, and goes with its node") {
+TEST_CASE_METHOD(FedNode,
+                 "a backend serves until it is told to stop, and is removed with its node") {
   model::Task backend = task(2, there);
   apply({store::upsert(backend)});
   const auto entry_after = [&](store::Change change) {
@@ -112,7 +113,7 @@ TEST_CASE_METHOD(FedNode, "a backend serves until it is to stop, and goes with i
   CHECK(entry_after(store::upsert(there)) == nullptr);
 }
 
-TEST_CASE_METHOD(FedNode, "a large network comes in pages, and a difference costs its own size") {
+TEST_CASE_METHOD(FedNode, "a large network is paged, and a diff costs only its own size") {
   web.name = std::string(2'000, 'w');
   std::vector<store::Change> tasks = {store::upsert(task(2, here))};
   for (uint32_t number = 3; number < 1'500; ++number)
@@ -136,7 +137,7 @@ TEST_CASE_METHOD(FedNode, "a node that falls far behind gets the full state") {
   check_against_rows();
 }
 
-TEST_CASE_METHOD(FedNode, "after any changes a node's tables are what the rows say") {
+TEST_CASE_METHOD(FedNode, "a node's tables match the rows after any changes") {
   std::mt19937 random(GENERATE(1, 2, 3));
   for (int step = 0; step < 1'000; ++step) {
     model::Task one = task(2 + random() % 4, random() % 2 ? here : there);

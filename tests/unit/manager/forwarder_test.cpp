@@ -1,4 +1,4 @@
-// What a manager is told of a write that it sent to a leader who is gone: at once, and truthfully.
+// A write forwarded to a lost leader gets a prompt and accurate result.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/forwarder.hpp"
 
@@ -19,12 +19,12 @@ using transport::World;
 
 namespace {
 
-// Far longer than the test may take: who waits for it has failed.
+// Far longer than the test may take: waiting this long is a failure.
 constexpr milliseconds kLong{60'000};
-// Below every time limit of a call or a dial.
+// Shorter than every call and dial timeout.
 constexpr milliseconds kAtOnce{1'000};
 
-// A leader who takes what he is asked and says nothing, as one does that was cut off.
+// A leader that accepts requests and never replies, as if partitioned.
 asio::awaitable<Result<std::string>> say_nothing(int* asked) {
   ++*asked;
   asio::steady_timer never(co_await asio::this_coro::executor, kLong);
@@ -42,7 +42,7 @@ struct Asker {
     forwarder->stop();
     world.settle();
   }
-  // Asks and goes on; the outcome comes to `outcomes`.
+  // Starts a call. Its result is added to `outcomes`.
   void ask(const std::string& address, const std::string& what) {
     asio::co_spawn(world.loop, forwarder->call(address, Method::forward, what, kLong),
                    [this](std::exception_ptr thrown, Result<std::string> outcome) {
@@ -57,8 +57,8 @@ struct Asker {
 
 }  // namespace
 
-// Without it the callers wait for their own deadline, or until TCP gives the connection up.
-TEST_CASE("writes that wait for a leader who is gone are told at once that it is not known") {
+// Otherwise callers would wait for their own deadline or a TCP timeout.
+TEST_CASE("writes waiting for a lost leader get an unknown outcome at once") {
   World world;
   int asked = 0;
   transport::RpcServer server(world.loop.get_executor(), world.server_options());
@@ -89,11 +89,11 @@ TEST_CASE("writes that wait for a leader who is gone are told at once that it is
   CHECK(*asker.outcomes.back() == "done: again");
 }
 
-TEST_CASE("who asks while the leader is dialled shares the dial, and nothing was sent if it ends") {
+TEST_CASE("concurrent callers share a dial, and nothing was sent if it is aborted") {
   World world;
   using asio::ip::tcp;
   tcp::acceptor mute(world.loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));
-  std::deque<tcp::socket> accepted;  // and never spoken to
+  std::deque<tcp::socket> accepted;  // and never answered
   std::function<void()> accept = [&] {
     mute.async_accept([&](const boost::system::error_code& error, tcp::socket socket) {
       if (error) return;

@@ -1,9 +1,9 @@
-// A few managers in one process: queues on logs in memory, their messages posted from one to the
-// other, and the errand of Members on each. Time is real; what a test waits for has a deadline.
+// Several managers in one process, each with a queue, an in-memory log and the Members reconciler.
+// Messages are posted between them. Time is real, and every wait has a deadline.
 //
-// Manager 1 founds the group; the others begin as joiners with an empty log, as a node does that
-// was given a raft id. Whether somebody "answers" is for the test to say, apart from whether its
-// messages get through: that is the difference between a dialled address and a vote.
+// Manager 1 founds the group. The others start as joiners with an empty log, like a node that was
+// just given a raft id. Tests control separately whether a manager "answers" a dial and whether its
+// raft messages get through.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -64,7 +64,7 @@ class Managers {
   }
   store::Row<model::Node> node(uint64_t number) { return queue(1).store().node(node_id(number)); }
 
-  // Answers are not: `holds` is looked at after each event of the loop.
+  // Checks `holds` after each event of the loop.
   template <class Condition>
   bool reaches(Condition holds, std::chrono::milliseconds within = std::chrono::seconds(20)) {
     const auto deadline = std::chrono::steady_clock::now() + within;
@@ -95,7 +95,7 @@ class Managers {
     run_until([&] { return answer->has_value(); });
     return **answer;
   }
-  // The row of a node that is to be a manager and was given its raft id.
+  // Adds the row of a future manager that has been given its raft id.
   void put_manager(uint64_t number, model::NodeRole wanted = model::NodeRole::manager) {
     REQUIRE(submit(1, [number, wanted](store::Draft& draft) {
       model::Node node;
@@ -127,8 +127,8 @@ class Managers {
   base::RandomIds ids;
   std::set<uint64_t> answering;  // when dialled
   std::set<uint64_t> probed;
-  std::set<uint64_t> silent;                       // no message of theirs or for them gets through
-  std::function<bool(const raft::Message&)> lost;  // null: none is
+  std::set<uint64_t> silent;                       // all their messages, in and out, are dropped
+  std::function<bool(const raft::Message&)> lost;  // null: no loss
 
  private:
   struct One {

@@ -1,5 +1,5 @@
-// Raft's configuration and the rows of the nodes brought in line, by the traps that lie there.
-// Above each test stands which guard, taken out, was seen to make it fail.
+// Tests reconciling raft's configuration with the node rows. "Guard" names the code whose removal
+// was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/members.hpp"
 
@@ -13,7 +13,7 @@ using raft::RaftId;
 
 namespace {
 
-// How long "nothing happens" is watched: several looks of the errand.
+// How long to check that nothing happens: several reconciler passes.
 constexpr std::chrono::milliseconds kAWhile{1500};
 
 Status want(Managers& managers, uint64_t number, NodeRole role) {
@@ -45,8 +45,8 @@ void put_promoted(Managers& managers, uint64_t number, model::NodeState state) {
 
 }  // namespace
 
-// Guard: the question whether it answers in take_in.
-TEST_CASE("a node that does not answer at its address is not taken in (trap 33)") {
+// Guard: the reachability check in take_in.
+TEST_CASE("a node that is unreachable at its address is not added (trap 33)") {
   Managers managers(2);
   managers.answering.erase(2);
   managers.put_manager(2);
@@ -57,10 +57,10 @@ TEST_CASE("a node that does not answer at its address is not taken in (trap 33)"
   managers.run_until([&] { return managers.configuration(1).is_voter({2}); });
 }
 
-// It answers when it is dialled, and yet takes nothing: its vote would cost the quorum. A young
-// group with a short log once let it vote at once. Guards: that it comes in as a learner, in
-// take_in; and what Raft::may_change_to asks of its match, which take_in asks first.
-TEST_CASE("a node votes after it has caught up, and until then nobody waits for it (trap 33)") {
+// The node answers dials but accepts no entries, so making it a voter would lose the quorum.
+// Regression: a new group with a short log promoted it at once. Guards: take_in adds it as a
+// learner, and first checks its match index with Raft::may_change_to.
+TEST_CASE("a node votes only after catching up, and blocks nothing until then (trap 33)") {
   Managers managers(2);
   managers.silent.insert(2);
   managers.put_manager(2);
@@ -72,9 +72,9 @@ TEST_CASE("a node votes after it has caught up, and until then nobody waits for 
   managers.run_until([&] { return managers.queue(2).store().service_by_name("still-decides"); });
 }
 
-// The change of role was committed and the change of the group was not: an earlier leader, or this
-// one before a restart, got no further. Guard: take_out's change of the configuration.
-TEST_CASE("who is to be a worker and still votes is taken out, then its row says so (trap 35)") {
+// The role change was committed, but a leader change or restart prevented the membership change.
+// Guard: take_out's configuration change.
+TEST_CASE("a demoted voter is removed from the group before its row is updated (trap 35)") {
   Managers managers(2);
   take_in(managers, 2);
   REQUIRE(want(managers, 2, NodeRole::worker));
@@ -85,7 +85,7 @@ TEST_CASE("who is to be a worker and still votes is taken out, then its row says
 }
 
 // Guard: the first loop of step().
-TEST_CASE("a member whose node is gone is taken out: it would count for ever (trap 35)") {
+TEST_CASE("a member whose node is gone is removed, or it would count forever (trap 35)") {
   Managers managers(2);
   take_in(managers, 2);
   REQUIRE(managers.submit(1, [](store::Draft& draft) {
@@ -96,9 +96,9 @@ TEST_CASE("a member whose node is gone is taken out: it would count for ever (tr
   CHECK(managers.put_service(1, "decides-alone"));
 }
 
-// The group was changed and the row was not written: raft is the truth. Guard: the first question
-// of take_out.
-TEST_CASE("a row that says manager of whoever is none, and is not to be, is corrected (trap 35)") {
+// The group was changed but the row wasn't. Raft is authoritative. Guard: the first check in
+// take_out.
+TEST_CASE("the stale manager row of a demoted non-member is corrected (trap 35)") {
   Managers managers(1);
   managers.put_manager(2, NodeRole::worker);
   managers.run_until([&] { return !managers.node(2)->manager; });
@@ -106,8 +106,8 @@ TEST_CASE("a row that says manager of whoever is none, and is not to be, is corr
   CHECK_FALSE(managers.configuration(1).contains({2}));
 }
 
-// Three things stand in the way (the question for other voters in take_out, a hand-over that finds
-// nobody, raft::check), so no single one, taken out, makes this fail.
+// There are three guards (take_out's check for other voters, a hand-over without a target,
+// raft::check), so removing just one doesn't fail this test.
 TEST_CASE("the last voter stays, whatever its row says (trap 35)") {
   Managers managers(1);
   REQUIRE(want(managers, 1, NodeRole::worker));
@@ -117,7 +117,7 @@ TEST_CASE("the last voter stays, whatever its row says (trap 35)") {
 }
 
 // Guard: the hand-over in take_out.
-TEST_CASE("a leader that is to be a worker hands over, and the next one takes it out (trap 35)") {
+TEST_CASE("a demoted leader hands over, and the next leader removes it (trap 35)") {
   Managers managers(3);
   take_in(managers, 2);
   take_in(managers, 3);
@@ -131,7 +131,7 @@ TEST_CASE("a leader that is to be a worker hands over, and the next one takes it
 }
 
 // Guard: note_reachability.
-TEST_CASE("who answers is noted in the rows, and who does not") {
+TEST_CASE("reachability is recorded in the rows") {
   Managers managers(2);
   take_in(managers, 2);
   const auto says = [&](model::Reachability what) {
@@ -142,13 +142,13 @@ TEST_CASE("who answers is noted in the rows, and who does not") {
   managers.run_until([&] { return says(model::Reachability::unreachable); });
 }
 
-// A hand-over that nobody takes up lasts an election timeout. What is asked meanwhile once was
-// proposed, refused and proposed again without a pause, and its asker refused. Guard: held_back_.
-TEST_CASE("what is asked while the lead is handed over waits, and costs nothing meanwhile") {
+// An unanswered hand-over lasts an election timeout. Regression: requests in that time were
+// proposed and refused in a busy loop, and then failed. Guard: held_back_.
+TEST_CASE("requests wait without spinning during a leadership transfer") {
   Managers managers(2);
   take_in(managers, 2);
   managers.run_until([&] { return managers.queue(1).leading(); });
-  // The other is heard, so that the leader stays, but the word to take over does not reach it.
+  // The follower stays reachable, so the leader stays, but TimeoutNow is dropped.
   managers.lost = [](const raft::Message& message) {
     return std::holds_alternative<raft::TimeoutNow>(message.body);
   };
@@ -188,8 +188,8 @@ TEST_CASE("a few large entries cause a snapshot, and most of them leave memory")
   CHECK(managers.disk(1).snapshots == 1);
 }
 
-// Guard: sending_snapshot in maybe_snapshot; for the last part its bound.
-TEST_CASE("no new snapshot is made while a follower is being sent the last one, up to a bound") {
+// Guard: sending_snapshot in maybe_snapshot, and its bound for the last part.
+TEST_CASE("no new snapshot is taken while a follower is receiving the last one, up to a bound") {
   Managers managers(3, 20);
   take_in(managers, 2);
   const auto index = [&] { return managers.queue(1).member().raft().snapshot_index().value; };
@@ -199,15 +199,15 @@ TEST_CASE("no new snapshot is made while a follower is being sent the last one, 
     write();
     return index() != 0;
   });
-  // A third one comes in and gets no piece of the snapshot that it needs.
+  // A third manager joins, and all its snapshot chunks are dropped.
   managers.lost = [](const raft::Message& message) {
     return std::holds_alternative<raft::SnapshotChunk>(message.body);
   };
   managers.put_manager(3);
   managers.run_until([&] { return managers.queue(1).member().sending_snapshot(); });
   const uint64_t sent = index();
-  // On a machine that stands still for an election timeout the third one counts as away, and nobody
-  // waits for it.
+  // If the machine stalls for an election timeout, the third manager counts as unreachable and
+  // isn't waited for.
   bool is_there = true;
   while (applied() < sent + 70) {
     write();
@@ -220,7 +220,7 @@ TEST_CASE("no new snapshot is made while a follower is being sent the last one, 
   }
   while (applied() < sent + 90) write();
   managers.run_until([&] { return index() > sent; });
-  // Once it gets through, it has the same state, whichever snapshot that came from.
+  // Once chunks get through, it reaches the same state, from whichever snapshot.
   managers.lost = nullptr;
   managers.run_until([&] { return managers.configuration(1).is_voter(RaftId{3}); });
   managers.run_until([&] { return managers.queue(3).store().applied_index() == applied(); });
@@ -228,9 +228,9 @@ TEST_CASE("no new snapshot is made while a follower is being sent the last one, 
         store::encode(managers.queue(1).store().dump()));
 }
 
-// Guard: maybe_lead asks whether a snapshot is still being read. What it would have decided there
-// it would have decided from rows that are long gone.
-TEST_CASE("who is elected while it reads a snapshot does not lead before it has the rows") {
+// Guard: maybe_lead checks whether a snapshot is still loading. Otherwise it would decide from
+// stale rows.
+TEST_CASE("a manager elected while loading a snapshot does not lead until it has the rows") {
   Managers managers(2, 20);
   managers.run_until([&] {
     REQUIRE(managers.put_service(1, "s" + std::to_string(managers.ids.next().low)));

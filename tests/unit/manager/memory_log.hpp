@@ -1,8 +1,7 @@
-// A manager's log in memory: what a disk would hold, without the disk.
+// An in-memory raft log for a manager.
 //
-// The Disk outlives the logs that write it, as a disk outlives its processes, so that a test can
-// start a manager again on it. A log is written by the storage thread; a test that looks at the
-// Disk meanwhile takes its mutex.
+// The Disk outlives the logs that write it, so a test can restart a manager on it. The storage
+// thread writes it, so tests must hold its mutex to read it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,9 +18,9 @@ struct Disk {
   storage::Loaded content;
   size_t persists = 0;
   size_t snapshots = 0;      // made here
-  size_t largest_piece = 0;  // of a snapshot that was made here
+  size_t largest_piece = 0;  // of a locally taken snapshot
   bool fails = false;
-  bool withholds = false;  // the bytes of its snapshot, from who reads it
+  bool withholds = false;  // snapshot reads get no bytes
 
   size_t normal_entries() {
     const std::lock_guard lock(mutex);

@@ -1,5 +1,4 @@
-// Links to other managers over real TLS on loopback: what is delivered, and who counts as
-// answering.
+// Tests delivery and reachability between managers, over real TLS on loopback.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/peers.hpp"
 
@@ -17,7 +16,7 @@ raft::Message message(uint64_t to, raft::MessageBody body) {
   return {model::ClusterId{{7, 7}}, {1}, {9}, {1}, {to}, {3}, std::move(body)};
 }
 
-// Manager 2, and what reached it by which method.
+// Manager 2, which records what it receives per method.
 struct Far {
   explicit Far(World& with) : world(with), server(with.loop.get_executor(), options(with)) {
     for (const Method method : {Method::raft, Method::snapshot}) {
@@ -65,7 +64,7 @@ constexpr std::chrono::milliseconds kLongWait{10'000};
 
 }  // namespace
 
-TEST_CASE("messages arrive, pieces of snapshots on a lane of their own") {
+TEST_CASE("messages arrive, with snapshot chunks on a separate lane") {
   World world;
   Far far(world);
   Peers peers(world.loop.get_executor(), near(world), nullptr);
@@ -76,16 +75,15 @@ TEST_CASE("messages arrive, pieces of snapshots on a lane of their own") {
   REQUIRE(reaches(
       world, [&] { return far.arrived[Method::raft] == 20 && far.arrived[Method::snapshot] == 1; },
       kLongWait));
-  CHECK(far.batches < 10);                     // what gathers goes together
-  peers.send(message(3, raft::TimeoutNow{}));  // nobody knows where that is: lost
+  CHECK(far.batches < 10);                     // messages are batched
+  peers.send(message(3, raft::TimeoutNow{}));  // unknown address: dropped
   CHECK_FALSE(peers.reachable(raft::RaftId{3}));
   peers.stop();
   far.server.stop();
 }
 
 // Guard: the comparison of nodes in Lane::dial.
-TEST_CASE(
-    "who answers at an address counts only if it is the node that should be there (trap 33)") {
+TEST_CASE("a peer is reachable only if the expected node answers at its address (trap 33)") {
   World world;
   Far far(world);
   int told = 0;

@@ -1,4 +1,4 @@
-// The one queue on a log in memory: what is one entry, what shares one, and what a bad disk does to
+// Tests the queue on an in-memory log: how requests map to entries, and how disk failures reach
 // callers.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/queue.hpp"
@@ -31,8 +31,8 @@ class Bench {
       disk.content.snapshot.at.configuration = raft::Configuration{{raft::RaftId{1}}, {}};
     }
     manager::Queue::Events events;
-    // A listener that reads the store it is told of, as the manager does. Once a restart replayed
-    // its log before open() had returned the queue, and a scaled service crashed the daemon.
+    // The listener reads the store, as the manager's does. Regression: a restart replayed the log
+    // before open() returned the queue, and a scaled service crashed the daemon.
     events.applied = [this](const store::Applied& change) {
       ++applied;
       REQUIRE(queue);
@@ -59,7 +59,7 @@ class Bench {
   void run_until(Condition done) {
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
     loop.restart();
-    // A loop without work of its own would stop, and not hear what the storage thread posts.
+    // Without work the loop would stop and miss the storage thread's posts.
     const auto work = asio::make_work_guard(loop);
     while (!done()) {
       REQUIRE(std::chrono::steady_clock::now() < deadline);
@@ -108,7 +108,7 @@ class Bench {
     for (const auto& answer : answers) out.push_back(*answer);
     return out;
   }
-  // Makes a service and is answered with its id.
+  // A request that creates a service and returns its id.
   Once create_once(uint64_t number, const std::string& name) {
     return {{{9, number}}, [this, name](store::Draft& draft) -> Result<std::string> {
               ++executed;
@@ -158,7 +158,7 @@ class Bench {
   Disk& disk_;
 };
 
-// Never done with a service called "restless".
+// Never converges for a service called "restless".
 class Restless final : public planner::Module {
  public:
   std::string_view name() const override { return "restless"; }
@@ -175,7 +175,7 @@ class Restless final : public planner::Module {
 
 }  // namespace
 
-TEST_CASE("a request whose consequences have no end is refused, and those beside it are done") {
+TEST_CASE("a request whose plan never converges is refused, and the rest of its batch succeeds") {
   Disk disk;
   Bench bench(disk, std::make_unique<Restless>());
   bench.found();
@@ -207,7 +207,7 @@ TEST_CASE("service create with fifty tasks and their placements is one raft entr
   CHECK(assigned == 50);
 }
 
-TEST_CASE("requests that come together share one entry, and each gets its own answer") {
+TEST_CASE("concurrent requests share one entry, and each gets its own answer") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -283,11 +283,11 @@ TEST_CASE("a restart from a snapshot and the entries after it finds everything")
   CHECK(again.queue->store().service_by_name("s0") != nullptr);
 }
 
-// The state is never on the disk by itself: it is a snapshot, which carries its index, and the log
-// behind it. So the marker and the data can differ only if a snapshot is not of the index it says.
-// Each one is looked at on the disk, where the process might have been killed, while requests go
-// on. Guard: maybe_snapshot names the index of the very state that it hands over.
-TEST_CASE("a snapshot holds what the entries up to its index made, to the byte (trap 1)") {
+// State is persisted only as a snapshot with its index, plus the log after it. So index and data
+// can disagree only if a snapshot has the wrong index. The test checks each snapshot on disk, as a
+// crash would leave it, while requests continue. Guard: maybe_snapshot uses the index of the exact
+// state that it saves.
+TEST_CASE("a snapshot holds exactly the state at its index (trap 1)") {
   Disk disk;
   std::string last;
   size_t looked_at = 0;
@@ -304,7 +304,7 @@ TEST_CASE("a snapshot holds what the entries up to its index made, to the byte (
     raft::Index seen;
     for (int i = 0; i < 60; ++i) {
       REQUIRE(bench.ask({bench.create("s" + std::to_string(i), 2)})[0]);
-      // The disk may be far behind the requests; each tenth of them waits for it.
+      // The disk may lag far behind, so every tenth request waits for it.
       const auto kept_up = [&] {
         const std::lock_guard lock(disk.mutex);
         return disk.content.snapshot.at.index.value + 6 > bench.queue->store().applied_index();
@@ -325,13 +325,13 @@ TEST_CASE("a snapshot holds what the entries up to its index made, to the byte (
     last = store::encode(bench.queue->store().dump());
   }
   CHECK(looked_at >= 5);
-  // Killed between any two steps, it comes back to the same: snapshot, then the entries above it.
+  // A crash at any point recovers the same state: the snapshot, then the later entries.
   Bench again(disk);
   again.run_until([&] { return again.queue->store().service_by_name("s59") != nullptr; });
   CHECK(store::encode(again.queue->store().dump()) == last);
 }
 
-TEST_CASE("a failed flush acknowledges nothing: the caller is told, and so is everyone after him") {
+TEST_CASE("a failed flush acknowledges nothing and fails this and all later requests") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -350,7 +350,7 @@ TEST_CASE("a failed flush acknowledges nothing: the caller is told, and so is ev
   CHECK(later[0].error().message.find("the disk is gone") != std::string::npos);
 }
 
-TEST_CASE("who comes while a flush fails is answered as well") {
+TEST_CASE("a request that arrives during a failing flush is answered too") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -360,7 +360,7 @@ TEST_CASE("who comes while a flush fails is answered as well") {
   }
   std::optional<Status> second;
   const auto answers = bench.ask({[&](store::Draft& draft) -> Status {
-    // Asked while the first is being laid on its draft: it has to wait for the next one.
+    // Submitted while the first request runs on its draft, so it must wait for the next draft.
     asio::co_spawn(
         bench.loop,
         [&]() -> asio::awaitable<void> {
@@ -374,7 +374,8 @@ TEST_CASE("who comes while a flush fails is answered as well") {
   CHECK_FALSE(second->has_value());
 }
 
-TEST_CASE("a change that no entry can hold is refused whole, and those beside it are done") {
+TEST_CASE(
+    "a change too large for an entry is refused entirely, and the rest of its batch succeeds") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -400,11 +401,11 @@ TEST_CASE("a change that no entry can hold is refused whole, and those beside it
   CHECK(bench.ask({bench.create("web", 1)})[0]);
 }
 
-TEST_CASE("the cluster's time goes on from the last entry though the clock was set back") {
+TEST_CASE("cluster time continues from the last entry after the clock is set back") {
   Disk disk;
   Bench bench(disk);
   bench.found();
-  // A log whose last entry was written an hour ahead of what the clock says now.
+  // A log whose last entry is an hour in the future.
   const model::WallTime ahead = bench.queue->now() + std::chrono::hours(1);
   const size_t index = disk.content.entries.back().index.value + 1;
   Disk later;
@@ -421,7 +422,7 @@ TEST_CASE("the cluster's time goes on from the last entry though the clock was s
   CHECK(again.queue->now() > first);
 }
 
-TEST_CASE("a request that is asked again with its id is answered the same and done once") {
+TEST_CASE("a request retried with its id runs once and gets the same answer") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -435,7 +436,7 @@ TEST_CASE("a request that is asked again with its id is answered the same and do
   CHECK(disk.normal_entries() == entries);
 }
 
-TEST_CASE("a request that is asked again while it is on its way joins the wait of the first") {
+TEST_CASE("a retry of a request in flight waits for the original") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -443,7 +444,7 @@ TEST_CASE("a request that is asked again while it is on its way joins the wait o
   auto slow = bench.create_once(1, "web");
   const auto inner = slow.request;
   slow.request = [&](store::Draft& draft) {
-    // Asked while the first is being laid on its draft; the answer comes when that is committed.
+    // Submitted while the first request runs on its draft, and answered when that commits.
     asio::co_spawn(
         bench.loop,
         [&]() -> asio::awaitable<void> {
@@ -461,7 +462,7 @@ TEST_CASE("a request that is asked again while it is on its way joins the wait o
   CHECK(bench.executed == 1);
 }
 
-TEST_CASE("a refused request is not remembered: asked again, it is judged again") {
+TEST_CASE("a refused request is not remembered, so a retry is evaluated again") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -477,7 +478,7 @@ TEST_CASE("a refused request is not remembered: asked again, it is judged again"
   CHECK(bench.ask_once({bench.create_once(2, "other")})[0]);
 }
 
-TEST_CASE("a request with an id that changes nothing is remembered all the same") {
+TEST_CASE("a request with an id is remembered even if it changes nothing") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -486,7 +487,7 @@ TEST_CASE("a request with an id that changes nothing is remembered all the same"
   CHECK(bench.queue->store().answered({{9, 1}}));
 }
 
-TEST_CASE("a snapshot that is wanted soon covers the whole log and leaves no entry of it") {
+TEST_CASE("an explicitly requested snapshot compacts the whole log") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -499,14 +500,14 @@ TEST_CASE("a snapshot that is wanted soon covers the whole log and leaves no ent
     return disk.content.snapshot.at.index >= last &&
            (entries.empty() || entries.front().index > last);
   });
-  // Once: what comes after is kept for those who are slow.
+  // This applies only once. Later entries are kept for slow followers.
   REQUIRE(bench.ask({bench.create("after", 1)})[0]);
   bench.run_until([&] { return bench.queue->store().service_by_name("after") != nullptr; });
   const std::lock_guard lock(disk.mutex);
   CHECK_FALSE(disk.content.entries.empty());
 }
 
-TEST_CASE("a restart remembers what was answered, from its log and from a snapshot") {
+TEST_CASE("answers survive a restart from the log or from a snapshot") {
   Disk disk;
   std::vector<std::string> made;
   {
@@ -537,7 +538,7 @@ TEST_CASE("a restart remembers what was answered, from its log and from a snapsh
   CHECK(again.executed == 0);
 }
 
-TEST_CASE("everyone who waits for a request is told when its outcome is unknown") {
+TEST_CASE("all waiters are notified when a request's outcome is unknown") {
   Disk disk;
   Bench bench(disk);
   bench.found();

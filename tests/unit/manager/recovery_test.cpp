@@ -1,4 +1,4 @@
-// A group begun anew on a disk that fails: done or not done, at every operation.
+// Forcing a new group is atomic, whichever disk operation fails.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/recovery.hpp"
 
@@ -27,7 +27,7 @@ constexpr int64_t kHourNs = 3'600'000'000'000;
 constexpr model::WallTime kNow{500'000 * kHourNs};
 constexpr model::WallTime kLater{kHourNs};
 
-// One entry: a cluster of this node and another manager. Nothing of it is known to be committed.
+// One entry, not known to be committed: a cluster of this node and another manager.
 raft::Entry founding(uint64_t index) {
   const store::Store empty;
   store::Draft draft(empty);
@@ -56,7 +56,7 @@ Result<raft::Generation> force(storage::LogStore& log) {
   return force_group_of_one(log, {kIdentity.node, "10.0.0.7:2377"}, kLater, 42);
 }
 
-// What the log says once it is played.
+// The state after replaying the log.
 store::Store played(const storage::Loaded& loaded) {
   store::Store store;
   model::WallTime last{};
@@ -84,7 +84,7 @@ void check_forced(const storage::Loaded& loaded) {
 
 }  // namespace
 
-TEST_CASE("the survivor's log becomes that of a group of one, with rows that say the same") {
+TEST_CASE("the survivor's log and rows become those of a single-member group") {
   FaultyDisk disk(1);
   fill(disk);
   {
@@ -122,7 +122,7 @@ TEST_CASE("a power cut at any operation leaves the old group or the new one, not
   CHECK(done >= 1);
 }
 
-TEST_CASE("an archive becomes the log of a new member of the same cluster, and its only one") {
+TEST_CASE("an archive becomes the log of the same cluster's new and only member") {
   FaultyDisk old(1);
   fill(old);
   store::Store rows = played(reloaded(old));
@@ -145,7 +145,7 @@ TEST_CASE("an archive becomes the log of a new member of the same cluster, and i
     CHECK(credentials->identity.cluster == kIdentity.cluster);
     CHECK(credentials->identity.role == model::NodeRole::manager);
     CHECK(credentials->root_pem == root->certificate_pem);
-    // There is a log now: it is not made twice.
+    // A log now exists and can't be created again.
     const auto again = restore_group(*store, archive, survivor, kNow, 99);
     REQUIRE_FALSE(again);
     CHECK(again.error().kind == ErrorKind::conflict);
@@ -172,7 +172,7 @@ TEST_CASE("an archive becomes the log of a new member of the same cluster, and i
   REQUIRE(raft);
 }
 
-TEST_CASE("an archive whose state is another cluster's, or none, is refused and makes no log") {
+TEST_CASE("an archive with a foreign or invalid state is refused and creates no log") {
   FaultyDisk disk(1);
   const auto store = opened_on(disk);
   const Survivor survivor{model::NodeId{{6, 6}}, "10.0.0.7:2377"};
@@ -188,7 +188,7 @@ TEST_CASE("an archive whose state is another cluster's, or none, is refused and 
 TEST_CASE("a log without a cluster is refused and stays as it was") {
   FaultyDisk disk(1);
   storage::testing::fill(disk);
-  // Entries of the bench are no transactions: what can't be read is no ground to decide on.
+  // The fixture's entries aren't transactions, and an unreadable log must not be forced.
   {
     const auto store = opened_on(disk);
     CHECK_FALSE(force(*store));

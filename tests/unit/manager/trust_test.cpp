@@ -1,4 +1,4 @@
-// What is made ready for a change of the cluster's trust: real keys, certificates and tokens.
+// Tests preparing a trust change, with real keys, certificates and tokens.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/trust.hpp"
 
@@ -37,7 +37,7 @@ identity::Digest digest_in(const std::string& token) {
 
 }  // namespace
 
-TEST_CASE("a spec with the same number asks for no new root, another number does") {
+TEST_CASE("only a changed rotation counter requests a new root") {
   model::Cluster row = cluster();
   const auto nothing = prepared(row, 0);
   REQUIRE(nothing);
@@ -52,7 +52,7 @@ TEST_CASE("a spec with the same number asks for no new root, another number does
   CHECK(change->rotation->worker_token != change->rotation->manager_token);
 }
 
-TEST_CASE("what the rotation's key signs is good under the old root and under the new one") {
+TEST_CASE("certificates signed by the rotation's key are valid under both roots") {
   model::Cluster row = cluster();
   const std::string old_root = row.ca_certificate_pem;
   const auto change = prepared(row, 1);
@@ -72,7 +72,7 @@ TEST_CASE("what the rotation's key signs is good under the old root and under th
   }
 }
 
-TEST_CASE("new tokens carry the digest of the present root") {
+TEST_CASE("new tokens carry the digest of the current root") {
   const model::Cluster row = cluster();
   TokenRotation rotate;
   rotate.worker = true;
@@ -84,7 +84,7 @@ TEST_CASE("new tokens carry the digest of the present root") {
         transport::certificate_digest(row.ca_certificate_pem).value());
 }
 
-TEST_CASE("a given root needs its key, and the present one given again calls a rotation off") {
+TEST_CASE("a supplied root needs its key, and supplying the current one cancels a rotation") {
   model::Cluster row = cluster();
   TokenRotation given;
   given.signing_key_pem = row.ca_key_pem;
@@ -102,8 +102,7 @@ TEST_CASE("a given root needs its key, and the present one given again calls a r
   CHECK_FALSE(row.root_rotation);
 }
 
-TEST_CASE(
-    "an unlock key is made when the lock is turned on or its key is to change, and not else") {
+TEST_CASE("an unlock key is generated only when autolock is enabled or the key is rotated") {
   model::Cluster row = cluster();
   model::ClusterSpec locked = row.spec;
   locked.auto_lock_managers = true;

@@ -1,5 +1,5 @@
-// Managers of several versions in one group: what they may write rises with the last of them, and
-// one that was downgraded too far stops with a sentence and leaves its log as it is.
+// Tests mixed-version groups. The feature level rises when the last manager is upgraded. A manager
+// that was downgraded too far stops with an error and leaves its log intact.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/feature_level.hpp"
 #include "core/store/state_codec.hpp"
@@ -23,7 +23,7 @@ Queue::Request set_level(FeatureLevel level) {
   };
 }
 
-// What the session of a manager's node says once its skepd was started again.
+// Simulates the session of a manager's node after its skepd restarts.
 Queue::Request runs(uint64_t number, FeatureLevel level) {
   return [number, level](store::Draft& draft) {
     model::NodeDescription description;
@@ -33,7 +33,7 @@ Queue::Request runs(uint64_t number, FeatureLevel level) {
   };
 }
 
-// A manager without others that takes up what is on `from` now, until it can't.
+// A lone manager that replays a copy of `from` as far as it can.
 struct Restarted {
   explicit Restarted(Disk& from) {
     {
@@ -73,7 +73,7 @@ struct Restarted {
 
 }  // namespace
 
-TEST_CASE("managers that are upgraded one by one may write what is new after the last of them") {
+TEST_CASE("new features may be written once the last manager is upgraded") {
   Managers managers(3);
   REQUIRE(managers.submit(1, set_level(FeatureLevel::base)));
   for (uint64_t number : {2u, 3u}) managers.put_manager(number);
@@ -94,7 +94,7 @@ TEST_CASE("managers that are upgraded one by one may write what is new after the
   }
 }
 
-// Such a manager once ended at an assertion, at each start again.
+// Regression: such a manager failed an assertion at every start.
 TEST_CASE("a manager that is too old for its log says so and applies nothing beyond that") {
   Managers managers(1);
   REQUIRE(managers.put_service(1, "before"));

@@ -1,4 +1,4 @@
-// Writes as values: each comes over the wire as it went in, and the rules of who may be a manager.
+// Tests the wire encoding of writes, and the rules for becoming and remaining a manager.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes.hpp"
 
@@ -81,7 +81,7 @@ std::string wire(const Write& write) {
 
 }  // namespace
 
-TEST_CASE("every write comes over the wire as it went in") {
+TEST_CASE("every write round-trips through the wire format") {
   model::ServiceSpec service;
   service.name = "web";
   service.replicas = 7;
@@ -142,13 +142,13 @@ TEST_CASE("every write comes over the wire as it went in") {
   CHECK(update.spec == cluster);
 }
 
-TEST_CASE("a write that this version does not know is refused, not taken for another one") {
+TEST_CASE("an unknown write is refused, not mistaken for another") {
   const Result<Write> read = decode(rpc::ForwardRequest());
   REQUIRE_FALSE(read);
   CHECK(read.error().kind == ErrorKind::unimplemented);
 }
 
-TEST_CASE("a node that is to be a manager gets a raft id, the same however often it asks") {
+TEST_CASE("a promoted node gets the same raft id however often it asks") {
   Group group;
   const NodeId four = group.node(4)->id;
   const auto refused = group.ask(JoinGroup{four, "10.0.0.4:2377", {}});
@@ -160,7 +160,7 @@ TEST_CASE("a node that is to be a manager gets a raft id, the same however often
   CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", RaftId{4}}) == "4");
   CHECK(group.node(4)->manager->raft_id == 4);
   CHECK(group.node(4)->manager->address == "10.0.0.4:2377");
-  // It lost its log before it was taken in: the old id, which may have promised something, is gone.
+  // It lost its log before it was added. The old id may have promised something, so it is retired.
   CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "5");
   CHECK(group.store.cluster()->last_raft_id == 5);
 }
@@ -179,13 +179,14 @@ TEST_CASE("a node with a program too old for the cluster can't become a manager"
   four.description.feature_level = cluster.feature_level;
   group.put(four);
   REQUIRE(group.set_role(4, NodeRole::manager));
-  // It was downgraded before it asked: what the running program says counts.
+  // It was downgraded before asking. The running program's level counts.
   CHECK_FALSE(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}}));
   CHECK(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}, cluster.feature_level}) == "4");
 }
 
-// An old leader took a change of tasks from an upgraded manager: only the latter could have asked.
-TEST_CASE("a write that an old manager can't read is known before it is sent to the leader") {
+// Regression: an old leader accepted a task change from an upgraded manager. Only the sender can
+// check that.
+TEST_CASE("a write that an old manager can't read is detected before it is forwarded") {
   Group group;
   model::ServiceSpec spec;
   spec.name = "web";
@@ -204,8 +205,8 @@ TEST_CASE("a write that an old manager can't read is known before it is sent to 
   CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
 }
 
-// Guard: the question for a voter in JoinGroup.
-TEST_CASE("a voter whose log is gone can't go on under its old name (trap 12)") {
+// Guard: the voter check in JoinGroup.
+TEST_CASE("a voter that lost its log can't continue under its old id (trap 12)") {
   Group group;
   const auto joined = group.ask(JoinGroup{group.node(2)->id, "10.0.0.2:2377", {}});
   REQUIRE_FALSE(joined);
@@ -221,24 +222,25 @@ TEST_CASE("a node that was removed is told so when it asks to be a manager") {
 }
 
 // Guard: may_lose.
-TEST_CASE("nobody is demoted when those who are left and answer would be no quorum (trap 33)") {
+TEST_CASE(
+    "a demotion is refused if the remaining reachable managers would lack a quorum (trap 33)") {
   Group group;
   group.answering = {1, 2};
   const auto refused = group.set_role(2, NodeRole::worker);
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK_THAT(refused.error().message, Catch::Contains("quorum"));
-  // The one that is away may go: those who answer are all that is left.
+  // The unreachable manager may be demoted, since all remaining ones are reachable.
   REQUIRE(group.set_role(3, NodeRole::worker));
   CHECK(group.node(3)->spec.role == NodeRole::worker);
-  CHECK(group.node(3)->role == NodeRole::manager);  // until the group has let it go
+  CHECK(group.node(3)->role == NodeRole::manager);  // until it has left the group
   const auto leaves = group.ask(LeaveGroup{group.node(2)->id});
   REQUIRE_FALSE(leaves);
   CHECK_THAT(leaves.error().message, Catch::Contains("quorum"));
 }
 
 // Guard: may_be_worker in the planner.
-TEST_CASE("the last manager is not demoted, though others are on their way out (trap 33)") {
+TEST_CASE("the last manager is not demoted while the others' demotions are pending (trap 33)") {
   Group group;
   group.facts.configuration.voters = {RaftId{1}};
   for (const uint64_t number : {2, 3}) {
@@ -260,7 +262,7 @@ TEST_CASE("a manager is removed only after it was demoted") {
   CHECK_THAT(removed.error().message, Catch::Contains("must be demoted"));
 }
 
-TEST_CASE("a config is made once, keeps its data, and goes") {
+TEST_CASE("a config is created once, keeps its data, and is removed") {
   Group group;
   model::ConfigSpec spec;
   spec.name = "nginx.conf";

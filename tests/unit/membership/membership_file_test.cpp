@@ -1,4 +1,4 @@
-// The file by which a node finds its cluster again: an operator may have edited it.
+// Tests the file that lets a node find its cluster again. An operator may have edited it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/membership_file.hpp"
 
@@ -21,7 +21,7 @@ struct Folder {
   std::filesystem::path path;
 };
 
-TEST_CASE("what was saved is loaded again, and no file is no membership") {
+TEST_CASE("a saved membership loads again, and a missing file means none") {
   const Folder folder;
   const std::filesystem::path file = folder.path / "membership.json";
   const auto none = load_membership(file);
@@ -39,7 +39,7 @@ TEST_CASE("what was saved is loaded again, and no file is no membership") {
   CHECK((*loaded)->managers[0].address == "10.1.0.1:2377");
 }
 
-TEST_CASE("a file that can't be read is no missing one") {
+TEST_CASE("an unreadable file is not treated as missing") {
   const Folder folder;
   const std::filesystem::path file = folder.path / "membership.json";
   std::filesystem::create_symlink(file, file);
@@ -48,7 +48,7 @@ TEST_CASE("a file that can't be read is no missing one") {
   CHECK(loaded.error().message.find("membership.json: ") != std::string::npos);
 }
 
-TEST_CASE("a file with members of another type is refused with a sentence that names it") {
+TEST_CASE("a file with wrongly typed members is rejected by name") {
   const Folder folder;
   const std::filesystem::path file = folder.path / "membership.json";
   for (const char* text : {"no json", "[]", R"({"listen": 7})", R"({"managers": ["10.1.0.1"]})",

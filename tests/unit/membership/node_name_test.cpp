@@ -1,4 +1,4 @@
-// A machine may be renamed; what its drivers have made carries the old name.
+// A machine may be renamed, but its drivers' objects carry the old name.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_name.hpp"
 
@@ -9,7 +9,7 @@
 using namespace skep;
 using membership::lasting_name;
 
-TEST_CASE("a node keeps the name that it had first") {
+TEST_CASE("a node keeps its original name") {
   const testing::TemporaryFolder folder;
   CHECK(lasting_name(folder.file("node-name"), "first").value() == "first");
   CHECK(lasting_name(folder.file("node-name"), "second").value() == "first");

@@ -11,7 +11,7 @@ using namespace std::chrono_literals;
 
 const Finding kDown{"app", "br0 is down"};
 
-TEST_CASE("a repair that doesn't help is repeated less and less often, until new drift comes") {
+TEST_CASE("an ineffective repair backs off until new drift appears") {
   DriftLog log;
   std::vector<int64_t> attempts;
   for (auto now = 0s; now < 200s; ++now) {

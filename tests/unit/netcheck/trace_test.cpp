@@ -95,7 +95,8 @@ TEST_CASE_METHOD(TracedCluster, "a name leads through a virtual IP and a balance
   ends({"db", "db"}, Outcome::arrives, "db.2 at 10.0.2.3 on the same node");
 }
 
-TEST_CASE_METHOD(TracedCluster, "a published port is balanced by the node that it is asked at") {
+TEST_CASE_METHOD(TracedCluster,
+                 "a published port is balanced by the node that receives the connection") {
   ends({"n1", "8080"}, Outcome::arrives, ":80/tcp on n2, through the tunnel to 192.0.2.2:4790");
   ends({"web", "192.0.2.2:8080"}, Outcome::arrives, "on the same node");
   ends({"n1", "localhost:8080/udp"}, Outcome::leaves, "No service publishes port 8080/udp");
@@ -129,7 +130,7 @@ TEST_CASE_METHOD(TracedCluster, "an unknown client and a malformed destination a
   }
 }
 
-TEST_CASE_METHOD(TracedCluster, "only present drift on the way makes a trace uncertain") {
+TEST_CASE_METHOD(TracedCluster, "only current drift on the path makes a trace uncertain") {
   Trace trace = trace_connection(rows, {"web", "web"}).value();
   add_findings(trace,
                {{n2, "n2", {{"back", "x"}, {"front", "y", netcheck::Finding::State::repaired}}}});

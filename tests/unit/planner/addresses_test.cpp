@@ -1,4 +1,4 @@
-// When addresses and virtual IPs are given and taken back: by example, then in random histories.
+// Tests allocating and releasing addresses and virtual IPs, by example and in random histories.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/addresses.hpp"
 
@@ -15,7 +15,7 @@ using model::TaskState;
 
 constexpr size_t kHostsOf29 = 5;
 
-// Checks that nothing has two holders. Returns how many addresses each network has given.
+// Checks that nothing has two holders. Returns the number of allocated addresses per network.
 std::map<model::NetworkId, size_t> check_holders(const store::View& view) {
   std::set<std::pair<model::NetworkId, model::Cidr>> seen;
   std::map<model::NetworkId, size_t> given;
@@ -108,7 +108,7 @@ TEST_CASE("a pool of numbers agrees with a plain set, also at both ends of its r
   }
 }
 
-TEST_CASE("addresses come from the IP range in order, and a new leader goes on behind the last") {
+TEST_CASE("addresses come from the IP range in order, and a new leader continues after the last") {
   NetworkWorld world(1);
   REQUIRE(world.add_network(
       {.name = "a", .subnet = cidr("10.9.0.0/24"), .ip_range = cidr("10.9.0.128/25")}));
@@ -206,7 +206,7 @@ TEST_CASE("a service keeps its virtual IP on a network until its last task has l
   CHECK(world.tasks(web) == tasks);
 }
 
-TEST_CASE("nothing is given twice or lost in random histories with leader changes") {
+TEST_CASE("nothing is allocated twice or leaked in random histories with leader changes") {
   const unsigned seed = GENERATE(range(0u, 40u));
   CAPTURE(seed);
   std::mt19937 random(seed);

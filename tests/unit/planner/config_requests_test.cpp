@@ -1,4 +1,4 @@
-// Configs: made, relabelled and removed, and what is refused.
+// Tests creating, relabelling and removing configs, and invalid requests.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/config_requests.hpp"
 
@@ -29,7 +29,7 @@ Status update(World& world, model::ConfigId id, const model::ConfigSpec& wanted)
 
 }  // namespace
 
-TEST_CASE("a config is made, found by name, and removed") {
+TEST_CASE("a config is created, found by name, and removed") {
   World world(1);
   const auto id = create(world, spec("site.conf"));
   REQUIRE(id);
@@ -44,7 +44,7 @@ TEST_CASE("a config is made, found by name, and removed") {
   CHECK(remove().error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE("a config's name that is taken is refused, also within one batch") {
+TEST_CASE("a duplicate config name is refused, even within one batch") {
   World world(1);
   REQUIRE(create(world, spec("a")));
   const auto again = create(world, spec("A"));
@@ -58,7 +58,7 @@ TEST_CASE("a config's name that is taken is refused, also within one batch") {
   });
 }
 
-TEST_CASE("a config holds 1 byte to 1000 KiB under a name that is one") {
+TEST_CASE("a config needs a valid name and 1 byte to 1000 KiB of data") {
   World world(1);
   CHECK(create(world, spec("largest", model::kConfigDataBytesMax)));
   CHECK(create(world, spec("larger", model::kConfigDataBytesMax + 1)).error().kind ==
@@ -72,7 +72,7 @@ TEST_CASE("a config holds 1 byte to 1000 KiB under a name that is one") {
   CHECK(create(world, labelled).error().kind == ErrorKind::too_large);
 }
 
-TEST_CASE("only the labels of a config change, and the same data again is no change") {
+TEST_CASE("only a config's labels can change, and resending its data is no change") {
   World world(1);
   const model::ConfigId id = create(world, spec("a")).value();
   const uint64_t before = world.entries();

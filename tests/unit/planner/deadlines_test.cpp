@@ -1,4 +1,4 @@
-// What is due: by time, and by another task's end.
+// Tests waits that become due at a time or when another task ends.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/deadlines.hpp"
 
@@ -16,7 +16,7 @@ model::TaskId id(uint64_t number) {
 
 }  // namespace
 
-TEST_CASE("a wait is due at its time and stands until it is erased") {
+TEST_CASE("a wait becomes due at its time and stays until erased") {
   Deadlines waiting;
   waiting.set(id(1), {100});
   waiting.set(id(2), {50});
@@ -28,7 +28,7 @@ TEST_CASE("a wait is due at its time and stands until it is erased") {
   CHECK(waiting.next() == model::WallTime{100});
 }
 
-TEST_CASE("a wait for another task is due when that is over, once") {
+TEST_CASE("a wait for another task is due once, when that task ends") {
   Deadlines waiting;
   waiting.set(id(1), {100}, id(7));
   waiting.set(id(2), {100}, id(7));
@@ -40,7 +40,7 @@ TEST_CASE("a wait for another task is due when that is over, once") {
   CHECK(waiting.due({100}).size() == 3);
 }
 
-TEST_CASE("a wait that was set anew or erased is not due for the old reason") {
+TEST_CASE("a reset or erased wait is not due for its old reason") {
   Deadlines waiting;
   waiting.set(id(1), {100}, id(7));
   waiting.set(id(1), {200}, id(8));

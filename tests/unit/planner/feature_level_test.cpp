@@ -1,5 +1,5 @@
-// The cluster's feature level rises with the last manager that is upgraded, and requests that need
-// a level say who holds them up.
+// The feature level rises when the last manager is upgraded. Requests that need a higher level name
+// the managers that block it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/feature_level.hpp"
 
@@ -16,7 +16,7 @@ namespace {
 constexpr FeatureLevel kOld = FeatureLevel::base;
 constexpr FeatureLevel kNew = FeatureLevel::rolling_updates;
 
-// As if the managers before this one had been of the first release; node 0 is a manager already.
+// Simulates a cluster created by the first release. Node 0 is already a manager.
 void begin_old(World& world) {
   world.ask([&](store::Draft& draft) {
     model::Cluster cluster = *draft.cluster();
@@ -26,7 +26,7 @@ void begin_old(World& world) {
   });
 }
 
-// What a node's session says once its skepd was started again.
+// Simulates a node's session after its skepd restarts.
 void runs(World& world, size_t node, FeatureLevel level) {
   world.ask([&](store::Draft& draft) {
     model::NodeDescription description;
@@ -57,7 +57,7 @@ TEST_CASE("a new cluster begins with the newest level") {
   CHECK(planner::needs_level(world.store(), model::kNewestFeatureLevel));
 }
 
-TEST_CASE("the level rises with the last manager that is upgraded, and in the same entry") {
+TEST_CASE("the level rises in the entry that records the last manager's upgrade") {
   World world(4);
   begin_old(world);
   set_role(world, 1, model::NodeRole::manager);
@@ -100,7 +100,7 @@ TEST_CASE("an old manager that is down holds the level back until it is demoted"
   CHECK(level(world) == kNew);
 }
 
-TEST_CASE("the level never falls, and who reads less can't become a manager") {
+TEST_CASE("the level never falls, and a node below it can't become a manager") {
   World world(2);
   runs(world, 0, kOld);
   CHECK(level(world) == model::kNewestFeatureLevel);
@@ -110,7 +110,7 @@ TEST_CASE("the level never falls, and who reads less can't become a manager") {
         "write; upgrade it to 0.4 or newer first");
 }
 
-TEST_CASE("a leader that begins anew counts the managers again") {
+TEST_CASE("a new leader recounts the managers") {
   World world(2);
   begin_old(world);
   set_role(world, 1, model::NodeRole::manager);
@@ -121,7 +121,7 @@ TEST_CASE("a leader that begins anew counts the managers again") {
   CHECK(level(world) == kNew);
 }
 
-TEST_CASE("a service's image can be changed once every manager reads what an update writes") {
+TEST_CASE("a service's image can be changed once every manager supports updates") {
   World world(2);
   begin_old(world);
   runs(world, 0, kOld);

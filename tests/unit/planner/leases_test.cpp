@@ -1,4 +1,4 @@
-// Leases: silence alone ends one.
+// Only missed heartbeats expire a lease.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -13,7 +13,7 @@ const model::NodeId kNode{{0, 1}};
 const model::NodeId kOther{{0, 2}};
 }  // namespace
 
-TEST_CASE("a node that beats keeps its lease, a silent one loses it after three beats") {
+TEST_CASE("heartbeats renew a lease, and three missed ones expire it") {
   Leases leases(1s);
   leases.renew(kNode, 0s);
   leases.renew(kOther, 0s);
@@ -25,7 +25,7 @@ TEST_CASE("a node that beats keeps its lease, a silent one loses it after three 
   CHECK_FALSE(leases.holds(kNode));
 }
 
-TEST_CASE("a leader that was held up itself blames no node") {
+TEST_CASE("a stalled leader expires no lease") {
   Leases leases(1s);
   leases.renew(kNode, 0s);
   leases.renew(kOther, 1s);
@@ -35,10 +35,10 @@ TEST_CASE("a leader that was held up itself blames no node") {
   CHECK(leases.expire(33s) == std::vector<model::NodeId>{kNode});
 }
 
-TEST_CASE("a node that says it will be away keeps its lease that long") {
+TEST_CASE("a node that announces downtime keeps its lease that long") {
   Leases leases(1s);
   leases.renew(kNode, 0s, 60s);
-  leases.renew(kNode, 1s);  // a beat that was still on its way
+  leases.renew(kNode, 1s);  // a heartbeat still in flight
   CHECK(leases.expire(59s).empty());
   CHECK(leases.next_expiry() == dispatcher::Instant(60s));
   CHECK(leases.expire(60s).size() == 1);

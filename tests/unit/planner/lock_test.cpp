@@ -1,4 +1,4 @@
-// The swarm's lock in the cluster's row: there is a key exactly while managers are to be locked.
+// The cluster row has an unlock key if and only if autolock is on.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -26,7 +26,8 @@ std::string key_of(World& world) {
 
 }  // namespace
 
-TEST_CASE("the unlock key comes with the lock, changes with a rotation, and goes with the lock") {
+TEST_CASE(
+    "the unlock key is set with autolock, changes on rotation, and is cleared with autolock") {
   World world(1);
   world.ask([&](store::Draft& draft) {
     model::Cluster cluster;

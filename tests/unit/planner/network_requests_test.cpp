@@ -24,7 +24,7 @@ model::ServiceSpec publishing(const std::string& name, std::vector<model::PortCo
 
 }  // namespace
 
-TEST_CASE("addresses are read strictly and printed as they were") {
+TEST_CASE("addresses are parsed strictly and round-trip") {
   CHECK(cidr("10.0.255.5/24").str() == "10.0.255.5/24");
   CHECK(model::mac_of(cidr("10.0.255.5/24").address) == "02:42:0a:00:ff:05");
   for (const char* text : {"", "1.2.3.4", "1.2.3/8", "1.2.3.4.5/8", "1.2.3.256/8", "1.02.3.4/8",
@@ -33,7 +33,7 @@ TEST_CASE("addresses are read strictly and printed as they were") {
   }
 }
 
-TEST_CASE("subnets and VXLAN ids go on behind those of a removed network") {
+TEST_CASE("subnets and VXLAN ids continue after those of a removed network") {
   NetworkWorld world(1);
   const uint64_t version = world.store().cluster()->meta.version;
   const auto first = world.store().network(world.add_network("a").value());
@@ -46,7 +46,7 @@ TEST_CASE("subnets and VXLAN ids go on behind those of a removed network") {
   CHECK(world.store().cluster()->meta.has_spec_of(version));
 }
 
-TEST_CASE("subnets wrap around the pools and run out with a sentence") {
+TEST_CASE("subnets wrap around the pools, and exhaustion is an error") {
   NetworkWorld world(1);
   world.edit(world.store().cluster()->id, [](model::Cluster& cluster) {
     cluster.address_pools = {"10.0.0.0/23", "172.30.0.0/24"};

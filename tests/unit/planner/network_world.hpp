@@ -11,7 +11,7 @@ inline model::Cidr cidr(std::string_view text) {
   return model::Cidr::parse(text).value_or(model::Cidr{});
 }
 
-// The status and the sentence that a client would see, or "ok".
+// The status and error message that a client would see, or "ok".
 template <class T>
 std::string outcome(const Result<T>& result) {
   if (result) return "ok";

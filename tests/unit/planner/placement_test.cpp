@@ -1,4 +1,4 @@
-// The scheduler against the rule itself, judged slowly: every node for every task.
+// Tests the scheduler against a brute-force version of its rule: every node for every task.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <random>
@@ -18,7 +18,7 @@ struct Load {
   std::string rack;
 };
 
-// What the nodes carry, without the tasks that are yet to be placed.
+// The nodes' load, excluding the tasks that are yet to be placed.
 std::map<model::NodeId, Load> loads_without(const World& world, model::ServiceId service,
                                             const std::set<model::TaskId>& without) {
   std::map<model::NodeId, Load> loads;
@@ -42,7 +42,7 @@ std::map<model::NodeId, Load> loads_without(const World& world, model::ServiceId
   return loads;
 }
 
-// The node that the rule of the scheduler's header gives, none if no node fits.
+// The node chosen by the rule in the scheduler's header; none if no node fits.
 model::NodeId by_the_rule(const World& world, const std::map<model::NodeId, Load>& loads,
                           const model::ServiceSpec& spec) {
   using Rank = std::tuple<size_t, size_t, size_t, size_t, model::NodeId>;
@@ -71,7 +71,7 @@ model::NodeId by_the_rule(const World& world, const std::map<model::NodeId, Load
 
 }  // namespace
 
-TEST_CASE("each task of a group goes to the node that the rule gives, for random clusters") {
+TEST_CASE("each task of a group is placed by the rule, in random clusters") {
   const uint64_t seed = std::random_device()();
   INFO("seed " << seed);
   std::mt19937_64 random(seed);

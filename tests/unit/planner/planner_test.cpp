@@ -1,4 +1,5 @@
-// What a user may count on when services are made, scaled and moved, and nodes come and go.
+// Tests user-visible behaviour when services are created, scaled and moved, and nodes join and
+// leave.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <limits>
@@ -42,7 +43,7 @@ TEST_CASE("service create with its tasks and placements is one entry") {
   for (const auto& task : world.tasks(web)) CHECK(task->status.state == TaskState::assigned);
 }
 
-TEST_CASE("replicas are spread over all nodes, the manager among them") {
+TEST_CASE("replicas are spread over all nodes, including the manager") {
   World world(3);
   const model::ServiceId web = world.create("web", 5);
   const Spread spread = world.spread(web);
@@ -78,7 +79,7 @@ TEST_CASE("scaling to zero leaves no task once the nodes have stopped them") {
   CHECK(world.tasks(web).empty());
 }
 
-TEST_CASE("a removed service is gone at once and its tasks go when they have stopped") {
+TEST_CASE("a service is removed at once, and its tasks once they have stopped") {
   World world(3);
   const model::ServiceId web = world.create("web", 4);
   world.agents_obey();
@@ -91,7 +92,7 @@ TEST_CASE("a removed service is gone at once and its tasks go when they have sto
   CHECK(world.store().spec({web, 1}) == nullptr);
 }
 
-TEST_CASE("a name that is taken is refused, whatever its case, and nothing is made") {
+TEST_CASE("a duplicate name in any letter case is refused, and nothing is created") {
   World world(1);
   world.create("web", 1);
   const uint64_t before = world.entries();
@@ -136,7 +137,7 @@ TEST_CASE("the second of two updates in one batch is out of sequence") {
   CHECK(world.tasks(web).size() == 2);
 }
 
-TEST_CASE("a node whose daemon was stopped in good order is expected until it is back") {
+TEST_CASE("a gracefully stopped node is expected back until it returns") {
   World world(1);
   world.ask([&](store::Draft& d) {
     planner::node_away(d, world.node(0), world.now() + std::chrono::seconds(30));
@@ -150,7 +151,7 @@ TEST_CASE("a node whose daemon was stopped in good order is expected until it is
   });
 }
 
-TEST_CASE("a status that changes puts no update out of sequence, another spec does") {
+TEST_CASE("a spec change puts an update out of sequence, but a status change does not") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const uint64_t read_at = world.ask([&](store::Draft& d) { return d.service(web)->meta.version; });
@@ -253,7 +254,7 @@ TEST_CASE("a paused node keeps its tasks and gets no new one") {
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 4}});
 }
 
-TEST_CASE("a node that can start nothing keeps its tasks and gets none until it can again") {
+TEST_CASE("a node that can't start tasks keeps its own and gets no new ones until it recovers") {
   World world(2);
   const model::ServiceId web = world.create("web", 2);
   world.agents_obey();
@@ -295,7 +296,7 @@ TEST_CASE("a task that fails is replaced in its slot after the restart delay") {
   CHECK(in_slot(world, web, 1).size() == 2);
 }
 
-TEST_CASE("a task that can't even be prepared is tried again once per restart delay") {
+TEST_CASE("a task that can't be prepared is retried once per restart delay") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   world.report(*wanted_in_slot(world, web, 1), TaskState::rejected);
@@ -314,7 +315,7 @@ TEST_CASE("a task that can't even be prepared is tried again once per restart de
   }
 }
 
-TEST_CASE("a successor that is moved before it began still waits for the task that runs") {
+TEST_CASE("a successor moved before it starts still waits for the running task") {
   World world(3);
   const model::ServiceId web = world.create("web", 1);
   world.agents_obey();
@@ -337,7 +338,7 @@ TEST_CASE("a successor that is moved before it began still waits for the task th
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
 }
 
-TEST_CASE("a spec that no entry could carry is refused before anything is made") {
+TEST_CASE("a spec too large for an entry is refused before anything is created") {
   World world(1);
   model::ServiceSpec spec = World::spec("web", 1);
   spec.task.container.env.push_back("BIG=" + std::string(planner::kRowBytesMax, 'x'));
@@ -348,7 +349,7 @@ TEST_CASE("a spec that no entry could carry is refused before anything is made")
   CHECK(world.store().service_by_name("web") == nullptr);
 }
 
-TEST_CASE("a node reports only states that are its own, in sentences of bounded length") {
+TEST_CASE("a node may report only agent states, with messages of bounded length") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const auto report = [&](TaskState state, const std::string& error) {
@@ -382,7 +383,7 @@ TEST_CASE("restart condition none leaves the slot as it ended") {
   CHECK(in_slot(world, once, 1).size() == 1);
 }
 
-TEST_CASE("an update that no node takes comes to rest, however many tasks have ended for good") {
+TEST_CASE("an unschedulable update settles, however many tasks have finished") {
   World world(2);
   model::ServiceSpec spec = World::spec("jobs", 1200);
   spec.task.restart.emplace().condition = model::RestartCondition::none;
@@ -426,7 +427,7 @@ TEST_CASE("max attempts bounds the restarts of a slot") {
   CHECK(starts == 4);
 }
 
-TEST_CASE("the history of a slot keeps five ended tasks") {
+TEST_CASE("a slot's history keeps five terminated tasks") {
   World world(1);
   model::ServiceSpec spec = World::spec("web", 1);
   spec.task.restart = model::RestartPolicy{model::RestartCondition::any, 0s};
@@ -448,7 +449,7 @@ TEST_CASE("a constraint that no node meets leaves the task pending with the reas
   CHECK(task->status.error == "no suitable node (scheduling constraints not satisfied on 3 nodes)");
 }
 
-TEST_CASE("a task is placed where the drivers of its volumes are, and waits where they are not") {
+TEST_CASE("a task waits for a node that has its volume drivers") {
   World world(3);
   model::ServiceSpec spec = World::spec("db", 1);
   model::Mount mount;
@@ -482,7 +483,7 @@ TEST_CASE("a task is placed where the drivers of its volumes are, and waits wher
   }
 }
 
-TEST_CASE("who comes is placed though others wait, and those when their node changes") {
+TEST_CASE("new tasks are placed while others wait, and waiting ones when a node changes") {
   World world(2);
   model::ServiceSpec spec = World::spec("waits", 2);
   spec.task.placement = model::Placement{{"node.labels.disk==ssd"}};
@@ -490,7 +491,7 @@ TEST_CASE("who comes is placed though others wait, and those when their node cha
   const model::ServiceId comes = world.create("comes", 2);
   CHECK(world.spread(comes) == Spread{{0, 1}, {1, 1}});
   CHECK(wanted_in_slot(world, waits, 1)->status.state == TaskState::pending);
-  // One that is scaled up while it waits has slots that were tried and one that was not.
+  // Scaling up a pending service mixes tried slots with an untried one.
   REQUIRE(world.scale(waits, 3));
   CHECK(wanted_in_slot(world, waits, 3)->status.error ==
         wanted_in_slot(world, waits, 1)->status.error);
@@ -549,7 +550,7 @@ TEST_CASE("reservations are honoured and the refusal says so") {
   CHECK(world.spread(big) == Spread{{0, 2}, {1, 2}});
   const std::string refusal = "no suitable node (insufficient resources on 2 nodes)";
   CHECK(wanted_in_slot(world, big, 5)->status.error == refusal);
-  // Bug seen: more than any number can hold was taken for less than nothing.
+  // Regression: a huge reservation overflowed to a negative number.
   spec = World::spec("endless", 1);
   spec.task.reservations = model::Resources{0, std::numeric_limits<int64_t>::max(), 0};
   CHECK(wanted_in_slot(world, world.create(spec), 1)->status.error == refusal);
@@ -627,7 +628,7 @@ TEST_CASE("tasks of a removed service on a dead node are forgotten") {
   CHECK(world.tasks(web).empty());
 }
 
-TEST_CASE("a planner that starts anew from the store decides nothing new in a settled cluster") {
+TEST_CASE("a restarted planner changes nothing in a settled cluster") {
   World world(3);
   world.create("web", 5);
   world.agents_obey();
@@ -636,7 +637,7 @@ TEST_CASE("a planner that starts anew from the store decides nothing new in a se
   CHECK(world.entries() == before);
 }
 
-TEST_CASE("a planner that starts anew goes on with what was waiting") {
+TEST_CASE("a restarted planner resumes pending work") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   world.agents_obey();

@@ -1,4 +1,4 @@
-// The rows of a group that is begun anew with one manager.
+// Tests the rows after forcing a new group with one manager.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/recovery.hpp"
 
@@ -32,8 +32,7 @@ Status begin_anew(World& world, size_t index, uint64_t raft_id) {
 
 }  // namespace
 
-TEST_CASE(
-    "the survivor is the only manager, though it was to be a worker; the others are workers") {
+TEST_CASE("the survivor becomes the only manager, even if it was being demoted") {
   World world(4);
   const model::ServiceId web = world.create("web", 4);
   make_manager(world, 0, 1, model::NodeRole::manager);
@@ -50,10 +49,10 @@ TEST_CASE(
     CHECK(node->role == role);
   }
   CHECK(world.store().node(world.node(2))->manager->address == "10.0.0.9:2377");
-  CHECK(world.tasks(web) == before);  // nothing moves for it
+  CHECK(world.tasks(web) == before);  // no task moves
 }
 
-TEST_CASE("no raft id of the old group is given out again, and the survivor is blocked no more") {
+TEST_CASE("old raft ids are not reused, and the survivor is unblocked") {
   World world(2);
   make_manager(world, 0, 6, model::NodeRole::manager);
   world.ask([&](store::Draft& draft) {
@@ -71,7 +70,7 @@ TEST_CASE("no raft id of the old group is given out again, and the survivor is b
   CHECK(cluster->blocked_nodes[0].node == model::NodeId{{9, 9}});
 }
 
-TEST_CASE("without a cluster there is nothing to begin anew") {
+TEST_CASE("a new group can't be forced without a cluster") {
   const store::Store empty;
   store::Draft draft(empty);
   model::Node self;

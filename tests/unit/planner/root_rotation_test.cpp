@@ -1,4 +1,4 @@
-// A rotation of the root ends with the last node that is of the new one, and not before.
+// A root rotation completes only when every node has a certificate from the new root.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -62,8 +62,8 @@ TEST_CASE("the new root takes over with the last node's certificate") {
   CHECK(world.store().cluster()->worker_token == "worker B");
 }
 
-// Its tokens were made for the old root: nobody could join with them.
-TEST_CASE("a change of the trust that was made ready before the root changed is a conflict") {
+// Its tokens are for the old root, so no node could join with them.
+TEST_CASE("a trust change prepared before the root changed is a conflict") {
   World world(1);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
@@ -79,7 +79,7 @@ TEST_CASE("a change of the trust that was made ready before the root changed is 
   CHECK(late.error().message == "update out of sequence");
 }
 
-TEST_CASE("a node that is down holds the rotation up until it is back or removed") {
+TEST_CASE("a down node blocks the rotation until it returns or is removed") {
   World world(2);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
@@ -95,7 +95,7 @@ TEST_CASE("a node that is down holds the rotation up until it is back or removed
   CHECK_FALSE(rotating(world));
 }
 
-TEST_CASE("a second rotation counts the nodes anew") {
+TEST_CASE("a second rotation recounts the nodes") {
   World world(1);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
@@ -109,7 +109,7 @@ TEST_CASE("a second rotation counts the nodes anew") {
   CHECK(world.store().cluster()->ca_certificate_pem == "C.");
 }
 
-TEST_CASE("a joiner whose certificate the new root signed doesn't hold the rotation up") {
+TEST_CASE("a joiner signed by the new root doesn't block the rotation") {
   World world(1);
   add_cluster(world);
   REQUIRE(rotate(world, rotation()));
@@ -122,7 +122,7 @@ TEST_CASE("a joiner whose certificate the new root signed doesn't hold the rotat
   CHECK_FALSE(rotating(world));
 }
 
-TEST_CASE("a node is blocked for as long as the last certificate signed for it is good") {
+TEST_CASE("a node stays blocked until its last certificate expires") {
   World world(2);
   add_cluster(world);
   const model::WallTime late{5'000'000'000'000'000'000};
@@ -136,7 +136,7 @@ TEST_CASE("a node is blocked for as long as the last certificate signed for it i
   CHECK(blocked[0].until == late);
 }
 
-TEST_CASE("more than a node has to say of its trust is refused") {
+TEST_CASE("an oversized trust report is refused") {
   World world(1);
   add_cluster(world);
   const Status refused = world.ask([&](store::Draft& draft) {

@@ -25,12 +25,11 @@ TEST_CASE("created_at stays and updated_at follows") {
   CHECK(world.store().service(web)->meta.updated_at == world.now());
 }
 
-TEST_CASE("a spec row lives as long as somebody refers to it") {
+TEST_CASE("a spec row exists as long as it is referenced") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   REQUIRE(world.scale(web, 2));
-  CHECK(world.store().spec({web, 1}) !=
-        nullptr);  // slot 1 was made from it, and it is the previous
+  CHECK(world.store().spec({web, 1}) != nullptr);  // used by slot 1, and as the previous spec
   REQUIRE(world.scale(web, 3));
   CHECK(world.store().spec({web, 1}) != nullptr);
   world.agents_obey();
@@ -65,7 +64,7 @@ TEST_CASE("a loaded dump is the same state") {
   CHECK(on_first == on_first_copy);
 }
 
-TEST_CASE("a draft that is dropped has changed nothing") {
+TEST_CASE("a dropped draft changes nothing") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   {
@@ -77,7 +76,7 @@ TEST_CASE("a draft that is dropped has changed nothing") {
   CHECK(world.store().service(web) != nullptr);
 }
 
-TEST_CASE("a row made and erased within one draft leaves no trace") {
+TEST_CASE("a row created and erased within one draft leaves no trace") {
   World world(1);
   store::Draft draft(world.store());
   model::Task task;
@@ -88,7 +87,7 @@ TEST_CASE("a row made and erased within one draft leaves no trace") {
   CHECK(draft.changes().empty());
 }
 
-TEST_CASE("ids survive the trip through text, and a text beyond 128 bits is refused") {
+TEST_CASE("ids round-trip through text, and values beyond 128 bits are refused") {
   const model::NodeId id{{0x0123456789abcdefull, 0xfedcba9876543210ull}};
   CHECK(id.str().size() == model::kIdLength);
   CHECK(model::NodeId::parse(id.str()) == id);

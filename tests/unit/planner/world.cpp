@@ -110,7 +110,7 @@ void World::agents_obey() {
   for (const auto& task : all) {
     const auto where = store_.node(task->node);
     if (!where || where->status.state == model::NodeState::down || task->ended()) continue;
-    // Nodes report what changes: a task that runs on says nothing.
+    // Nodes report only changes.
     const TaskState state = task->status.state;
     if (task->desired == TaskState::running && state < TaskState::running) {
       report(*task, TaskState::running);

@@ -35,7 +35,7 @@ class World {
     commit(draft);
     return answer;
   }
-  // Lets the planner look at its deadlines after `by` has passed.
+  // Advances time by `by` and lets the planner check its deadlines.
   void pass(model::Nanoseconds by);
 
   model::ServiceId create(const std::string& name, uint64_t replicas);
@@ -46,11 +46,11 @@ class World {
   void regain(size_t node);
   // What the node's agent would report.
   void report(const model::Task& task, model::TaskState state);
-  // Every assigned task that should run, runs; every one that should not, has stopped.
+  // Moves every assigned task to its desired state: running or stopped.
   void agents_obey();
 
   std::vector<store::Row<model::Task>> tasks(model::ServiceId service) const;
-  // Tasks that are to run, by node index.
+  // Counts the tasks that should run, by node index.
   std::map<size_t, size_t> spread(model::ServiceId service) const;
   size_t running(model::ServiceId service) const;
 
@@ -62,7 +62,7 @@ class World {
   model::WallTime now() const { return now_; }
   uint64_t entries() const { return index_; }
   void forget_and_replan();
-  // The leader decides, but is replaced before anything of it is committed.
+  // The leader plans, but is replaced before anything is committed.
   void decide_in_vain();
 
  private:

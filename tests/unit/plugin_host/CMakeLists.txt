@@ -1,4 +1,4 @@
-# Both ways to run a driver, without the daemon: in this process, and in one of its own.
+# Runs drivers in and out of process, without the daemon.
 add_executable(plugin_host_small small_host.cpp)
 target_link_libraries(plugin_host_small PRIVATE skep_plugin_host_lib)
 target_compile_definitions(plugin_host_small PRIVATE
@@ -18,7 +18,7 @@ add_dependencies(plugin_host_test skep-plugin-host plugin_host_small fake-behavi
 skep_warnings(plugin_host_test)
 add_test(NAME plugin_host COMMAND plugin_host_test)
 set_tests_properties(plugin_host PROPERTIES TIMEOUT 180)
-# The fuzzers of what a driver can send or be, for a few seconds.
+# Short runs of the fuzzers for driver messages and files.
 foreach(fuzzer note wire)
   add_executable(fuzz_smoke_${fuzzer} fuzz_smoke.cpp ${CMAKE_SOURCE_DIR}/tests/fuzz/${fuzzer}_fuzz.cpp)
   target_include_directories(fuzz_smoke_${fuzzer} PRIVATE ${CMAKE_SOURCE_DIR})
@@ -26,7 +26,7 @@ foreach(fuzzer note wire)
   skep_warnings(fuzz_smoke_${fuzzer})
   add_test(NAME plugin_fuzz_${fuzzer} COMMAND fuzz_smoke_${fuzzer} $<TARGET_FILE:fake-behaviour>)
 endforeach()
-# Limits of addresses are not for a sanitizer's run time, which reserves terabytes.
+# Address space limits don't work with sanitizers, which reserve terabytes.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(plugin_host_test PRIVATE SKEP_SANITIZED)
   set_tests_properties(plugin_host PROPERTIES TIMEOUT 600)

@@ -1,4 +1,4 @@
-// Who dies with whom: a helper with its host in two ways, and not with a thread of it.
+// A helper dies with its host, by two mechanisms, but not with one of the host's threads.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <poll.h>
@@ -28,7 +28,7 @@ using skep::host::FramePieces;
 using skep::test::fake_plugin;
 using skep::test::HelperDriver;
 
-// A helper without anybody at its socket's other end but this test.
+// A helper whose socket this test drives directly.
 struct Bare {
   std::array<int, 2> sockets{};
   std::array<int, 2> output{};
@@ -75,7 +75,7 @@ struct Bare {
     send(FrameKind::call, SKEP_TEST_CRASHES, "\"hang\"",
          static_cast<int32_t>(offsetof(skep_test_crashes, misbehave)));
   }
-  // Its end, waited for.
+  // Waits for it to exit.
   siginfo_t end() {
     siginfo_t info{};
     pollfd waiting{child->pidfd, POLLIN, 0};
@@ -92,7 +92,7 @@ bool is_there(pid_t pid) {
 
 }  // namespace
 
-TEST_CASE("a helper dies with the thread that spawned it, which is why one permanent thread does") {
+TEST_CASE("a helper dies with its spawning thread, so that thread must be permanent") {
   Bare helper;
   std::thread shortlived([&] { helper.spawn(&skep::host::spawn_child_here); });
   shortlived.join();
@@ -109,7 +109,7 @@ TEST_CASE("a helper spawned from a short-lived thread lives on") {
   CHECK(driver->lives());
 }
 
-TEST_CASE("a helper ends with its socket, also when its driver hangs in a call") {
+TEST_CASE("a helper exits when its socket closes, even if its driver hangs") {
   for (const bool hung : {false, true}) {
     Bare helper;
     helper.spawn(&skep::host::spawn_child);
@@ -121,7 +121,7 @@ TEST_CASE("a helper ends with its socket, also when its driver hangs in a call")
   }
 }
 
-TEST_CASE("a helper that is told nonsense ends and says so") {
+TEST_CASE("a helper that receives garbage reports it and exits") {
   Bare helper;
   helper.spawn(&skep::host::spawn_child);
   helper.send(FrameKind::reply, {}, "that is for the helper to say");
@@ -130,7 +130,7 @@ TEST_CASE("a helper that is told nonsense ends and says so") {
   CHECK(end.si_status == 4);
 }
 
-TEST_CASE("a host that is killed takes its helper along, also one that hangs") {
+TEST_CASE("killing a host kills its helper, even a hanging one") {
   for (const char* way : {"", "hang", "spin"}) {
     INFO(way);
     std::array<int, 2> output{};

@@ -1,5 +1,5 @@
-// The fault table: every way to break that a driver has, in a helper process. After each the host
-// lives, the call has an end in time, and either the same helper serves on or a new one does.
+// Tests every driver fault in a helper process. After each, the host survives, the call completes
+// in time, and the same or a new helper serves.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <csignal>
@@ -20,7 +20,7 @@ struct Row {
   bool lost;
 };
 
-// The ways that end the process, and how lost() tells of it.
+// Faults that kill the process, and what lost() reports.
 const Row deadly[] = {
     {"throw_in_thread", "killed by signal 6 (Aborted)", true},
     {"abort", "killed by signal 6 (Aborted)", true},
@@ -36,7 +36,7 @@ const Row deadly[] = {
     {"fork", "killed by signal 6 (Aborted)", true},
 };
 
-// The ways that a host answers for, and goes on.
+// Faults that the host turns into errors and survives.
 const Row survived[] = {
     {"throw", "the driver threw an exception: over the wall", false},
     {"throw_int", "the driver threw something that is no exception", false},
@@ -61,7 +61,7 @@ skep::host::HelperOptions with_memory(int64_t bytes) {
 
 }  // namespace
 
-TEST_CASE("a driver that ends its process is lost in time, and the next helper serves") {
+TEST_CASE("a driver's exit is detected in time, and the next helper serves") {
   for (const Row& row : deadly) {
     INFO(row.way);
     HelperDriver driver("fake-crashes");
@@ -78,8 +78,9 @@ TEST_CASE("a driver that ends its process is lost in time, and the next helper s
   }
 }
 
-// Every operation in turn, until each way was tried on each kind and each operation at least once.
-TEST_CASE("drivers of every kind break in the same ways, with the same ends") {
+// Cycles through the operations until each fault was tried on each kind, and each operation at
+// least once.
+TEST_CASE("faults have the same outcome for every kind of driver") {
   for (const skep::host::Interface& interface : skep::host::interfaces()) {
     if (interface.kind == "base") continue;
     const size_t turns = std::max(std::size(deadly), interface.operations.size());
@@ -109,7 +110,7 @@ TEST_CASE("drivers of every kind break in the same ways, with the same ends") {
   }
 }
 
-TEST_CASE("what a host can answer for is the call's error, and the same helper serves on") {
+TEST_CASE("a recoverable fault becomes the call's error, and the helper keeps serving") {
   for (const Row& row : survived) {
     INFO(row.way);
     HelperDriver driver("fake-crashes", with_memory(int64_t{512} << 20));
@@ -129,7 +130,7 @@ TEST_CASE("a helper's memory has a limit") {
 }
 #endif
 
-TEST_CASE("a driver that completes wrongly is found out in its helper, and told of in the log") {
+TEST_CASE("an invalid completion is detected in the helper and logged") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   CHECK(driver.misbehave("twice").reply == "\"first\"");
@@ -145,7 +146,7 @@ TEST_CASE("a driver that completes wrongly is found out in its helper, and told 
   CHECK_FALSE(driver.is_lost);
 }
 
-TEST_CASE("a call that hangs or spins holds up no other, and a kill ends it") {
+TEST_CASE("a call that hangs or spins blocks no other, and a kill ends it") {
   for (const char* way : {"hang", "spin"}) {
     INFO(way);
     HelperDriver driver("fake-crashes");
@@ -158,7 +159,7 @@ TEST_CASE("a call that hangs or spins holds up no other, and a kill ends it") {
   }
 }
 
-TEST_CASE("with every thread hung in the driver, calls queue and the host's word gets through") {
+TEST_CASE("with every thread hung in the driver, calls queue and control frames get through") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const uint64_t stream = driver.begin(CRASHES(misbehave), "\"emit_without_end\"");
@@ -169,24 +170,24 @@ TEST_CASE("with every thread hung in the driver, calls queue and the host's word
   CHECK_FALSE(driver.turn_until([&] { return driver.ends.contains(queued); }, milliseconds(200)));
   driver.helper->cancel(stream);
   CHECK(driver.end_of(stream).status == SKEP_E_CANCELLED);
-  // The end is read too, and waits for those that hang until the host's patience is over.
+  // The shutdown request is read too. It waits for the hanging calls until the host gives up.
   driver.helper->end();
   CHECK_FALSE(driver.turn_until([&] { return driver.is_lost; }, milliseconds(200)));
   driver.helper->kill();
   CHECK(driver.how_lost() == "killed by signal 9 (Killed)");
 }
 
-TEST_CASE("a driver that closes its host's socket is given up with the next word") {
+TEST_CASE("a driver that closes the host's socket is lost with the next frame") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const uint64_t stuck = driver.begin(CRASHES(misbehave), "\"close_socket\"");
-  // Whoever reads from it already goes on until something comes, and that may have been this.
+  // A read in progress continues until data arrives, so one call may not be enough.
   const auto until = steady_clock::now() + skep::test::patience;
   while (!driver.is_lost && steady_clock::now() < until) {
     driver.begin(CRASHES(echo), "1");
     driver.turn_until([&] { return driver.is_lost; }, milliseconds(50));
   }
-  // It ends by itself, unless it is so slow that the host's patience is over first.
+  // It exits by itself, unless the host times out first.
   CHECK((driver.how_lost() == "exited with code 3" ||
          driver.how == "closed its connection to its host and was killed"));
   CHECK_FALSE(driver.ends.contains(stuck));
@@ -195,7 +196,7 @@ TEST_CASE("a driver that closes its host's socket is given up with the next word
         "skep-plugin-host: the driver has closed descriptor 3, which is not its own");
 }
 
-TEST_CASE("a driver that prints without end is heard in part, and serves on") {
+TEST_CASE("a driver that prints endlessly is throttled and keeps serving") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   driver.begin(CRASHES(misbehave), "\"print_without_end\"");
@@ -208,14 +209,14 @@ TEST_CASE("a driver that prints without end is heard in part, and serves on") {
   }));
 }
 
-TEST_CASE("a driver that logs without end is heard in part, and serves on") {
+TEST_CASE("a driver that logs endlessly is throttled and keeps serving") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   for (int count = 0; count < 3; ++count) {
     driver.begin(CRASHES(misbehave), "\"log_without_end\"");
   }
   REQUIRE(driver.turn_until([&] { return driver.log_count > 5000; }));
-  // Lines that the socket took in part, and replies that wait for their rest.
+  // Provoke partially written log lines, with replies queued behind them.
   const std::string document(20'000, 'd');
   for (int count = 0; count < 200; ++count) driver.begin(CRASHES(echo), document);
   REQUIRE(driver.turn_until([&] { return driver.is_lost || driver.ends.size() == 200; }));

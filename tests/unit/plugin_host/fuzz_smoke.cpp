@@ -1,8 +1,8 @@
-// A fuzzer's function, called a small and fixed number of times: what it finds at once is found at
-// every build, and that it still compiles as well.
+// Calls a fuzz target a small, fixed number of times, so every build compiles it and catches
+// shallow bugs.
 //
-// The files named on the command line are its seeds; each run changes a few bytes of one, or cuts
-// it. The same bytes each time.
+// The command line names the seed files. Each run deterministically mutates a few bytes of one, or
+// truncates it.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstddef>
@@ -20,7 +20,7 @@ namespace {
 
 constexpr int runs = 3000;
 constexpr size_t changes_max = 8;        // bytes
-constexpr size_t header_bytes = 0x1000;  // where most changes of a file tell
+constexpr size_t header_bytes = 0x1000;  // where mutations matter most
 
 }  // namespace
 

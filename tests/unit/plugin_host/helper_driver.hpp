@@ -1,4 +1,4 @@
-// A helper process with somebody who polls it and writes down what came, for tests.
+// Polls a helper process and records its events, for tests.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -51,7 +51,7 @@ class HelperDriver : public host::HelperEvents {
     if (!identity) FAIL(identity.error().message);
     spawn(*file, *identity, plugin, std::move(options));
   }
-  // The same for a driver whose note nobody reads.
+  // The same, without reading the driver's note.
   HelperDriver(const std::string& plugin, const host::PluginIdentity& identity) {
     Result<host::CheckedFile> file = host::CheckedFile::open(fake_plugin(plugin), std::nullopt);
     if (!file) FAIL(file.error().message);
@@ -67,7 +67,7 @@ class HelperDriver : public host::HelperEvents {
     helper = std::move(*spawned);
   }
 
-  // Turns until `done` or the patience is over; whether it is done.
+  // Polls until `done` or the timeout. Returns whether it is done.
   bool turn_until(const std::function<bool()>& done, std::chrono::milliseconds at_most = patience) {
     const auto end = std::chrono::steady_clock::now() + at_most;
     while (!done()) {
@@ -90,7 +90,7 @@ class HelperDriver : public host::HelperEvents {
     helper->call(operation, ++last, key, deadline_ms, request);
     return last;
   }
-  // The end of operation `number`, which is waited for.
+  // Waits for operation `number` to complete.
   End end_of(uint64_t number, std::chrono::milliseconds at_most = patience) {
     if (!turn_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};
     return ends.contains(number) ? ends[number] : End{number, SKEP_E_PLUGIN_LOST, {}, how};

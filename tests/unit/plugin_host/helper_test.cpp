@@ -1,4 +1,4 @@
-// A driver in a process of its own that behaves: calls, order, streams, limits, its end.
+// Tests a well-behaved out-of-process driver: calls, ordering, streams, limits and shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/helper.hpp"
 
@@ -31,7 +31,7 @@ std::string file_text(const std::string& path) {
   return text.str();
 }
 
-// Living or dead, of any thread.
+// Includes zombies, and the children of all threads.
 bool has_children() {
   bool any = false;
   DIR* tasks = opendir("/proc/self/task");
@@ -42,7 +42,7 @@ bool has_children() {
   return any;
 }
 
-// The spawner reaps those that took a moment to die, and then closes their descriptor.
+// The spawner reaps slow-dying helpers later, and then closes their descriptors.
 bool settled(const std::function<bool()>& state) {
   const auto until = std::chrono::steady_clock::now() + skep::test::patience;
   while (!state() && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
@@ -57,7 +57,7 @@ size_t open_descriptors() {
   return count;
 }
 
-// Whether the process has the text anywhere in memory of its own.
+// Whether the text occurs anywhere in the process's own memory.
 bool holds(pid_t process, const std::string& text) {
   const std::string folder = "/proc/" + std::to_string(process);
   std::ifstream maps(folder + "/maps");
@@ -69,7 +69,7 @@ bool holds(pid_t process, const std::string& text) {
     std::array<char, 5> mode{};
     if (std::sscanf(line.c_str(), "%lx-%lx %4s", &begin, &end, mode.data()) != 3) continue;
     if (std::string_view(mode.data()) != "rw-p") continue;
-    if (end - begin > uint64_t{1} << 30) continue;  // a sanitizer's own, which holds no text
+    if (end - begin > uint64_t{1} << 30) continue;  // sanitizer memory, which holds no text
     std::string part(end - begin, '\0');
     memory.clear();
     memory.seekg(static_cast<std::streamoff>(begin));
@@ -81,7 +81,7 @@ bool holds(pid_t process, const std::string& text) {
 
 }  // namespace
 
-TEST_CASE("a helper says what its driver has, and answers from inside a call and from later") {
+TEST_CASE("a helper lists its driver's operations and replies both inline and later") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   std::set<std::string> names;
@@ -111,22 +111,23 @@ TEST_CASE("documents of every size arrive whole, both ways") {
   CHECK(driver.end_of(driver.begin(CRASHES(echo), large)).status == SKEP_E_INVALID);
 }
 
-TEST_CASE("a helper forgets a request, and the secrets in it, when the call has ended") {
+TEST_CASE("a helper wipes a request and its secrets after the call") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const std::string secret = "secret-" + std::to_string(getpid());
-  CHECK(holds(driver.helper->pid(), "fake-crashes"));  // it can be found at all
-  // In the usual buffer and beyond it; far from both ends, which a copy leaves in registers.
+  CHECK(holds(driver.helper->pid(), "fake-crashes"));  // the search works
+  // One size fits the usual buffer and one doesn't. The secret is far from both ends, which a copy
+  // leaves in registers.
   for (const size_t size : {size_t{2'000}, size_t{100'000}}) {
     const std::string padding(size, 'p');
     const std::string request = "[\"" + padding + "\", \"" + secret + "\", \"" + padding + "\"]";
     CHECK(driver.end_of(driver.begin(CRASHES(echo), request)).reply == request);
-    // The reply may be here before the thread that ran the call is done with it.
+    // The reply may arrive before the call's thread is done with the request.
     CHECK(settled([&] { return !holds(driver.helper->pid(), secret); }));
   }
 }
 
-TEST_CASE("many calls at once all end, though the socket takes only some at a time") {
+TEST_CASE("many concurrent calls all complete, although the socket takes only some at a time") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const std::string document(10'000, 'd');
@@ -136,7 +137,7 @@ TEST_CASE("many calls at once all end, though the socket takes only some at a ti
   for (const auto& [number, end] : driver.ends) CHECK(end.reply == document);
 }
 
-TEST_CASE("calls of one key come in order and alone, those of others overlap, others' too") {
+TEST_CASE("calls with one key run serially and in order, and others overlap") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   for (int count = 0; count < 4; ++count) driver.begin(BEHAVIOUR(sleeps), "", "k");
@@ -146,7 +147,7 @@ TEST_CASE("calls of one key come in order and alone, those of others overlap, ot
   for (const char* key : {"a", "b", "c", "d"}) driver.begin(BEHAVIOUR(sleeps), "", key);
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == 8; }));
   CHECK(driver.ends[8].reply == "4");
-  // What only reads is not held up by its key.
+  // Read-only calls aren't serialised by key.
   auto reading = BEHAVIOUR(sleeps);
   reading.effect = Effect::reads;
   for (int count = 0; count < 6; ++count) driver.begin(reading, "", "k");
@@ -154,7 +155,7 @@ TEST_CASE("calls of one key come in order and alone, those of others overlap, ot
   CHECK(std::stoi(driver.ends[14].reply) >= 5);
 }
 
-TEST_CASE("32 calls run at a time, and those behind them queue") {
+TEST_CASE("32 calls run at a time, and the rest queue") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   constexpr uint64_t count = 80;
@@ -164,7 +165,7 @@ TEST_CASE("32 calls run at a time, and those behind them queue") {
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == count; }));
   const int most = std::stoi(driver.ends[count].reply);
   CHECK(most <= 32);
-  CHECK(most > 20);  // a busy machine may not bring all of them together
+  CHECK(most > 20);  // on a busy machine not all may overlap
 }
 
 TEST_CASE("a hundred calls of one key keep their order") {
@@ -179,7 +180,7 @@ TEST_CASE("a hundred calls of one key keep their order") {
   CHECK(driver.end_of(100).reply == wanted);
 }
 
-TEST_CASE("a stream's items come in order and before its end") {
+TEST_CASE("a stream's items arrive in order and before its completion") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   CHECK(driver.end_of(driver.begin(BEHAVIOUR(items), "{}")).reply == "\"end\"");
@@ -188,19 +189,18 @@ TEST_CASE("a stream's items come in order and before its end") {
   CHECK(driver.items.back() == "1 {\"n\":99}");
 }
 
-TEST_CASE(
-    "a stream is asked to pause after 256 items that nobody has read, and goes on when read") {
+TEST_CASE("a stream is paused after 256 unread items and resumes when they are read") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   driver.begin(CRASHES(misbehave), "\"emit_until_pause\"");
-  // Nobody reads meanwhile: the host does not turn.
+  // The host isn't polled, so nothing is read.
   const auto until = std::chrono::steady_clock::now() + milliseconds(100);
   pollfd nothing{-1, 0, 0};
   while (std::chrono::steady_clock::now() < until) poll(&nothing, 1, 10);
   const int first = std::stoi(driver.end_of(1).reply);
   CHECK(first >= 257);
   CHECK(first < 2000);
-  // One that ignores the request is held by the socket: its memory does not grow.
+  // A stream that ignores the pause blocks on the socket, so its memory doesn't grow.
   const uint64_t stream = driver.begin(CRASHES(misbehave), "\"emit_without_end\"");
   REQUIRE(driver.turn_until([&] { return driver.item_count > 20'000; }));
   CHECK(driver.lives());
@@ -208,7 +208,7 @@ TEST_CASE(
   CHECK(driver.end_of(stream).status == SKEP_E_CANCELLED);
 }
 
-TEST_CASE("cancelling reaches the driver, and a call that has not begun is not made") {
+TEST_CASE("cancellation reaches the driver, and skips a call that hasn't started") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   const uint64_t waiting = driver.begin(BEHAVIOUR(until_cancelled), "{}");
@@ -224,7 +224,7 @@ TEST_CASE("cancelling reaches the driver, and a call that has not begun is not m
   CHECK(driver.end_of(driver.begin(BEHAVIOUR(order), "x")).reply == "x");
 }
 
-TEST_CASE("log lines carry operation and level, and the level is heard at once") {
+TEST_CASE("log lines carry operation and level, and a level change applies at once") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   CHECK(driver.misbehave("log").reply == "1");
@@ -234,7 +234,7 @@ TEST_CASE("log lines carry operation and level, and the level is heard at once")
   CHECK(driver.told("2/0 in detail"));
 }
 
-TEST_CASE("figures arrive added up, and what is printed arrives line by line") {
+TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   driver.misbehave("count");
@@ -263,8 +263,7 @@ TEST_CASE("a helper has five descriptors, limits, and the name of its plugin") {
   CHECK(file_text(process + "/comm") == "skep:fake-crash\n");
 }
 
-TEST_CASE(
-    "a helper comes up with the least it may be limited to, and answers several calls at once") {
+TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent calls") {
   const char* const plugin = GENERATE("fake-behaviour", "fake-throws");  // in C, in C++
   skep::host::HelperOptions options;
   options.limits.open_files = skep::host::open_files_min;
@@ -279,7 +278,7 @@ TEST_CASE(
   for (const auto& [number, end] : driver.ends) CHECK(end.status == SKEP_OK);
 }
 
-TEST_CASE("a helper that is asked to end destroys its instance and exits well") {
+TEST_CASE("a stopped helper destroys its instance and exits cleanly") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
   driver.begin(BEHAVIOUR(until_cancelled), "{}");
@@ -303,7 +302,7 @@ TEST_CASE("an instance is not destroyed while its driver's cancel hook is still 
   CHECK(driver.output == std::vector<std::string>{"destroyed"});
 }
 
-TEST_CASE("a helper that is asked to end twice destroys its instance once, to the end") {
+TEST_CASE("a helper stopped twice destroys its instance once, completely") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const uint64_t number = driver.begin(CRASHES(misbehave), "\"slow_cancel\"");
@@ -315,7 +314,7 @@ TEST_CASE("a helper that is asked to end twice destroys its instance once, to th
   CHECK(driver.output == std::vector<std::string>{"destroyed"});
 }
 
-TEST_CASE("a library is refused in the helper with the sentence that it has in this process") {
+TEST_CASE("a library is refused with the same error in the helper as in-process") {
   HelperDriver driver("fake-differs");
   CHECK(driver.how_lost() == "exited with code 0");
   REQUIRE(driver.refusal);
@@ -324,7 +323,7 @@ TEST_CASE("a library is refused in the helper with the sentence that it has in t
   CHECK_FALSE(driver.is_ready);
 }
 
-TEST_CASE("a pinned library is mapped from its sealed copy, for a debugger from its path") {
+TEST_CASE("a pinned library is mapped from its sealed copy, or from its path for a debugger") {
   const auto file = skep::host::CheckedFile::open(fake_plugin("fake-behaviour"), std::nullopt);
   REQUIRE(file);
   const auto hash = skep::host::sha256_of(file->descriptor());
@@ -341,7 +340,7 @@ TEST_CASE("a pinned library is mapped from its sealed copy, for a debugger from 
 }
 
 TEST_CASE("a helper enters its cgroup before it maps the library") {
-  // An ordinary folder with the file that a cgroup has: what is written there is what counts.
+  // A plain folder with a cgroup.procs file is enough to check what is written.
   std::string folder = "/tmp/skep-plugin-host-XXXXXX";
   REQUIRE(mkdtemp(folder.data()) != nullptr);
   std::ofstream(folder + "/cgroup.procs").close();
@@ -352,7 +351,7 @@ TEST_CASE("a helper enters its cgroup before it maps the library") {
   std::filesystem::remove_all(folder);
 }
 
-TEST_CASE("a cgroup that can't be entered, and a program that is not there, are told") {
+TEST_CASE("an unusable cgroup and a missing program are reported") {
   skep::host::HelperOptions options;
   options.limits.cgroup = "/no/such/cgroup";
   HelperDriver driver("fake-behaviour", options);
@@ -369,13 +368,13 @@ TEST_CASE("a cgroup that can't be entered, and a program that is not there, are 
         "install it again");
 }
 
-TEST_CASE("a thousand helpers leave no descriptor and no dead process behind") {
+TEST_CASE("a thousand helpers leak no descriptor and no zombie") {
   HelperDriver("fake-behaviour").until_ready();
   REQUIRE(settled([] { return !has_children(); }));
   const size_t before = open_descriptors();
   for (int count = 0; count < 1000; ++count) {
     HelperDriver driver("fake-behaviour");
-    // Some are ended while they begin, some when they stand.
+    // Some are stopped during startup, and some when ready.
     if (count % 10 == 0) driver.until_ready();
   }
   CHECK(settled([&] { return !has_children() && open_descriptors() <= before; }));

@@ -1,4 +1,4 @@
-// A library in this process: what is refused, how calls end, and what a driver's words become.
+// Tests an in-process library: refusals, call completion, and the handling of driver output.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/instance.hpp"
 
@@ -34,7 +34,7 @@ struct Loaded {
     if (!made) FAIL(made.error().message);
     instance = std::move(*made);
   }
-  // The end of one call that ends the way `how` says.
+  // The outcome of one call with the fault `how`.
   End misbehave(const std::string& how) {
     instance->call(CRASHES(misbehave), ++number, "\"" + how + "\"");
     const std::vector<End> ends = recorder.ends(number);
@@ -42,7 +42,7 @@ struct Loaded {
     return ends[number - 1];
   }
 
-  Recorder& recorder = *new Recorder;  // for ever, as Instance wants it
+  Recorder& recorder = *new Recorder;  // Instance needs it forever
   std::unique_ptr<Instance> instance;
   uint64_t number = 0;
 };
@@ -56,7 +56,7 @@ bool told(const std::vector<std::string>& lines, const std::string& what) {
 
 }  // namespace
 
-TEST_CASE("a call ends with what the driver completed, from inside or from a later thread") {
+TEST_CASE("a call returns the driver's result, whether inline or from another thread") {
   Loaded driver("fake-behaviour");
   driver.instance->call(BEHAVIOUR(echo), 1, "{\"a\":1}");
   CHECK(driver.recorder.ends(1).at(0).reply == "{\"a\":1}");
@@ -68,7 +68,7 @@ TEST_CASE("a call ends with what the driver completed, from inside or from a lat
   CHECK(ends[1].reply == "[]");
 }
 
-TEST_CASE("a call that the driver returns from without completing it has an end all the same") {
+TEST_CASE("a call ends even if the driver returns without completing it") {
   Loaded driver("fake-behaviour");
   driver.instance->call(BEHAVIOUR(fails), 1, "{}");
   CHECK(driver.recorder.ends(1).at(0).status == SKEP_E_BUSY);
@@ -85,7 +85,7 @@ TEST_CASE("a call that the driver returns from without completing it has an end 
   CHECK(driver.recorder.ends(5).at(4).status == SKEP_E_INVALID);
 }
 
-TEST_CASE("has() knows a slot that is NULL from one that is set, also in an interface not listed") {
+TEST_CASE("has() distinguishes NULL from set slots, even in an unlisted interface") {
   Loaded driver("fake-behaviour");
   CHECK(driver.instance->has(*skep::host::find_operation(SKEP_BASE_1, "configure")));
   CHECK_FALSE(driver.instance->has(*skep::host::find_operation(SKEP_BASE_1, "restore")));
@@ -93,7 +93,7 @@ TEST_CASE("has() knows a slot that is NULL from one that is set, also in an inte
   CHECK(driver.instance->has(BEHAVIOUR(order)));
 }
 
-TEST_CASE("what is thrown over the wall is the call's error") {
+TEST_CASE("an exception thrown across the ABI is the call's error") {
   Loaded driver("fake-crashes");
   const End thrown = driver.misbehave("throw");
   CHECK(thrown.status == SKEP_E_INTERNAL);
@@ -108,13 +108,13 @@ TEST_CASE("a completion on another thread, before the function returned, is the 
   CHECK(driver.recorder.ends(1).size() == 1);
 }
 
-TEST_CASE("a second completion reaches the keeper of the numbers") {
+TEST_CASE("a second completion reaches the listener that tracks operation numbers") {
   Loaded driver("fake-crashes");
   driver.misbehave("twice");
   CHECK(driver.recorder.ends(2).size() == 2);
 }
 
-TEST_CASE("what is no reply and no status by the contract is an internal error, and is told") {
+TEST_CASE("an invalid reply or status is reported as an internal error") {
   Loaded driver("fake-crashes");
   CHECK(driver.misbehave("bad_utf8").error == "the driver gave a reply that is not UTF-8");
   const End large = driver.misbehave("too_much");
@@ -133,7 +133,7 @@ TEST_CASE("lines below the log level are dropped, the others are made readable")
   CHECK(driver.recorder.lines() == wanted);
 }
 
-TEST_CASE("figures are counted under the names that the contract allows") {
+TEST_CASE("metrics are counted under the names that the contract allows") {
   Loaded driver("fake-crashes");
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
@@ -141,8 +141,8 @@ TEST_CASE("figures are counted under the names that the contract allows") {
   CHECK(told(driver.recorder.lines(), "a figure is named \"No such name\""));
 }
 
-TEST_CASE("a library is refused in a sentence with a code word") {
-  Recorder recorder;  // no instance of it will stand
+TEST_CASE("a library's refusal has a code word") {
+  Recorder recorder;  // no instance will exist
   const auto refusal = [&](const std::string& name) {
     return load(name, recorder).error().message;
   };
@@ -150,7 +150,7 @@ TEST_CASE("a library is refused in a sentence with a code word") {
   const std::string undefined = refusal("fake-undefined");
   CHECK(undefined.rfind("missing_symbol: ", 0) == 0);
   CHECK(undefined.find("skep_test_nobody_has_this") != std::string::npos);
-  // Refused by its note alone; the same identity with another host in play is refused by load.
+  // The note alone rejects this one. With a different host, load does the rejecting.
   CHECK(refusal("fake-new-host").rfind("host_too_old: ", 0) == 0);
   Result<CheckedFile> file = CheckedFile::open(fake_plugin("fake-behaviour"), std::nullopt);
   REQUIRE(file);
@@ -172,7 +172,7 @@ TEST_CASE("an older and a newer host call the same driver") {
   }
 }
 
-TEST_CASE("an exception out of get_interface is no interface, and is told of") {
+TEST_CASE("an exception from get_interface is reported and counts as no interface") {
   Loaded driver("fake-throws");
   const Operation create = SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, create);
   CHECK_FALSE(driver.instance->has(create));

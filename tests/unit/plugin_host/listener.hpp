@@ -1,6 +1,6 @@
-// A Listener that writes down what a driver said, for tests that look at it afterwards.
+// A Listener that records a driver's output for tests.
 //
-// Made with `new` and kept for ever, as the contract with Instance wants it.
+// Allocate it with `new` and never free it, as Instance requires.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace skep::test {
 
-// The file of a fake driver; an absolute path stays what it is.
+// A fake driver's path. An absolute path is returned unchanged.
 inline std::string fake_plugin(const std::string& name) {
   if (name.starts_with('/')) return name;
   return std::string(SKEP_TEST_PLUGINS) + "/" + name + ".so";
@@ -58,7 +58,7 @@ class Recorder : public host::Listener {
     figure = set ? value : figure + value;
   }
 
-  // Waits until `count` operations have ended, at most 10 s; gives all that have.
+  // Waits up to 10 s for `count` operations to complete. Returns all completed ones.
   std::vector<End> ends(size_t count) {
     std::unique_lock lock(mutex_);
     changed_.wait_for(lock, std::chrono::seconds(10), [&] { return ends_.size() >= count; });

@@ -1,4 +1,4 @@
-// The helper's way out, with several threads that talk at once and a host that is slow to listen.
+// Tests the helper's output with concurrent writers and a slow host.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/output.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 
 using namespace skep::host;
 
-// Reads frames until a reply of this number has come, or nothing more comes.
+// Reads frames until the reply with this number arrives, or input stops.
 std::vector<FrameHead> read_until(int socket, uint64_t number) {
   FrameReader reader(Side::helper);
   std::vector<FrameHead> heads;
@@ -44,16 +44,16 @@ std::vector<FrameHead> read_until(int socket, uint64_t number) {
 
 }  // namespace
 
-TEST_CASE("frames of many threads leave whole, and those of one thread in order") {
+TEST_CASE("frames from many threads stay intact and keep per-thread order") {
   std::array<int, 2> sockets{};
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);
-  Output& output = *new Output(sockets[0]);  // its thread goes on for ever
+  Output& output = *new Output(sockets[0]);  // its thread runs forever
   constexpr uint64_t talkers = 4;
   constexpr int turns = 300;
   std::vector<std::thread> threads;
   for (uint64_t talker = 1; talker <= talkers; ++talker) {
     threads.emplace_back([&output, talker] {
-      // Long enough that the socket takes only a part of one at times.
+      // Long enough to cause occasional partial writes.
       const std::string line(static_cast<size_t>(20'000 + 9'000 * talker), 'l');
       for (int turn = 1; turn <= turns; ++turn) {
         output.log(talker, turn, line);
@@ -81,7 +81,7 @@ TEST_CASE("frames of many threads leave whole, and those of one thread in order"
   for (const FrameHead& head : heads) {
     if (head.kind == FrameKind::metric) counted += head.value;
     if (head.kind == FrameKind::item) CHECK(head.code == ++items[head.number]);
-    // A line may be dropped; one that comes is of this turn, before its item.
+    // A line may be dropped. If it arrives, it must precede the same iteration's item.
     if (head.kind == FrameKind::log && head.number != 0) {
       CHECK(head.code == items[head.number] + 1);
     }
@@ -91,13 +91,13 @@ TEST_CASE("frames of many threads leave whole, and those of one thread in order"
   close(sockets[1]);
 }
 
-TEST_CASE("nothing is in flight only when the last reply has left, so an end does not lose it") {
+TEST_CASE("a call stays in flight until its reply is written, so shutdown does not lose it") {
   std::array<int, 2> sockets{};
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);
-  Output output(sockets[0]);  // which makes no thread for replies alone
+  Output output(sockets[0]);  // replies alone start no thread
   HostLink link(output, SKEP_LOG_INFO);
   link.begin(1, no_deadline);
-  // More than the socket takes while nobody reads.
+  // More than the socket buffer holds.
   std::thread driver([&link] { link.completed(1, SKEP_OK, std::string(8u << 20, 'r'), {}); });
   while (!link.cancelled(1)) std::this_thread::yield();  // it is no longer known
   std::future<void> idle = std::async(std::launch::async, [&link] { link.wait_until_idle(); });

@@ -1,5 +1,5 @@
-// The code words of refusals are in three places: the list, the sentences that begin with them, and
-// the page that says what to do. All three are read here, so that none can have one more.
+// Refusal code words appear in three places: the list, the error messages, and the page of
+// remedies. This test keeps all three in sync.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <filesystem>
@@ -39,7 +39,7 @@ Words words_between(std::string_view text, std::string_view before, std::string_
   return words;
 }
 
-// With which string literals of a folder's code begin.
+// The code words that begin string literals in a folder's sources.
 Words told_in(const fs::path& folder) {
   Words words;
   for (const fs::directory_entry& entry : fs::recursive_directory_iterator(sources / folder)) {
@@ -56,13 +56,13 @@ Words listed() {
 
 }  // namespace
 
-TEST_CASE("every refusal begins with a word of the list, and each word is used") {
+TEST_CASE("every refusal begins with a listed code word, and each one is used") {
   Words told = told_in("sdk/host");
   told.merge(told_in("daemon/drivers"));
   CHECK(told == listed());
 }
 
-TEST_CASE("a look at a file uses the same words, and two of its own for what only warns") {
+TEST_CASE("file inspection uses the same code words, plus two for warnings") {
   for (const std::string& word : told_in("cli/plugin")) {
     INFO(word);
     CHECK((listed().contains(word) || word == "extra_symbols" || word == "unique_symbols"));

@@ -1,5 +1,6 @@
-// A host of its own, to be killed: spawns a helper, lets its driver do what argv[2] says ("hang",
-// or nothing), prints the helper's pid when it does, and waits. Usage: plugin_host_small PLUGIN WAY
+// A standalone host for tests to kill. It spawns a helper, triggers the fault in argv[2] ("hang",
+// or nothing), prints the helper's pid, and waits.
+// Usage: plugin_host_small PLUGIN WAY
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 
@@ -57,7 +58,7 @@ Status go(const std::string& path, const std::string& way) {
   operation.interface = SKEP_TEST_CRASHES;
   operation.offset = offsetof(skep_test_crashes, misbehave);
   if (!way.empty()) helper->call(operation, 1, {}, host::no_deadline, "\"" + way + "\"");
-  // An answer behind it says that the driver is in it.
+  // A reply to this later call shows that the driver has entered the first.
   operation.offset = offsetof(skep_test_crashes, echo);
   helper->call(operation, 2, {}, host::no_deadline, "1");
   turn_until(*helper, events.answered);

@@ -1,4 +1,4 @@
-// Frames cut anywhere, frames that lie, and text that is none.
+// Tests frames split anywhere, malformed frames and invalid text.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/wire.hpp"
 
@@ -20,7 +20,7 @@ std::string frame_bytes(FrameKind kind, std::string_view first, std::string_view
   return FramePieces(head, first, second, rest).left();
 }
 
-// What a reader makes of `bytes` when they come in pieces of `piece`.
+// The frames read from `bytes` when they arrive in chunks of size `piece`.
 std::vector<std::string> read(std::string_view bytes, Side sender, size_t piece) {
   FrameReader reader(sender);
   std::vector<std::string> found;
@@ -46,7 +46,7 @@ std::vector<std::string> read(std::string_view bytes, Side sender, size_t piece)
 
 }  // namespace
 
-TEST_CASE("frames are the same however the socket cuts them, also ones larger than the buffer") {
+TEST_CASE("frames survive any split, even if larger than the buffer") {
   const std::string large(300'000, 'x');
   const std::string bytes = frame_bytes(FrameKind::call, "skep.base/1", "key", "{}") +
                             frame_bytes(FrameKind::end, {}, {}, {}) +
@@ -58,7 +58,7 @@ TEST_CASE("frames are the same however the socket cuts them, also ones larger th
   }
 }
 
-TEST_CASE("a frame that lies about its size or its sender is broken") {
+TEST_CASE("a frame with a wrong size or sender is invalid") {
   const std::vector<std::string> broken = {"broken"};
   CHECK(read(frame_bytes(FrameKind::reply, {}, {}, "{}"), Side::host, 100) == broken);
   CHECK(read(frame_bytes(FrameKind::call, {}, {}, "{}"), Side::helper, 100) == broken);
@@ -79,7 +79,7 @@ TEST_CASE("a frame that lies about its size or its sender is broken") {
   CHECK(is_sound(head, Side::helper));
 }
 
-TEST_CASE("hello and ready come out as they went in, and not when a byte is missing") {
+TEST_CASE("hello and ready round-trip, and fail if a byte is missing") {
   Hello hello;
   hello.name = "n";
   hello.path = "/p";
@@ -110,7 +110,7 @@ TEST_CASE("hello and ready come out as they went in, and not when a byte is miss
   CHECK_FALSE(from_body(other_version, read_hello));
 }
 
-TEST_CASE("text is UTF-8 in its shortest form, and is made so to be shown") {
+TEST_CASE("text must be shortest-form UTF-8, and is sanitised for display") {
   for (const char* good : {"", "ascii that is longer than a word", "\xc3\xa9", "\xe2\x82\xac",
                            "\xf0\x9f\x90\x9d", "mixed \xc3\xa9 and more", "\xed\x9f\xbf"}) {
     CHECK(is_utf8(good));

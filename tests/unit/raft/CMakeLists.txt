@@ -1,4 +1,4 @@
-# Consensus by itself: no disk, no clock, every order of messages and completions by hand.
+# Raft in isolation: no disk or clock, and tests order all messages and completions.
 add_executable(test_raft chaos_test.cpp configuration_test.cpp election_test.cpp
   forced_group_test.cpp group.cpp hostile_test.cpp
   log_test.cpp membership_test.cpp quorum_test.cpp raft_test.cpp reads_test.cpp

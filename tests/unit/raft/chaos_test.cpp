@@ -1,7 +1,7 @@
-// A small group under everything at once: lost, doubled and re-ordered messages, slow disks,
-// crashes, snapshots, changes of members. The simulator does this at length; a few seeds of it here
-// catch a slip within a second. The checks are the group's own; after the faults stop it has to
-// work again.
+// Tests a small group under all faults at once: lost, duplicated and reordered messages, slow
+// disks, crashes, snapshots and membership changes. The simulator does this at length; a few seeds
+// here catch a slip within a second. Group does the checking. The group must recover once the
+// faults stop.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <cstdlib>
@@ -66,7 +66,7 @@ void disturb(Group& group, std::mt19937_64& random) {
 
 }  // namespace
 
-TEST_CASE("whatever happens to a small group, its members agree, and it works again afterwards") {
+TEST_CASE("a small group stays consistent under random faults and recovers afterwards") {
   const char* wanted = std::getenv("SKEP_CHAOS_SEEDS");
   const uint64_t seeds = wanted == nullptr ? 10 : std::stoull(wanted);
   const char* first = std::getenv("SKEP_CHAOS_FIRST");
@@ -83,7 +83,7 @@ TEST_CASE("whatever happens to a small group, its members agree, and it works ag
     const bool led = group.run_until([&] { return group.leader().has_value(); });
     INFO(group.describe());
     REQUIRE(led);
-    // The lead may be on its way to somebody else.
+    // A leadership transfer may be in progress.
     bool applied = false;
     for (int attempt = 0; attempt < 10 && !applied; ++attempt) {
       REQUIRE(group.run_until([&] { return group.leader().has_value(); }));

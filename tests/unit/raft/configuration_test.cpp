@@ -1,4 +1,4 @@
-// Members and their history.
+// Tests configurations and their history.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -6,7 +6,7 @@
 
 namespace skep::raft {
 
-TEST_CASE("a configuration comes back from its bytes") {
+TEST_CASE("a configuration round-trips through bytes") {
   const Configuration configuration{{{1}, {7}, {9}}, {{2}}, {{2}, {7}}, {{{1}, {50}}, {{7}, {1}}}};
   const Result<Configuration> back = decode_configuration(encode(configuration));
   REQUIRE(back.has_value());
@@ -19,10 +19,10 @@ TEST_CASE("a configuration comes back from its bytes") {
   CHECK(back->members() == std::vector<RaftId>{{1}, {2}, {7}, {9}});
 }
 
-TEST_CASE("bytes of the versions before, without disks and without outgoing voters, are read") {
+TEST_CASE("older encodings without disks or outgoing voters are decoded") {
   std::string bytes = encode(Configuration{{{4}}, {{5}}});
   for (const char version : {2, 1}) {
-    bytes.resize(bytes.size() - 8);  // the count of the disks; then of the outgoing
+    bytes.resize(bytes.size() - 8);  // drop the disk count, then the outgoing count
     bytes[0] = version;
     const Result<Configuration> back = decode_configuration(bytes);
     REQUIRE(back.has_value());
@@ -32,14 +32,14 @@ TEST_CASE("bytes of the versions before, without disks and without outgoing vote
   CHECK(decode_configuration(bytes).error().kind == ErrorKind::unimplemented);
 }
 
-TEST_CASE("nobody is a configuration at the beginning of a joiner's log only") {
+TEST_CASE("an empty configuration is valid only at the start of a joiner's log") {
   const std::string nobody = encode(Configuration{});
   CHECK_FALSE(decode_configuration(nobody).has_value());
   CHECK(decode_first_configuration(nobody) == Configuration{});
   CHECK_FALSE(decode_first_configuration(encode(Configuration{{}, {{3}}})).has_value());
 }
 
-TEST_CASE("bytes that are no configuration are refused") {
+TEST_CASE("an invalid encoded configuration is refused") {
   const std::string good = encode(Configuration{{{1}, {2}}, {{3}}});
   for (size_t length = 0; length < good.size(); ++length) {
     CHECK_FALSE(decode_configuration(std::string_view(good).substr(0, length)).has_value());
@@ -49,7 +49,7 @@ TEST_CASE("bytes that are no configuration are refused") {
   CHECK_FALSE(decode_configuration(encode(Configuration{{{2}, {1}}})).has_value());
   CHECK_FALSE(decode_configuration(encode(Configuration{{{1}}, {{1}}})).has_value());
   CHECK_FALSE(decode_configuration(encode(Configuration{{{0}}, {}})).has_value());
-  // The disk of nobody's, twice one's, and none.
+  // A non-member's disk, a duplicate, and an invalid one.
   const auto with = [](std::vector<MemberDisk> disks) {
     return encode(Configuration{{{1}, {2}}, {}, {}, std::move(disks)});
   };
@@ -58,7 +58,7 @@ TEST_CASE("bytes that are no configuration are refused") {
   CHECK_FALSE(decode_configuration(with({{{1}, {0}}})).has_value());
 }
 
-TEST_CASE("truncating over two configurations gives the one below both back (trap 7)") {
+TEST_CASE("truncating two configurations restores the one before them (trap 7)") {
   const Configuration one{{{1}}, {}};
   const Configuration two{{{1}, {2}}, {}};
   const Configuration three{{{1}, {2}, {3}}, {}};
@@ -72,7 +72,7 @@ TEST_CASE("truncating over two configurations gives the one below both back (tra
   CHECK(history.effective() == one);
 }
 
-TEST_CASE("a snapshot takes the configuration in force at its end as the base") {
+TEST_CASE("the configuration at a snapshot's index becomes the base") {
   const Configuration one{{{1}}, {}};
   const Configuration two{{{2}}, {}};
   ConfigurationHistory history({0}, one);
@@ -84,9 +84,9 @@ TEST_CASE("a snapshot takes the configuration in force at its end as the base") 
   CHECK(history.effective() == two);
 }
 
-// Guard: the walk through earlier ones. The simulator found a wiped voter that was elected between
-// the entry that took it out and its commit: in the last configuration nobody had a disk for it.
-TEST_CASE("a member on its way out is still known by its disk (trap 12)") {
+// Guard: the search through earlier configurations. The simulator found a wiped voter that was
+// elected before its removal committed, because the last configuration recorded no disk for it.
+TEST_CASE("a member being removed is still identified by its disk (trap 12)") {
   const MemberDisk leaving{{3}, {43}};
   ConfigurationHistory history({0}, {{{1}, {2}, {3}}, {}, {}, {leaving}});
   history.append({5}, {{{1}, {2}}, {}, {}, {}});

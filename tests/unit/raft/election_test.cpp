@@ -1,5 +1,5 @@
-// Elections of several members, by the traps they avoid. Above each test stands which guard, taken
-// out, was seen to make it fail.
+// Tests elections with several members. "Guard" names the code whose removal was seen to fail the
+// test.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -7,7 +7,7 @@
 
 namespace skep::raft {
 
-TEST_CASE("three members find a leader, and one that starts late follows it") {
+TEST_CASE("three members elect a leader, and one that starts late follows it") {
   Group group(voters({1, 2, 3}), 3);
   group.crash(3);
   REQUIRE(group.run_until([&] { return group.leader().has_value(); }));
@@ -18,7 +18,7 @@ TEST_CASE("three members find a leader, and one that starts late follows it") {
 }
 
 // Guard: advance_election sends a granted vote only when vote_is_durable.
-TEST_CASE("a vote is on the disk before anybody hears of it (trap 3)") {
+TEST_CASE("a vote is durable before it is sent (trap 3)") {
   Group group(voters({1, 2, 3}), 3);
   VoteRequest request;
   group.step(2, message(1, 2, 1, request));
@@ -30,7 +30,7 @@ TEST_CASE("a vote is on the disk before anybody hears of it (trap 3)") {
 }
 
 // Guard: Candidate::asking waits for the disk in advance_election.
-TEST_CASE("a candidate asks when its own vote and its log are durable (trap 3)") {
+TEST_CASE("a candidate requests votes once its own vote and log are durable (trap 3)") {
   Group group(voters({1, 2, 3}), 3);
   group.slow_disks = {1};
   for (int i = 0; i < 25; ++i) {
@@ -44,8 +44,8 @@ TEST_CASE("a candidate asks when its own vote and its log are durable (trap 3)")
   CHECK(group.count(is<VoteRequest>) == 2);
 }
 
-// Guard: the asking for a vote again in ask_for_votes.
-TEST_CASE("votes whose replies are lost are asked for again in the same term (trap 20)") {
+// Guard: the retry in ask_for_votes.
+TEST_CASE("vote requests with lost replies are retried in the same term (trap 20)") {
   Group group(voters({1, 2, 3}), 3);
   int lost = 0;
   group.dropped_by_the_network = [&](const Message& m) {
@@ -58,14 +58,14 @@ TEST_CASE("votes whose replies are lost are asked for again in the same term (tr
 }
 
 // Guard: leader_is_alive in settle_term.
-TEST_CASE("one that comes back from behind a cut deposes nobody (trap 13)") {
+TEST_CASE("a member returning from a partition does not depose the leader (trap 13)") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.run(5);
   group.dropped_by_the_network = cut_off(3);
   group.run(100);
   CHECK(group.raft(3).role() == RoleName::candidate);
-  CHECK(group.raft(3).term() == Term{1});  // it asks, and moves no term
+  CHECK(group.raft(3).term() == Term{1});  // pre-votes raise no term
   group.dropped_by_the_network = nullptr;
   // Its request comes before the leader's next heartbeat.
   group.time_passes();
@@ -79,8 +79,8 @@ TEST_CASE("one that comes back from behind a cut deposes nobody (trap 13)") {
   CHECK(group.raft(3).leader() == RaftId{1});
 }
 
-// Guard: the question for a majority in Raft::lead.
-TEST_CASE("a leader that hears of no majority steps down and answers whoever waits") {
+// Guard: the quorum check in Raft::lead.
+TEST_CASE("a leader that loses contact with a majority steps down and answers all waiters") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.dropped_by_the_network = cut_off(1);
@@ -94,8 +94,8 @@ TEST_CASE("a leader that hears of no majority steps down and answers whoever wai
   CHECK(group.member(1).reads[0].index.error().kind == ErrorKind::unavailable);
 }
 
-// With one-way cuts a leader that is heard but hears nobody must not stay. Guard: as above.
-TEST_CASE("a leader that is heard and hears nobody is replaced") {
+// In a one-way partition, a leader that receives nothing must step down. Guard: as above.
+TEST_CASE("a leader that can send but not receive is replaced") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.dropped_by_the_network = [](const Message& m) { return m.to == RaftId{1}; };
@@ -103,8 +103,8 @@ TEST_CASE("a leader that is heard and hears nobody is replaced") {
   CHECK_FALSE(group.raft(1).is_leader());
 }
 
-// Guard: receive(VoteRequest) does not ask whether this member may vote.
-TEST_CASE("a learner answers a request for its vote: it may be a voter without knowing") {
+// Guard: receive(VoteRequest) doesn't check whether this member is a voter.
+TEST_CASE("a learner answers vote requests, since it may be a voter without knowing") {
   Group group(with_learners(voters({1, 2}), {3}), 3);
   group.step(3, message(1, 3, 1, VoteRequest{}));
   group.flush(3);
@@ -112,8 +112,8 @@ TEST_CASE("a learner answers a request for its vote: it may be a voter without k
   CHECK(std::get<VoteReply>(group.bag.back().body).granted);
 }
 
-// Guards: the question for the log and the one for an earlier vote in receive(VoteRequest).
-TEST_CASE("a candidate with an older log is not elected, and one vote is given in a term") {
+// Guards: the log check and the earlier-vote check in receive(VoteRequest).
+TEST_CASE("a candidate with an older log is not elected, and a member votes once per term") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.dropped_by_the_network = cut_off(3);
@@ -151,8 +151,8 @@ TEST_CASE("a member in a later term does not stay cut off from a leader in an ea
   CHECK(group.raft(3).leader() == RaftId{*group.leader()});
 }
 
-// Guard: the question about the disk in Raft::lead; for the second part the one in may_campaign.
-TEST_CASE("a leader whose disk hangs gives its role away, and waits for it (trap 29)") {
+// Guard: the disk check in Raft::lead and, for the second part, the one in may_campaign.
+TEST_CASE("a leader whose disk hangs steps down and waits for the disk (trap 29)") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.slow_disks = {1};
@@ -171,7 +171,7 @@ TEST_CASE("a leader whose disk hangs gives its role away, and waits for it (trap
   REQUIRE(group.run_until([&] { return group.leader().has_value(); }));
 }
 
-TEST_CASE("the only voter keeps its role though its disk hangs") {
+TEST_CASE("the only voter stays leader even if its disk hangs") {
   Group group(with_learners(voters({1}), {2}), 2);
   REQUIRE(group.elect(1));
   group.slow_disks = {1};
@@ -180,7 +180,7 @@ TEST_CASE("the only voter keeps its role though its disk hangs") {
   CHECK(group.raft(1).is_leader());
 }
 
-TEST_CASE("the lead is handed to the one that is asked for, once it has everything") {
+TEST_CASE("leadership is transferred to the requested member once it has caught up") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.dropped_by_the_network = between(1, 3);
@@ -197,8 +197,8 @@ TEST_CASE("the lead is handed to the one that is asked for, once it has everythi
   CHECK(group.raft(3).term() == Term{2});
 }
 
-// Guard: the end of a hand-over in Raft::lead.
-TEST_CASE("a hand-over that nobody takes up is given up after an election timeout") {
+// Guard: the hand-over timeout in Raft::lead.
+TEST_CASE("an unanswered hand-over is aborted after an election timeout") {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
   group.crash(3);
@@ -210,7 +210,7 @@ TEST_CASE("a hand-over that nobody takes up is given up after an election timeou
   group.propose(1, "again");
   group.run(2);
   CHECK(group.member(2).applied.back() == "again");
-  group.step(1, TransferLeadership{});  // to whom it likes
+  group.step(1, TransferLeadership{});  // to any member
   group.settle();
   CHECK(group.raft(2).is_leader());
 }

@@ -1,5 +1,5 @@
-// A group of one made of what a survivor holds. Above each test stands which guard, taken out, was
-// seen to make it fail.
+// Tests forcing a single-member group from a survivor's log. "Guard" names the code whose removal
+// was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/forced_group.hpp"
 
@@ -25,7 +25,7 @@ Options options(uint64_t self, Generation generation) {
   return {{self}, {}, {1}, std::mt19937_64(1), generation};
 }
 
-// Every step's outputs until nothing more is to be persisted.
+// Steps until nothing is left to persist. Returns the applied entries.
 std::vector<std::string> run_alone(Raft& raft) {
   std::vector<std::string> applied;
   Output out = raft.step(TimePassed{}, {0});
@@ -44,7 +44,7 @@ std::vector<std::string> run_alone(Raft& raft) {
 TEST_CASE("force-new-cluster never removes the survivor, and no old member returns (trap 34)") {
   Configuration joint = voters({1, 2});
   joint.outgoing = voters({1, 2, 3}).voters;
-  // The log of member 3 goes up to the middle of its own removal.
+  // Member 3's log ends in the middle of its own removal.
   Restored held{{{5}, {2}, {1}},
                 {{0}, {0}, voters({1, 2, 3})},
                 {entry(3, 1, "kept"), entry(5, 2, "not known to be committed"),
@@ -65,7 +65,7 @@ TEST_CASE("force-new-cluster never removes the survivor, and no old member retur
   CHECK(raft->is_leader());
   CHECK(raft->term() > Term{5});
 
-  // The old ones, back with any term, with a longer log, or as the leader they were.
+  // Old members return with any term, with a longer log, or still as leader.
   for (const MessageBody& body : {MessageBody(VoteRequest{true, false, {900}, {90}}),
                                   MessageBody(VoteRequest{false, true, {900}, {90}}),
                                   MessageBody(AppendRequest{{4}, {5}, {}, {4}, 1})}) {
@@ -86,13 +86,13 @@ TEST_CASE("a forced group begins above every term its survivor has seen") {
   auto raft = Raft::start(options(2, {1}), after({{}, snapshot, {}}, *batch), {0});
   REQUIRE(raft);
   CHECK(raft->configuration().members() == voters({2}).voters);
-  // And once more, of what that made.
+  // Force the resulting group again.
   const auto again = force_group_of_one(after({{}, snapshot, {}}, *batch), {{2}, {1}}, {});
   REQUIRE(again);
   CHECK(again->hard_state == HardState{{11}, {2}, {12}});
 }
 
-TEST_CASE("nothing is forced of a joiner's empty log, or of one that lost what was committed") {
+TEST_CASE("a group can't be forced from a joiner's empty log or one that lost committed entries") {
   const auto empty = force_group_of_one({}, {{4}, {1}}, {});
   REQUIRE_FALSE(empty);
   CHECK(empty.error().kind == ErrorKind::precondition);
@@ -102,7 +102,7 @@ TEST_CASE("nothing is forced of a joiner's empty log, or of one that lost what w
   CHECK(lost.error().kind == ErrorKind::internal);
 }
 
-TEST_CASE("each generation is one higher, and two survivors never make the same one") {
+TEST_CASE("each generation is one higher, and two survivors never create the same one") {
   CHECK(ordinal({1}) == 1);
   CHECK(text({1}) == "1");
   const Generation a = next_generation({1}, 5);

@@ -234,9 +234,9 @@ bool Group::run_until(const std::function<bool()>& holds, uint64_t ticks) {
   return holds();
 }
 
-// Its clock alone runs until it campaigns; the others keep still and vote.
+// Ticks only this member until it campaigns. The others just vote.
 bool Group::elect(uint64_t id) {
-  now_ = {now_.value + kElectionTicksMin};  // nobody keeps faith with an earlier one
+  now_ = {now_.value + kElectionTicksMin};  // let the previous leader time out
   for (uint64_t ticks = 0; ticks <= kElectionTicksMax && !raft(id).is_leader(); ++ticks) {
     time_passes();
     tick(id);

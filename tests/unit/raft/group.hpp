@@ -1,10 +1,9 @@
 // A group of members in one process, whose messages and disks move only when a test says so.
 //
-// Messages lie in a bag in the order of sending; a test delivers all, some, one, or drops or
-// doubles them. A disk holds what was answered; what was asked for and not answered is lost in a
-// crash. The state machine of a member is the list of its applied bytes, and that list is its
-// snapshot. After every step the group is checked: one leader per term, the same entry committed
-// everywhere at an index, and no entry handed out twice or out of order.
+// Messages are kept in a bag in send order, and tests deliver, drop or duplicate them. A disk holds
+// the completed persists; a pending one is lost in a crash. A member's state machine, and its
+// snapshot, is the list of applied payloads. Every step checks for one leader per term, the same
+// committed entry at each index, and no entry output twice or out of order.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,21 +24,21 @@ Configuration voters(std::vector<uint64_t> ids);
 Configuration with_learners(Configuration configuration, std::vector<uint64_t> ids);
 
 struct Member {
-  // What survives a crash.
+  // Durable state.
   Restored disk;
   std::string snapshot;     // bytes of the state at disk.snapshot
-  Incarnation incarnation;  // not told, so that configurations need not name disks
-  // A snapshot on its way in.
+  Incarnation incarnation;  // unset, so that configurations need not name disks
+  // An incoming snapshot.
   Index arriving;
   std::string arrived;
 
-  // What does not.
+  // Volatile state.
   std::optional<Raft> raft;
-  std::optional<Persist> asked;  // of the disk, not answered
+  std::optional<Persist> asked;  // the pending persist
   std::vector<std::string> applied;
   Index applied_index;
 
-  // What the member said since the test last looked; a crash leaves it.
+  // The member's output since the test last checked. It survives a crash.
   std::vector<RoleChange> roles;
   std::vector<Committed> committed;
   std::vector<Dropped> dropped;
@@ -52,7 +51,7 @@ class Group {
  public:
   using Filter = std::function<bool(const Message&)>;
 
-  // Members 1..count, running; those in no half of `first` begin as joiners.
+  // Starts members 1..count. Those not in `first` start as joiners.
   Group(const Configuration& first, uint64_t count, uint64_t seed = 1);
 
   Raft& raft(uint64_t id) { return *members_.at(id).raft; }
@@ -63,17 +62,17 @@ class Group {
   void step(uint64_t id, Input input);
   void tick(uint64_t id) { step(id, TimePassed{}); }
   void time_passes() { now_ = now_.next(); }
-  // Answers the outstanding persist; false if there is none.
+  // Completes the pending persist. Returns false if there is none.
   bool flush(uint64_t id);
-  // Delivers the message at this place of the bag; kept: it stays in the bag as well.
+  // Delivers the message at this index in the bag. With `kept`, a copy stays there.
   void deliver(size_t place, bool kept = false);
-  // Delivers the first message that fits; requires that there is one.
+  // Delivers the first matching message. Requires: there is one.
   void deliver_first(const Filter& fits);
-  // Everything moves until nothing is left to move: messages, disks, chunks.
+  // Runs messages, disks and chunks until idle.
   void settle();
-  // Ticks of everybody, each followed by settle().
+  // Ticks all members, calling settle() after each tick.
   void run(uint64_t ticks);
-  // run() until the condition holds; false if it does not within a long time.
+  // Calls run() until the condition holds. Returns false after `ticks`.
   bool run_until(const std::function<bool()>& holds, uint64_t ticks = 400);
   bool elect(uint64_t id);
 
@@ -81,9 +80,9 @@ class Group {
   void restart(uint64_t id);
   bool up(uint64_t id) const { return members_.at(id).raft.has_value(); }
   size_t count(const Filter& fits) const;  // in the bag
-  // A snapshot of everything applied there.
+  // Snapshots everything that the member has applied.
   void snapshot(uint64_t id, uint64_t keep);
-  // Proposes at the leader and settles; the id of the proposal.
+  // Proposes at the leader and settles. Returns the proposal's id.
   ProposalId propose(uint64_t id, std::string bytes);
 
   std::optional<uint64_t> leader() const;

@@ -1,4 +1,4 @@
-// The log's arithmetic, above all which completion of the disk counts for which entry.
+// Tests the log's index arithmetic, especially which disk completion counts for which entry.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/log.hpp"
 
@@ -28,11 +28,11 @@ Persist take(Log& log, uint64_t epoch) {
 TEST_CASE("a late completion of an overwritten entry does not count (trap 4)") {
   Log log = fresh();
   log.append(log_entry(1, 1));
-  take(log, 1);  // (1, t1) is on its way
+  take(log, 1);  // (1, t1) is in flight
   log.truncate_from({1});
   log.append(log_entry(2, 1));
   log.truncate_from({1});
-  log.append(log_entry(3, 1));  // as good as the first to anyone who compares indices
+  log.append(log_entry(3, 1));  // the same index as the first entry
   CHECK(log.complete_batch({1}));
   CHECK(log.durable() == Index{0});
 
@@ -40,7 +40,7 @@ TEST_CASE("a late completion of an overwritten entry does not count (trap 4)") {
   CHECK(second.truncate_from == Index{1});
   REQUIRE(second.entries.size() == 1);
   CHECK(second.entries[0].term == Term{3});
-  CHECK_FALSE(log.complete_batch({1}));  // doubled
+  CHECK_FALSE(log.complete_batch({1}));  // again
   CHECK(log.durable() == Index{0});
   CHECK(log.complete_batch({2}));
   CHECK(log.durable() == Index{1});
@@ -57,7 +57,7 @@ TEST_CASE("what a batch wrote below a truncation does count") {
   CHECK(log.durable() == Index{1});
 }
 
-TEST_CASE("truncating what the disk never saw needs no word to the disk") {
+TEST_CASE("truncating unwritten entries needs no disk write") {
   Log log = fresh();
   log.append(log_entry(1, 1));
   log.truncate_from({1});
@@ -89,7 +89,7 @@ TEST_CASE("compaction keeps entries for slow followers and the term at the snaps
   CHECK(log.last_term() == Term{10});
 }
 
-TEST_CASE("a log with a hole, or one that does not reach its snapshot, is not taken up") {
+TEST_CASE("a log with a hole, or one that does not reach its snapshot, is rejected") {
   CHECK_FALSE(Log::restore({{5}, {1}, kAlone}, {log_entry(1, 7)}).has_value());
   CHECK_FALSE(Log::restore({{5}, {1}, kAlone}, {log_entry(1, 6), log_entry(1, 8)}).has_value());
   CHECK_FALSE(Log::restore({{5}, {1}, kAlone}, {log_entry(1, 3), log_entry(1, 4)}).has_value());

@@ -1,5 +1,4 @@
-// Changes of members by the traps they avoid. Above each test stands which guard, taken out, was
-// seen to make it fail.
+// Tests membership changes. "Guard" names the code whose removal was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -31,7 +30,9 @@ bool is_answered(Group& group, uint64_t id, uint64_t proposal) {
 
 }  // namespace
 
-TEST_CASE("a joiner learns, catches up and votes; the answer comes when the joint half is left") {
+TEST_CASE(
+    "a joiner learns, catches up and votes; the reply comes after leaving the joint "
+    "configuration") {
   Group group = led_by_one(voters({1}), 3);
   for (int i = 0; i < 20; ++i) group.propose(1, std::to_string(i));
   group.step(1, ChangeConfiguration{{501}, with_learners(voters({1}), {2, 3})});
@@ -49,8 +50,8 @@ TEST_CASE("a joiner learns, catches up and votes; the answer comes when the join
   CHECK(group.run_until([&] { return group.leader().has_value(); }));
 }
 
-// Guard: overwriting gives the old configuration back (ConfigurationHistory::truncate_from).
-TEST_CASE("two configurations that look uncommitted go together when overwritten (trap 7)") {
+// Guard: overwriting restores the old configuration (ConfigurationHistory::truncate_from).
+TEST_CASE("two seemingly uncommitted configurations are both dropped when overwritten (trap 7)") {
   Group group(voters({1, 2, 3}), 4);
   group.crash(3);
   group.member(3).disk.hard_state.term = {2};
@@ -64,8 +65,8 @@ TEST_CASE("two configurations that look uncommitted go together when overwritten
   CHECK(group.raft(3).configuration() == voters({1, 2, 3}));
 }
 
-// Guard: the first two questions of may_change_to.
-TEST_CASE("members change after the no-op of the term and one change at a time (trap 10)") {
+// Guard: the first two checks in may_change_to.
+TEST_CASE("membership changes wait for the term's no-op and run one at a time (trap 10)") {
   Group group(with_learners(voters({1, 2}), {3}), 3);
   group.dropped_by_the_network = [](const Message& m) {
     return is<AppendRequest>(m) && !std::get<AppendRequest>(m.body).entries.empty();
@@ -88,8 +89,8 @@ TEST_CASE("members change after the no-op of the term and one change at a time (
   CHECK(is_answered(group, 1, 2));
 }
 
-// Guards: the questions for a learner and for what it lacks in may_change_to.
-TEST_CASE("a new voter is a learner that is heard of and has caught up") {
+// Guards: the learner and lag checks in may_change_to.
+TEST_CASE("a new voter must be a responsive learner that has caught up") {
   Group group = led_by_one(with_learners(voters({1, 2}), {3}), 4);
   const auto refused = [&](uint64_t proposal, const Configuration& wanted) {
     group.step(1, ChangeConfiguration{{proposal}, wanted});
@@ -114,8 +115,8 @@ TEST_CASE("a new voter is a learner that is heard of and has caught up") {
   CHECK(is_answered(group, 1, 6));
 }
 
-// Guard: the question for its match in may_change_to. All it lacked was two entries, and so it once
-// became a voter the moment it was a learner.
+// Guard: the match check in may_change_to. Regression: a new learner was promoted at once because
+// it lacked only two entries.
 TEST_CASE(
     "a learner that never acknowledged anything does not vote, however short the log (trap 33)") {
   Group group = led_by_one(voters({1}), 2);
@@ -133,12 +134,12 @@ TEST_CASE(
   CHECK(is_answered(group, 1, 3));
 }
 
-// Guard: Raft::advance_membership. Without it nobody leaves the joint configuration.
+// Guard: Raft::advance_membership. Without it the group stays in the joint configuration.
 TEST_CASE("a joint configuration is left by a leader that did not enter it (trap 13)") {
   Group group = led_by_one(with_learners(voters({1, 2, 3}), {4}), 4);
   group.step(1, ChangeConfiguration{{1}, voters({2, 3, 4})});
   for (const uint64_t id : {1, 2, 3, 4}) group.flush(id);
-  // The joint entry reaches everybody, the answers do not reach the leader.
+  // All members get the joint entry, but their replies are lost.
   group.dropped_by_the_network = [](const Message& m) { return m.to == RaftId{1}; };
   group.settle();
   for (const uint64_t id : {2, 3, 4}) CHECK(group.raft(id).configuration().is_joint());
@@ -148,14 +149,14 @@ TEST_CASE("a joint configuration is left by a leader that did not enter it (trap
   for (const uint64_t id : {2, 3, 4}) CHECK(group.raft(id).configuration() == voters({2, 3, 4}));
 }
 
-// Guard: the first question in advance_handover.
-TEST_CASE("a leader that is removed hands over and goes when that is committed (traps 13, 17)") {
+// Guard: the first check in advance_handover.
+TEST_CASE("a removed leader hands over and leaves once its removal is committed (traps 13, 17)") {
   Group group = led_by_one(voters({1, 2, 3}), 3);
   group.step(1, ChangeConfiguration{{1}, voters({2, 3})});
   group.settle();
   CHECK(is_answered(group, 1, 1));
   CHECK(group.raft(1).role() == RoleName::follower);
-  group.run(3);  // no election timeout: the lead was handed over
+  group.run(3);  // a hand-over needs no election timeout
   REQUIRE(group.leader().has_value());
   CHECK(*group.leader() != 1);
   const Term term = group.raft(*group.leader()).term();
@@ -164,8 +165,8 @@ TEST_CASE("a leader that is removed hands over and goes when that is committed (
   CHECK(group.raft(*group.leader()).term() == term);
 }
 
-// Guard: track_members keeps the removed for a while; without that 3 never hears of it.
-TEST_CASE("a removed member learns of it and keeps still") {
+// Guard: track_members keeps removed members for a while. Otherwise 3 never learns of its removal.
+TEST_CASE("a removed member learns of its removal and stays silent") {
   Group group = led_by_one(voters({1, 2, 3}), 3);
   group.dropped_by_the_network = cut_off(3);
   group.step(1, ChangeConfiguration{{1}, voters({1, 2})});
@@ -180,8 +181,8 @@ TEST_CASE("a removed member learns of it and keeps still") {
   CHECK(group.raft(1).progress(group.now()).size() == 2);
 }
 
-// Guard: advance_commit counts by the configuration that is in force, which is the last appended.
-TEST_CASE("a joint entry is committed by both halves, of which it names one itself (trap 17)") {
+// Guard: advance_commit uses the active configuration, which is the last one appended.
+TEST_CASE("a joint entry needs both halves to commit, including the one it introduces (trap 17)") {
   Group group = led_by_one(voters({1, 2, 3}), 3);
   group.dropped_by_the_network = cut_off(3);
   const Index before = group.raft(1).commit();
@@ -194,7 +195,7 @@ TEST_CASE("a joint entry is committed by both halves, of which it names one itse
   CHECK(group.raft(1).configuration() == voters({2, 3}));
 }
 
-TEST_CASE("neither a leader that was voted out nor a learner counts for a commit (trap 17)") {
+TEST_CASE("neither a removed leader nor a learner counts towards a commit (trap 17)") {
   Group group = led_by_one(voters({1, 2, 3}), 3);
   group.step(1, ChangeConfiguration{{1}, with_learners(voters({2, 3}), {1})});
   while (group.raft(1).configuration().is_joint()) {
@@ -213,11 +214,11 @@ TEST_CASE("neither a leader that was voted out nor a learner counts for a commit
   CHECK_FALSE(group.raft(1).is_leader());  // 2 alone is no majority of 2 and 3
 }
 
-// A wrong rule for who may campaign shows itself only in some histories, so all small ones are
-// tried: every pair of halves of three members, every spread of the joint and of the final entry
-// that can come about, every set of survivors with a majority of both halves. Guard: may_campaign
-// asks is_voter_since(commit), not the last configuration alone.
-TEST_CASE("with a live majority of both halves somebody is elected (trap 16)") {
+// A wrong campaign rule fails only in some histories, so try all small ones: every pair of halves
+// of three members, every possible distribution of the joint and final entries, and every set of
+// survivors with a majority of both halves. Guard: may_campaign checks is_voter_since(commit), not
+// just the last configuration.
+TEST_CASE("a live majority of both halves elects a leader (trap 16)") {
   const auto half = [](uint64_t bits) {
     std::vector<RaftId> ids;
     for (uint64_t id = 1; id <= 3; ++id) {
@@ -242,7 +243,8 @@ TEST_CASE("with a live majority of both halves somebody is elected (trap 16)") {
           if (lengths[i] >= 1) has_joint |= 1u << i;
           if (lengths[i] == 2) has_final |= 1u << i;
         }
-        // The final entry is made once the joint one is committed; who is in neither half has none.
+        // The final entry exists only after the joint one commits. Members of neither half have
+        // neither entry.
         const bool committed = majority(in, has_joint) && majority(out, has_joint);
         if ((has_final != 0 && !committed) || (has_joint & ~(in | out)) != 0) continue;
         for (uint64_t alive = 1; alive < 8; ++alive) {
@@ -268,11 +270,10 @@ TEST_CASE("with a live majority of both halves somebody is elected (trap 16)") {
   CHECK(histories > 500);
 }
 
-// A learner of its own incarnation comes in, votes, and is restarted as a leader would be: what is
-// known of disks must be in the log and not in anybody's memory. Guards: `logged` in Raft::admit;
-// disks_for, without which no entry names a disk; and for the third part the first question of
-// may_campaign.
-TEST_CASE("whose disk a voter has outlives every leader that heard of it (trap 12)") {
+// A learner with its own incarnation joins and becomes a voter, and then the members restart. Disk
+// identities must be in the log, not just in memory. Guards: `logged` in Raft::admit; disks_for,
+// without which no entry names a disk; and, for the third part, the first check in may_campaign.
+TEST_CASE("a voter's disk identity survives leader changes (trap 12)") {
   Group group(voters({1}), 3);
   for (const uint64_t id : {1, 2, 3}) {
     group.crash(id);
@@ -288,7 +289,7 @@ TEST_CASE("whose disk a voter has outlives every leader that heard of it (trap 1
   const std::vector<MemberDisk> all{{{1}, {41}}, {{2}, {42}}, {{3}, {43}}};
   for (const uint64_t id : {1, 2, 3}) CHECK(group.raft(id).configuration().disks == all);
 
-  // Everybody forgets what he heard, and another one leads.
+  // All members lose their volatile state, and another one becomes leader.
   for (const uint64_t id : {1, 2, 3}) group.crash(id);
   const Restored before = group.member(3).disk;
   group.member(3).disk = {};
@@ -301,7 +302,7 @@ TEST_CASE("whose disk a voter has outlives every leader that heard of it (trap 1
         "raft member 3 came back with another disk; it has to join anew, under an id of its own");
   CHECK_FALSE(group.raft(2).progress(group.now())[2].active);
 
-  // What the wiped disk was sent may name it a voter; it does not take that for itself.
+  // Entries sent to the wiped disk may name its id as a voter. It must not act as that voter.
   group.crash(3);
   group.member(3).disk = before;
   group.restart(3);
@@ -309,7 +310,7 @@ TEST_CASE("whose disk a voter has outlives every leader that heard of it (trap 1
   group.run(3 * kElectionTicksMax);
   CHECK(group.raft(3).role() == RoleName::follower);
 
-  // One that goes takes its disk out of the log with it.
+  // Removing a member also removes its disk from the configuration.
   group.dropped_by_the_network = nullptr;
   group.step(2, ChangeConfiguration{{3}, voters({1, 2})});
   group.run(5);

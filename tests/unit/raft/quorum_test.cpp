@@ -1,4 +1,4 @@
-// Counting against a model that enumerates every set of members there is.
+// Tests quorum counting against a model that enumerates every set of members.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/quorum.hpp"
 
@@ -32,7 +32,7 @@ bool model_majority(const Configuration& configuration, uint64_t yes) {
 
 }  // namespace
 
-// Seen to fail with `>` in half_says_yes made `>=`, and with the outgoing half not asked.
+// Fails if `>` in half_says_yes becomes `>=`, or if the outgoing half is ignored.
 TEST_CASE("a majority is more than half of each half, whoever the members are") {
   for (uint64_t in = 2; in < 2u << kIds; in += 2) {
     for (uint64_t out = 0; out < 2u << kIds; out += 6) {
@@ -47,7 +47,7 @@ TEST_CASE("a majority is more than half of each half, whoever the members are") 
   }
 }
 
-// Seen to fail with `half.size() / 2` made `(half.size() - 1) / 2`: half of four is not enough.
+// Fails if `half.size() / 2` becomes `(half.size() - 1) / 2`: half of four is not enough.
 TEST_CASE("the committed index is the highest that some majority has, by enumeration") {
   std::mt19937_64 random(1);
   for (int round = 0; round < 3000; ++round) {
@@ -72,7 +72,7 @@ TEST_CASE("the committed index is the highest that some majority has, by enumera
   }
 }
 
-TEST_CASE("nobody has no majority and commits nothing") {
+TEST_CASE("an empty configuration has no majority and commits nothing") {
   CHECK_FALSE(has_majority({}, [](RaftId) { return true; }));
   CHECK(majority_index({}, {{{1}, {5}}}) == Index{0});
 }

@@ -1,4 +1,4 @@
-// The rules of consensus with one voter, each by the name of the trap it avoids.
+// Tests raft with a single voter. Each test names the trap that it covers.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/raft.hpp"
 
@@ -35,7 +35,7 @@ Raft leader() {
 
 }  // namespace
 
-TEST_CASE("the own vote counts when it is durable, not when it is asked for (trap 3)") {
+TEST_CASE("a member's own vote counts only once it is durable (trap 3)") {
   Raft raft = *Raft::start(options(), fresh_start(), {0});
   const Output asked = raft.step(TimePassed{}, {0});
   REQUIRE(asked.persist.has_value());
@@ -52,7 +52,7 @@ TEST_CASE("the own vote counts when it is durable, not when it is asked for (tra
   CHECK(raft.role() == RoleName::leader);
 }
 
-TEST_CASE("a single voter commits after its own disk, not before (trap 2)") {
+TEST_CASE("a single voter commits only after its disk write (trap 2)") {
   Raft raft = leader();
   Output out = raft.step(Propose{{5}, "hello"}, {1});
   REQUIRE(out.persist.has_value());
@@ -65,7 +65,7 @@ TEST_CASE("a single voter commits after its own disk, not before (trap 2)") {
   CHECK(out.committed[0].entry.index == Index{2});
 }
 
-TEST_CASE("a completion that was not asked for, or comes twice, counts for nothing (trap 4)") {
+TEST_CASE("an unrequested or duplicate completion is ignored (trap 4)") {
   Raft raft = leader();
   const Output first = raft.step(Propose{{1}, "a"}, {1});
   PersistDone wrong = first.persist->done();
@@ -78,7 +78,7 @@ TEST_CASE("a completion that was not asked for, or comes twice, counts for nothi
   CHECK(raft.step(second.persist->done(), {1}).committed.size() == 1);
 }
 
-TEST_CASE("a term begins with a no-op and older entries commit under it only (trap 9)") {
+TEST_CASE("a term begins with a no-op, and older entries commit only with it (trap 9)") {
   Restored restored = fresh_start();
   restored.hard_state = {{3}, {1}, {1}};
   restored.entries = {stored_entry(2, 1), stored_entry(3, 2)};
@@ -98,7 +98,7 @@ TEST_CASE("a term begins with a no-op and older entries commit under it only (tr
   CHECK(raft.commit() == Index{3});
 }
 
-TEST_CASE("one persist is on its way while the next batch gathers") {
+TEST_CASE("one persist is in flight while the next batch accumulates") {
   Raft raft = leader();
   Output first = raft.step(Propose{{1}, "a"}, {1});
   REQUIRE(first.persist.has_value());
@@ -115,7 +115,7 @@ TEST_CASE("one persist is on its way while the next batch gathers") {
   CHECK_FALSE(last.persist.has_value());  // a commit index alone is not worth a flush
 }
 
-TEST_CASE("a failed persist is final: nothing is acknowledged and the role is given up") {
+TEST_CASE("a failed persist is final: nothing is acknowledged and the leader steps down") {
   Raft raft = leader();
   const Output asked = raft.step(Propose{{1}, "a"}, {1});
   raft.step(Propose{{2}, "b"}, {1});
@@ -127,7 +127,7 @@ TEST_CASE("a failed persist is final: nothing is acknowledged and the role is gi
   CHECK(failed.role_changes[0].reason == "the raft log can't be written: no space left");
   CHECK_FALSE(failed.persist.has_value());
 
-  // A completion that comes all the same is not believed, and nothing is tried again.
+  // A late completion is ignored, and nothing is retried.
   const Output late = raft.step(asked.persist->done(), {3});
   CHECK(late.committed.empty());
   CHECK_FALSE(late.persist.has_value());
@@ -141,7 +141,7 @@ TEST_CASE("a failed persist is final: nothing is acknowledged and the role is gi
   CHECK(raft.broken().has_value());
 }
 
-TEST_CASE("a restart takes up hard state, snapshot and log, and hands out each entry once") {
+TEST_CASE("a restart loads hard state, snapshot and log, and outputs each entry once") {
   Restored restored;
   restored.snapshot = {{10}, {2}, kLoneVoter};
   restored.hard_state = {{2}, {1}, {9}};  // behind the snapshot: the snapshot wins
@@ -159,7 +159,7 @@ TEST_CASE("a restart takes up hard state, snapshot and log, and hands out each e
   CHECK(out.committed[1].entry.kind == EntryKind::noop);
 }
 
-TEST_CASE("a commit index above the log after a restart is data loss, said as such (trap 32)") {
+TEST_CASE("a commit index beyond the log after a restart is reported as data loss (trap 32)") {
   Restored restored = fresh_start();
   restored.hard_state = {{1}, {1}, {3}};
   restored.entries = {stored_entry(1, 1), stored_entry(1, 2)};
@@ -176,7 +176,7 @@ TEST_CASE("a stored term below the log's is data loss") {
   CHECK(Raft::start(options(), restored, {0}).error().kind == ErrorKind::internal);
 }
 
-TEST_CASE("a configuration that can't be is not taken up; nobody's is what a joiner has") {
+TEST_CASE("an invalid configuration is rejected, but a joiner's empty one is accepted") {
   Restored restored = fresh_start();
   restored.snapshot.configuration = {{}, {{3}}, {}};
   CHECK(Raft::start(options(), restored, {0}).error().kind == ErrorKind::invalid);
@@ -184,7 +184,7 @@ TEST_CASE("a configuration that can't be is not taken up; nobody's is what a joi
   CHECK(Raft::start(options(), restored, {0}).has_value());
 }
 
-TEST_CASE("a node that is no voter of the group it has on disk never campaigns") {
+TEST_CASE("a node that is not a voter in its stored configuration never campaigns") {
   for (const Configuration& others : {Configuration{}, Configuration{{{2}}}, {{{2}}, {{1}}, {}}}) {
     Restored restored = fresh_start();
     restored.snapshot.configuration = others;
@@ -242,7 +242,7 @@ TEST_CASE("a read waits for the first commit of the term, then is answered at on
   CHECK(raft.step(ReadRequest{{3}}, {0}).reads.size() == 1);
 }
 
-TEST_CASE("a durable snapshot lets the log before it go, and a late one frees nothing") {
+TEST_CASE("a durable snapshot compacts the log, and a stale one frees nothing") {
   Raft raft = leader();
   for (uint64_t i = 0; i < 9; ++i) {
     const Output out = raft.step(Propose{{i + 1}, "x"}, {0});

@@ -1,5 +1,4 @@
-// Reads by index, by the traps they avoid. Above each test stands which guard, taken out, was seen
-// to make it fail.
+// Tests read-index reads. "Guard" names the code whose removal was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -18,7 +17,7 @@ Group led_by_one() {
 
 }  // namespace
 
-TEST_CASE("a read is answered by the leader and by a follower with what was committed before") {
+TEST_CASE("reads on the leader and on a follower see all earlier commits") {
   Group group = led_by_one();
   group.propose(1, "a");
   for (const uint64_t id : {1, 2}) {
@@ -41,16 +40,16 @@ TEST_CASE("an answer to an earlier round does not confirm a later read (trap 14)
   group.deliver(0);
   REQUIRE(group.member(1).reads.size() == 1);
   group.step(1, ReadRequest{{2}});
-  group.deliver(0, true);  // the other answer, to the round of the first read, and once more
+  group.deliver(0, true);  // the other reply to the first read's round, delivered twice
   group.deliver(0);
   CHECK(group.member(1).reads.size() == 1);
   group.settle();
   CHECK(group.member(1).reads.size() == 2);
 }
 
-// Guard: no round in the answer to an append of an older term (settle_term). Found by the
+// Guard: the reply to an append from an older term has no round (settle_term). Found by the
 // simulator.
-TEST_CASE("an append of an earlier term of the same leader confirms no read and loses no member") {
+TEST_CASE("the same leader's append from an earlier term confirms no read and loses no member") {
   Group group = led_by_one();
   REQUIRE(group.elect(2));
   REQUIRE(group.elect(1));
@@ -59,7 +58,7 @@ TEST_CASE("an append of an earlier term of the same leader confirms no read and 
   group.bag.clear();
   group.dropped_by_the_network = [](const Message& m) { return is<AppendRequest>(m); };
   group.step(1, ReadRequest{{1}});
-  // The rounds of the term of long ago are as good as those of now: each of them is tried.
+  // An old term's round numbers can collide with current ones, so try them all.
   for (uint64_t round = 1; round <= 200; ++round) {
     group.step(2, message(1, 2, 1, AppendRequest{{}, {}, {}, {}, round}));
     group.step(3, message(1, 3, 1, AppendRequest{{}, {}, {}, {}, round}));
@@ -73,7 +72,7 @@ TEST_CASE("an append of an earlier term of the same leader confirms no read and 
   CHECK(group.member(1).reads.size() == 1);
 }
 
-// Guard: the question for the no-op in serve_reads.
+// Guard: the no-op check in serve_reads.
 TEST_CASE("no read is answered before the leader has committed in its term (trap 14)") {
   Group group(voters({1, 2, 3}), 3);
   group.dropped_by_the_network = [](const Message& m) {
@@ -105,7 +104,7 @@ TEST_CASE("a leader that was replaced without knowing answers no read") {
 }
 
 // Guard: read_round_after in serve_reads.
-TEST_CASE("reads that gather share a round") {
+TEST_CASE("queued reads share a round") {
   Group group = led_by_one();
   for (uint64_t id = 1; id <= 100; ++id) group.step(1, ReadRequest{{id}});
   CHECK(group.bag.size() == 2);
@@ -116,8 +115,8 @@ TEST_CASE("reads that gather share a round") {
   CHECK(sent == 8);  // the first read's round, and one for the 99 others
 }
 
-// Guard: asking again in ask_leader.
-TEST_CASE("a follower asks again when the request or the answer is lost") {
+// Guard: the retry in ask_leader.
+TEST_CASE("a follower retries when the request or the reply is lost") {
   Group group = led_by_one();
   int lost = 0;
   group.dropped_by_the_network = [&](const Message& m) {
@@ -132,7 +131,7 @@ TEST_CASE("a follower asks again when the request or the answer is lost") {
 }
 
 // Guard: abandon_waiting for a follower's reads.
-TEST_CASE("a follower's reads end with its leader") {
+TEST_CASE("a follower's reads fail when it loses its leader") {
   Group group = led_by_one();
   group.dropped_by_the_network = cut_off(1);
   group.step(2, ReadRequest{{1}});
@@ -141,7 +140,7 @@ TEST_CASE("a follower's reads end with its leader") {
   CHECK(group.member(2).reads[0].index.error().kind == ErrorKind::unavailable);
 }
 
-TEST_CASE("reads that wait are bounded, on the leader and on a follower") {
+TEST_CASE("pending reads are bounded on the leader and on a follower") {
   Group group = led_by_one();
   for (const uint64_t id : {1, 2}) {
     for (uint64_t read = 0; read < kPendingReadsMax; ++read) group.step(id, ReadRequest{{read}});

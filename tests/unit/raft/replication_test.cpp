@@ -1,5 +1,4 @@
-// Replication by the traps it avoids. Above each test stands which guard, taken out, was seen to
-// make it fail.
+// Tests replication. "Guard" names the code whose removal was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -13,7 +12,7 @@ AppendRequest append(uint64_t term, uint64_t previous, std::vector<Entry> entrie
   return {{previous}, {previous == 0 ? 0 : term}, std::move(entries), {commit}, 1};
 }
 
-// The acknowledgement that lies last in the bag.
+// The last acknowledgement in the bag.
 AppendReply last_reply(const Group& group, uint64_t from) {
   for (size_t place = group.bag.size(); place-- > 0;) {
     if (of<AppendReply>(from)(group.bag[place]))
@@ -34,7 +33,7 @@ Group group_led_by_one(uint64_t members = 3) {
 
 }  // namespace
 
-TEST_CASE("what the leader is given is applied everywhere, and answered where it was proposed") {
+TEST_CASE("a proposal is applied everywhere and answered where it was proposed") {
   Group group = group_led_by_one();
   const ProposalId id = group.propose(1, "hello");
   group.run(1);
@@ -45,8 +44,8 @@ TEST_CASE("what the leader is given is applied everywhere, and answered where it
   CHECK_FALSE(group.member(2).committed.back().proposal.has_value());
 }
 
-// Guard: a follower answers no news that it can take.
-TEST_CASE("news of a commit costs no answer, and is refused by a log that lacks the entry") {
+// Guard: a follower doesn't reply to a commit notification that it accepts.
+TEST_CASE("a commit notification needs no reply, and is refused by a log that lacks the entry") {
   Group group = group_led_by_one();
   size_t answers = 0;
   group.dropped_by_the_network = [&](const Message& message) {
@@ -55,7 +54,7 @@ TEST_CASE("news of a commit costs no answer, and is refused by a log that lacks 
   };
   group.propose(1, "hello");
   CHECK(group.raft(2).commit() == group.raft(1).commit());
-  CHECK(answers == 1);  // of the entry, none of its commit
+  CHECK(answers == 1);  // for the entry, not its commit
   AppendRequest news = append(group.raft(1).term().value, 9, {}, 9);
   news.news = true;
   group.dropped_by_the_network = nullptr;
@@ -63,8 +62,8 @@ TEST_CASE("news of a commit costs no answer, and is refused by a log that lacks 
   CHECK(last_reply(group, 2).rejected);
 }
 
-// Guard: advance_commit counts the own durable index, not the end of the log.
-TEST_CASE("the leader's own disk is one of the majority only when it has answered (trap 2)") {
+// Guard: advance_commit counts the leader's durable index, not the end of its log.
+TEST_CASE("the leader counts towards the majority only after its own disk write (trap 2)") {
   Group group = group_led_by_one();
   group.dropped_by_the_network = between(1, 3);
   group.slow_disks = {1};
@@ -74,7 +73,7 @@ TEST_CASE("the leader's own disk is one of the majority only when it has answere
   CHECK(group.raft(1).commit() == Index{2});
 }
 
-// The other way round: followers alone may commit what the leader's disk has not got yet.
+// Conversely, followers alone may commit an entry that the leader hasn't persisted yet.
 TEST_CASE("a majority of followers commits, and the leader applies once its disk has it too") {
   Group group = group_led_by_one();
   group.slow_disks = {1};
@@ -85,7 +84,7 @@ TEST_CASE("a majority of followers commits, and the leader applies once its disk
   CHECK(group.member(1).applied.size() == 1);
 }
 
-// Guard: acknowledge() says no more than log_.durable().
+// Guard: acknowledge() reports at most log_.durable().
 TEST_CASE("an entry is acknowledged when it is on the disk (trap 3)") {
   Group group = group_led_by_one();
   group.slow_disks = {2};
@@ -97,7 +96,7 @@ TEST_CASE("an entry is acknowledged when it is on the disk (trap 3)") {
   CHECK(last_reply(group, 2).match == Index{2});
 }
 
-// Guard: acknowledge() waits for the own term to be durable.
+// Guard: acknowledge() waits for the local term to be durable.
 TEST_CASE("a leader of a new term is answered when that term is on the disk (trap 3)") {
   Group group(voters({1, 2, 3}), 3);
   group.step(2, message(1, 2, 4, append(4, 0, {})));
@@ -106,7 +105,7 @@ TEST_CASE("a leader of a new term is answered when that term is on the disk (tra
   CHECK(last_reply(group, 2).match == Index{0});
 }
 
-// Guard: Log::truncate_from lowers what the batch in flight will count for.
+// Guard: Log::truncate_from lowers the index that the batch in flight will confirm.
 TEST_CASE("a late write of an overwritten entry is not acknowledged for its successor (trap 4)") {
   Group group(voters({1, 2, 3}), 3);
   group.step(2, message(1, 2, 1, append(1, 0, {})));
@@ -126,7 +125,7 @@ TEST_CASE("a late write of an overwritten entry is not acknowledged for its succ
 }
 
 // Guard: `below` in receive(AppendRequest).
-TEST_CASE("a request below the snapshot is known to match, and cuts nothing off (trap 5)") {
+TEST_CASE("a request below the snapshot is known to match and truncates nothing (trap 5)") {
   Group group = group_led_by_one();
   for (const char* one : {"a", "b", "c"}) group.propose(1, one);
   group.run(3);
@@ -144,7 +143,7 @@ TEST_CASE("a request below the snapshot is known to match, and cuts nothing off 
 }
 
 // Guard: contradicts_committed.
-TEST_CASE("a leader that contradicts what is committed is refused (trap 5)") {
+TEST_CASE("a leader that contradicts committed entries is refused (trap 5)") {
   Group group = group_led_by_one();
   group.propose(1, "a");
   group.run(3);
@@ -156,8 +155,8 @@ TEST_CASE("a leader that contradicts what is committed is refused (trap 5)") {
   CHECK(group.raft(2).commit() == Index{2});
 }
 
-// Guard: the order of the entries in check_shape. Without it Log::append ends the process.
-TEST_CASE("entries that do not follow each other are refused with a sentence (trap 8)") {
+// Guard: the order check in check_shape. Without it Log::append aborts.
+TEST_CASE("non-consecutive entries are refused with an error (trap 8)") {
   Group group = group_led_by_one();
   const auto refused = [&](const AppendRequest& request) {
     group.member(2).refused.clear();
@@ -178,7 +177,7 @@ TEST_CASE("entries that do not follow each other are refused with a sentence (tr
 }
 
 // Guard: the index of the no-op in advance_commit.
-TEST_CASE("an entry of an older term does not commit by being counted (trap 9)") {
+TEST_CASE("an entry from an older term is not committed by counting replicas (trap 9)") {
   Group group(voters({1, 2, 3}), 3);
   for (const uint64_t id : {1, 2, 3}) {
     group.crash(id);
@@ -206,8 +205,8 @@ TEST_CASE("an entry of an older term does not commit by being counted (trap 9)")
   CHECK(group.raft(leader).commit() == Index{2});
 }
 
-// Guard: Progress::refused_append tells a loss by the round.
-TEST_CASE("a member that has lost what it acknowledged is refused for good (trap 12)") {
+// Guard: Progress::refused_append uses the round to detect data loss.
+TEST_CASE("a member that lost acknowledged entries is refused permanently (trap 12)") {
   Group group = group_led_by_one();
   for (const char* one : {"a", "b", "c"}) group.propose(1, one);
   group.run(3);
@@ -245,7 +244,7 @@ TEST_CASE("a member that comes back with another disk is refused (trap 12)") {
 }
 
 // Guard: take_entries goes no further than the request vouches for.
-TEST_CASE("a commit index above the own log moves nothing beyond it (trap 12)") {
+TEST_CASE("a follower never commits beyond its own log (trap 12)") {
   Group group(voters({1, 2, 3}), 3);
   group.step(2, message(1, 2, 1, append(1, 0, {entry(1, 1)}, 50)));
   CHECK(group.raft(2).commit() == Index{1});
@@ -253,7 +252,8 @@ TEST_CASE("a commit index above the own log moves nothing beyond it (trap 12)") 
   CHECK(group.member(2).applied.size() == 1);
 }
 
-// Guard: ask_to_persist goes no further than the batch. After a restart it would look like a loss.
+// Guard: ask_to_persist caps the commit index at the batch. Otherwise a restart would report data
+// loss.
 TEST_CASE("a commit index is not written ahead of the entries it covers (trap 32)") {
   Group group(voters({1, 2, 3}), 3);
   const std::string big(kEntryBytesMax, 'x');
@@ -269,8 +269,8 @@ TEST_CASE("a commit index is not written ahead of the entries it covers (trap 32
   CHECK(group.member(2).applied.size() == 8);
 }
 
-// Guard: the first question in Progress::refused_append.
-TEST_CASE("a late refusal does not push next below what matches (trap 19)") {
+// Guard: the first check in Progress::refused_append.
+TEST_CASE("a late refusal does not move next below match (trap 19)") {
   Progress member({10}, {0});
   member.sent({10}, 0);
   AppendReply refusal;
@@ -281,15 +281,16 @@ TEST_CASE("a late refusal does not push next below what matches (trap 19)") {
   CHECK(member.next() == Index{5});
   member.acknowledged({10}, 3);
   CHECK(member.state() == ProgressState::replicate);
-  CHECK(member.refused_append(refusal, {4}) == Progress::Refusal::late);  // doubled
+  CHECK(member.refused_append(refusal, {4}) == Progress::Refusal::late);  // again
   CHECK(member.next() == Index{11});
   CHECK(member.match() == Index{10});
-  refusal.round = 4;  // of a request that was sent when 10 was known to be there
+  refusal.round = 4;  // a request sent after 10 was known to match
   CHECK(member.refused_append(refusal, {4}) == Progress::Refusal::lost);
 }
 
-// Guard: last_not_after in receive(AppendReply), without which it is one entry at a time.
-TEST_CASE("logs that part are found where they do by terms, not by entries") {
+// Guard: last_not_after in receive(AppendReply). Without it the leader backs up one entry at a
+// time.
+TEST_CASE("the point where logs diverge is found term by term, not entry by entry") {
   Group group(voters({1, 2, 3}), 3);
   const auto give = [&](uint64_t id, uint64_t term, std::vector<Entry> entries) {
     group.crash(id);
@@ -320,7 +321,7 @@ TEST_CASE("logs that part are found where they do by terms, not by entries") {
 }
 
 // Guard: may_send_entries.
-TEST_CASE("what is on its way to one member is bounded in number and in bytes") {
+TEST_CASE("appends in flight to one member are bounded in number and in bytes") {
   Group group = group_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   for (uint64_t i = 0; i < 3 * kInFlightMessagesMax; ++i) {
@@ -343,7 +344,7 @@ TEST_CASE("what is on its way to one member is bounded in number and in bytes") 
   CHECK(bytes == kInFlightBytesMax);
 }
 
-TEST_CASE("an append message is bounded, and what is lost is sent again") {
+TEST_CASE("an append message is bounded, and lost entries are resent") {
   Group group = group_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   for (uint64_t i = 0; i < 2 * kAppendEntriesMax; ++i) group.step(1, Propose{{100 + i}, "x"});

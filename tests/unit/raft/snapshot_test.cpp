@@ -1,5 +1,5 @@
-// Snapshots to members that lack the log, by the traps they avoid. Above each test stands which
-// guard, taken out, was seen to make it fail.
+// Tests sending snapshots to members that lack the log. "Guard" names the code whose removal was
+// seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -8,7 +8,7 @@
 namespace skep::raft {
 namespace {
 
-// Member 3 was away while the log was written and let go.
+// Member 3 was partitioned while the log was written and compacted.
 Group with_one_behind() {
   Group group(voters({1, 2, 3}), 3);
   REQUIRE(group.elect(1));
@@ -40,7 +40,7 @@ TEST_CASE("a member that lacks the log gets a snapshot in chunks, then the log")
 }
 
 // Guard: SnapshotReply::received becomes the offset in receive(SnapshotReply).
-TEST_CASE("a transfer that was cut off goes on where it ended, under another leader too") {
+TEST_CASE("an interrupted transfer resumes, even under another leader") {
   Group group = with_one_behind();
   size_t chunks = 0;
   group.dropped_by_the_network = [&](const Message& m) {
@@ -61,7 +61,7 @@ TEST_CASE("a transfer that was cut off goes on where it ended, under another lea
 }
 
 // Guard: the retry in drive_transfer.
-TEST_CASE("chunks that are lost are sent again") {
+TEST_CASE("lost chunks are resent") {
   Group group = with_one_behind();
   uint64_t seen = 0;
   group.dropped_by_the_network = [&](const Message& m) {
@@ -71,7 +71,7 @@ TEST_CASE("chunks that are lost are sent again") {
   CHECK(group.run_until([&] { return group.member(3).loaded.size() == 1; }));
 }
 
-TEST_CASE("a snapshot that is replaced while it is sent begins anew") {
+TEST_CASE("a transfer restarts if its snapshot is replaced") {
   Group group = with_one_behind();
   size_t chunks = 0;
   group.dropped_by_the_network = [&](const Message& m) {
@@ -88,7 +88,7 @@ TEST_CASE("a snapshot that is replaced while it is sent begins anew") {
 }
 
 // Guard: complete_batch begins a new history of configurations when a snapshot is installed.
-TEST_CASE("a snapshot takes an uncommitted configuration above it away as well (trap 6)") {
+TEST_CASE("installing a snapshot also drops a later uncommitted configuration (trap 6)") {
   Group group(voters({1, 2, 3}), 4);
   REQUIRE(group.elect(3));
   group.run(2 * kHeartbeatTicks);
@@ -111,8 +111,8 @@ TEST_CASE("a snapshot takes an uncommitted configuration above it away as well (
   CHECK(group.raft(3).last_index() == group.raft(leader).last_index());
 }
 
-// Guard: arrival_is_complete in receive(AppendRequest). Without it Log::append ends the process.
-TEST_CASE("nothing is appended while a snapshot takes the log's place (trap 18)") {
+// Guard: arrival_is_complete in receive(AppendRequest). Without it Log::append aborts.
+TEST_CASE("nothing is appended while a snapshot is being installed (trap 18)") {
   Group group = with_one_behind();
   group.slow_disks = {3};
   group.dropped_by_the_network = nullptr;
@@ -155,7 +155,7 @@ TEST_CASE("a snapshot that the log has overtaken is not installed (trap 18)") {
 }
 
 // Guard: send_heartbeat to members in snapshot state.
-TEST_CASE("heartbeats go on while a snapshot is on its way, and move no commit beyond it") {
+TEST_CASE("heartbeats continue during a snapshot transfer and commit nothing beyond it") {
   Group group = with_one_behind();
   group.dropped_by_the_network = [](const Message& m) { return is<SnapshotChunk>(m); };
   group.run(5 * kElectionTicksMax);
@@ -164,7 +164,7 @@ TEST_CASE("heartbeats go on while a snapshot is on its way, and move no commit b
   CHECK(group.raft(1).progress(group.now())[2].state == ProgressState::snapshot);
 }
 
-TEST_CASE("chunks that can't be are refused with a sentence") {
+TEST_CASE("invalid chunks are refused with an error") {
   Group group(voters({1, 2, 3}), 3);
   const auto refused = [&](SnapshotChunk chunk) {
     group.member(2).refused.clear();

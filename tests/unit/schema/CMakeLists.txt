@@ -1,4 +1,4 @@
-# The published schemas, and what the daemon and the catalog of operations have to do with them.
+# Checks the published schemas, and the daemon and the operation catalog against them.
 find_package(nlohmann_json REQUIRED)
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 skep_add_plugin(schema-recorder recorder.cpp)

@@ -1,5 +1,4 @@
-// Schemas and catalog tell of the same operations, one from the documents' side and one from the
-// tables'.
+// The schemas (documents) and the catalog (tables) must describe the same operations.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/catalog.hpp"
 
@@ -17,7 +16,7 @@ using skep::host::Effect;
 using skep::host::Interface;
 using skep::host::Operation;
 
-// The members that a request must have, references followed.
+// A request's required members, following references.
 std::vector<std::string> required_members(const ordered_json& file, ordered_json request) {
   if (request.contains("$ref")) {
     const std::string target = request.at("$ref");
@@ -28,7 +27,7 @@ std::vector<std::string> required_members(const ordered_json& file, ordered_json
 
 }  // namespace
 
-TEST_CASE("there is a schema for each interface of the catalog and for no other, in its order") {
+TEST_CASE("the schemas match the catalog's interfaces, in order") {
   std::vector<std::string> published;
   for (const auto& schema : skep::schema::schemas()) published.emplace_back(schema.interface);
   std::vector<std::string> wanted;
@@ -48,7 +47,7 @@ TEST_CASE("a schema has the operations of its table, in the table's order") {
   }
 }
 
-TEST_CASE("the member that names an operation's object is one that its request must have") {
+TEST_CASE("the member that names an operation's object is required") {
   for (const Interface& interface : skep::host::interfaces()) {
     const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
     for (const Operation& operation : interface.operations) {
@@ -61,7 +60,7 @@ TEST_CASE("the member that names an operation's object is one that its request m
   }
 }
 
-TEST_CASE("streams and nothing else have items") {
+TEST_CASE("streams, and only streams, have items") {
   for (const Interface& interface : skep::host::interfaces()) {
     const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
     for (const Operation& operation : interface.operations) {

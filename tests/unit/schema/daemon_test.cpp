@@ -1,8 +1,6 @@
-// What the daemon's typed clients send, against the published schemas; and that they can read the
-// least that a driver may answer.
+// Checks that the daemon's typed clients send schema-valid requests and accept minimal replies.
 //
-// The documents come from the clients' own code: a driver that does nothing but write them down is
-// loaded as any other.
+// The requests come from the real client code. A normally loaded driver records them.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <optional>
@@ -100,7 +98,7 @@ skep::drivers::ExecRequest full_exec() {
 
 }  // namespace
 
-TEST_CASE("each canned reply is one that its schema allows") {
+TEST_CASE("each canned reply matches its schema") {
   for (const auto& interface : skep::host::interfaces()) {
     for (const auto& operation : interface.operations) {
       const Canned* known = find_canned(interface.id, operation.name);
@@ -113,7 +111,7 @@ TEST_CASE("each canned reply is one that its schema allows") {
   }
 }
 
-TEST_CASE("what the daemon asks a runtime driver is what the schemas say") {
+TEST_CASE("the daemon's runtime requests match the schemas") {
   Recording driver;
   RuntimeDriver runtime(driver.plugin());
   driver.ok(runtime.fingerprint(
@@ -183,7 +181,7 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
   CHECK(driver.requests("skep.runtime/1").empty());
 }
 
-TEST_CASE("what the daemon asks a network driver is what the schemas say") {
+TEST_CASE("the daemon's network requests match the schemas") {
   Recording driver;
   NetworkDriver network(driver.plugin());
   driver.ok(network.is_global());
@@ -231,7 +229,7 @@ TEST_CASE("what the daemon asks a network driver is what the schemas say") {
   CHECK(seen.contains("skep.base/1 capabilities"));
 }
 
-TEST_CASE("what the daemon asks a balancer is what the schemas say") {
+TEST_CASE("the daemon's balancer requests match the schemas") {
   Recording driver;
   skep::drivers::BalancerDriver balancer(driver.plugin());
   const std::string mac = "02:42:0a:01:00:02";
@@ -249,8 +247,7 @@ TEST_CASE("what the daemon asks a balancer is what the schemas say") {
   CHECK(driver.check().contains("skep.lb/1 fabric_set"));
 }
 
-TEST_CASE(
-    "a full set that is too large for one message goes in pages, and a difference is refused") {
+TEST_CASE("an oversized full set is paged, and an oversized diff is refused") {
   Recording driver;
   NetworkDriver network(driver.plugin());
   skep::drivers::NumberedChange<skep::drivers::NamedAddress> change{0, 2};

@@ -1,4 +1,4 @@
-// Schemas applied: what fits, what does not, and what the sentence then says.
+// Tests schema validation and its error messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/documents.hpp"
 
@@ -32,7 +32,7 @@ TEST_CASE("every published schema compiles") {
   CHECK(told(loaded ? Status() : skep::fail(loaded.error())) == "fits");
 }
 
-TEST_CASE("a document that fits is taken, with members nobody knows") {
+TEST_CASE("a valid document is accepted, even with unknown members") {
   CHECK(volume("create", Part::request, R"({"volume":"data"})") == "fits");
   CHECK(volume("create", Part::request,
                R"({"volume":"data","options":{"size":"1g"},"sharing":"none","new":[1]})") ==
@@ -40,7 +40,7 @@ TEST_CASE("a document that fits is taken, with members nobody knows") {
   CHECK(volume("publish", Part::reply, R"({"path":"/srv/data"})") == "fits");
 }
 
-TEST_CASE("one that does not names operation, part and member") {
+TEST_CASE("the error for an invalid document names operation, part and member") {
   CHECK(volume("create", Part::request, "{}") ==
         "skep.volume/1 create request: the document: Missing required property 'volume'");
   CHECK_THAT(volume("publish", Part::reply, R"({"path":"data"})"),
@@ -55,7 +55,7 @@ TEST_CASE("one that does not names operation, part and member") {
   CHECK_THAT(volume("create", Part::request, "{"), Contains("the document is no JSON"));
 }
 
-TEST_CASE("a detail is checked where one is told, and is no part of other operations") {
+TEST_CASE("a detail is validated only for operations that define one") {
   const auto detail = [](std::string_view operation, std::string_view text) {
     return told(documents().check("skep.lb/1", operation, Part::detail, text));
   };
@@ -64,7 +64,7 @@ TEST_CASE("a detail is checked where one is told, and is no part of other operat
   CHECK_THAT(detail("cut", "{}"), Contains("there is no schema for it"));
 }
 
-TEST_CASE("an operation or interface that is not there is not found") {
+TEST_CASE("an unknown operation or interface is not found") {
   const Status nowhere = documents().check("skep.volume/1", "melt", Part::request, "{}");
   REQUIRE_FALSE(nowhere);
   CHECK(nowhere.error().kind == ErrorKind::not_found);
@@ -72,7 +72,7 @@ TEST_CASE("an operation or interface that is not there is not found") {
   CHECK(documents().operations("skep.nothing/1").empty());
 }
 
-TEST_CASE("capabilities are checked by the words of the kind") {
+TEST_CASE("capabilities are validated per driver kind") {
   CHECK(told(documents().check_capabilities("skep.volume/1", R"({"scope":"local"})")) == "fits");
   CHECK_THAT(told(documents().check_capabilities("skep.volume/1", R"({"scope":"here"})")),
              Contains("skep.volume/1 capabilities: /scope: "));
@@ -80,7 +80,7 @@ TEST_CASE("capabilities are checked by the words of the kind") {
   CHECK(told(documents().check_capabilities("skep.base/1", R"({"any":1})")) == "fits");
 }
 
-TEST_CASE("what is no schema is refused as one") {
+TEST_CASE("an invalid schema is refused") {
   CHECK_FALSE(JsonSchema::compile_text("{"));
   CHECK_FALSE(JsonSchema::compile_text("[]"));
   CHECK_FALSE(JsonSchema::compile_text(R"({"type":"thing"})"));

@@ -1,4 +1,4 @@
-// Schemas and documents that would end or hang whoever applies them.
+// Tests schemas and documents that would crash or hang a validator.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/harmless.hpp"
 
@@ -37,8 +37,7 @@ std::string nested(const std::string& before, const std::string& after, size_t t
 
 }  // namespace
 
-TEST_CASE(
-    "a schema that refers to itself in place is refused; one that does so in a member is not") {
+TEST_CASE("a schema may refer to itself in a member, but not directly") {
   const char* const endless[] = {
       R"({"$ref":"#"})",
       R"({"allOf":[{"$ref":"#"}]})",
@@ -67,8 +66,8 @@ TEST_CASE("a schema whose references multiply is refused") {
   CHECK_THAT(compiled(schema), Contains("more than 1000 schemas"));
 }
 
-// a100000 refers to a100001, and so on; or the other way round, so that whoever
-// walks in the order of names meets the end of the chain first.
+// a100000 refers to a100001, and so on. With `backwards`, a walk in name order meets the end of the
+// chain first.
 std::string chain(int length, bool backwards) {
   const auto name = [&](int i) {
     return "a" + std::to_string(100'000 + (backwards ? length - i : i));
@@ -80,16 +79,16 @@ std::string chain(int length, bool backwards) {
   return schema + "\"" + name(length) + "\":{\"type\":\"array\"}}}";
 }
 
-TEST_CASE("a chain of references has an end within reach") {
+TEST_CASE("the length of a reference chain is bounded") {
   CHECK(checked(chain(60, false), "[[]]") == "fits");
   CHECK_THAT(compiled(chain(100'000, false)), Contains("led on more than 64 times"));
   CHECK_THAT(compiled(chain(100'000, true)), Contains("more than 1000 schemas"));
-  // The longest that gets through does no harm.
+  // The longest accepted chain is harmless.
   CHECK(checked(chain(990, true), "[[]]") == "fits");
   CHECK_THAT(checked(chain(990, true), "[{}]"), Contains("type"));
 }
 
-TEST_CASE("schemas and documents are nested only so deep") {
+TEST_CASE("the nesting depth of schemas and documents is bounded") {
   CHECK(compiled(nested(R"({"not":)", "}", depth_max)) == "a schema");
   CHECK_THAT(compiled(nested(R"({"not":)", "}", depth_max + 1)), Contains("nested more than 64"));
   CHECK_THAT(compiled(nested(R"({"not":)", "}", 100'000)), Contains("nested more than 64"));
@@ -98,7 +97,7 @@ TEST_CASE("schemas and documents are nested only so deep") {
   CHECK_THAT(checked(list, nested("[", "]", 100'000)), Contains("the document is nested"));
 }
 
-TEST_CASE("a pattern that may take for ever is refused") {
+TEST_CASE("a pattern that may take forever is refused") {
   const char* const explosive[] = {"(a+)+$", "^(a|a)*$", "((a*)b){2,}", "(\\\\w*x)+", "([a]{1,})*"};
   for (const char* pattern : explosive) {
     INFO(pattern);
@@ -116,7 +115,7 @@ TEST_CASE("a pattern that may take for ever is refused") {
   }
 }
 
-TEST_CASE("a pattern without a bound is matched with short texts alone") {
+TEST_CASE("an unbounded pattern is matched only against short strings") {
   const std::string unbounded = R"({"items":{"pattern":"^[a-z]+$"}})";
   const std::string bounded = R"({"items":{"pattern":"^[a-z]{1,9}"}})";
   const std::string longest = "[\"" + std::string(matched_text_max, 'a') + "\"]";

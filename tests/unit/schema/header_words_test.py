@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""Header and schema tell of the same members, one in comments and one as JSON.
+"""Checks that the headers' comments and the JSON schemas name the same members.
 
-For each interface the words in quotation marks of its table's comments are the names and values of its schema,
-both ways. It knows nothing of where in a document a word stands; it finds the member that was added to one side
-and forgotten on the other.
+For each interface, the quoted words in its table's comments must equal its schema's names and values. Their position
+in a document is ignored. This catches a member that was added to only one side.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -14,7 +13,7 @@ import sys
 
 SDK = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))), "sdk")
 
-# What stands on one side alone: {interface: {word: why}}.
+# Words allowed on only one side: {interface: {word: why}}.
 IN_SCHEMA_ALONE = {"skep.base/1": {"holders": "volume.h tells of its restore"},
                    "skep.lb/1": dict.fromkeys(["kind", "device", "mtu"], "network.h tells of the fabric")}
 IN_HEADER_ALONE = {
@@ -40,7 +39,7 @@ def words_of_schema(schema, found):
 
 
 def words_of_headers():
-    """{interface: words}: of its struct, of what follows up to the next, and of the file's head for the first."""
+    """{interface: words}, from its struct up to the next one. The first also gets the file's header."""
     found = {}
     folder = os.path.join(SDK, "include", "skep")
     for name in sorted(os.listdir(folder)):
@@ -52,7 +51,7 @@ def words_of_headers():
         for index in range(1, len(parts), 2):
             struct = re.search(r"typedef struct \w+ \{.*?\n\} \w+;", parts[index + 1], re.S)[0]
             told = struct
-            if name != "abi.h":  # which goes on to the host's side
+            if name != "abi.h":  # it continues with the host side
                 told += parts[index + 1] if index + 2 >= len(parts) else ""
                 told += parts[0] if index == 1 else ""
             comments = "".join(re.findall(r"/\*.*?\*/", told, re.S))

@@ -1,9 +1,9 @@
-// A driver of every kind that does nothing but write down what it is asked.
+// A driver of every kind that only records its requests.
 //
-// Its configuration is {"record": FILE, "replies": {INTERFACE: [{"item"?: ANY, "reply": ANY}..]}}:
-// one entry for each slot of the interface's table, in order. Each request becomes a line of the
-// file: interface, number of the slot, document, with tabs between. So the documents are what the
-// caller's own code made, and the test decides what a driver answers.
+// Its configuration is {"record": FILE, "replies": {INTERFACE: [{"item"?: ANY, "reply": ANY}..]}},
+// with one entry per table slot, in order. Each request becomes a tab-separated line in the file:
+// interface, slot number, document. So the caller's real code produces the requests, and the test
+// chooses the replies.
 // SPDX-License-Identifier: Apache-2.0
 #include <array>
 #include <fstream>
@@ -24,7 +24,7 @@ using skep::sdk::json;
 
 constexpr size_t head = 2 * sizeof(uint32_t);
 
-// Any table: they all are a head and slots.
+// Every table is a header followed by slots.
 template <class Table>
 constexpr size_t slots = (sizeof(Table) - head) / sizeof(skep_call);
 template <size_t Size>

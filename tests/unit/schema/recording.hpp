@@ -1,5 +1,5 @@
-// The daemon's clients with a driver that writes down what they ask (recorder.cpp), and the schemas
-// to hold it against.
+// Connects the daemon's clients to the recording driver (recorder.cpp), and validates their
+// requests against the schemas.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -74,7 +74,7 @@ class Recording {
     plugin_ = std::move(*opened);
   }
 
-  // Every call must end well: the reply fits its schema, so the client has to take it.
+  // Every call must succeed: the reply matches its schema, so the client must accept it.
   template <class T>
   void ok(boost::asio::awaitable<T> work) {
     const T result = run(loop_, std::move(work));
@@ -98,7 +98,7 @@ class Recording {
 
   drivers::Plugin& plugin() { return *plugin_; }
 
-  // Checks each request, and gives the operations that were asked for, "skep.volume/1 create".
+  // Validates each request. Returns the operations called, such as "skep.volume/1 create".
   std::set<std::string> check() {
     std::set<std::string> seen;
     std::ifstream file(place_.folder + "/requests");

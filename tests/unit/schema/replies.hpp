@@ -1,5 +1,5 @@
-// What the recording driver answers: for each operation the least that its schema allows, so that a
-// client which wants more than is promised fails.
+// The recording driver's replies. Each is the minimum that its schema allows, so a client that
+// expects more fails.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,10 +11,10 @@ struct Canned {
   std::string_view interface;
   std::string_view operation;
   std::string_view reply;
-  std::string_view item = {};  // of a stream: one
+  std::string_view item = {};  // a stream's item
 };
 
-// For what is not in the list: {}.
+// The reply for unlisted operations.
 inline constexpr std::string_view canned_nothing = "{}";
 
 #define DIGEST_64 "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

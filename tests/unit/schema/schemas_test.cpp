@@ -23,7 +23,7 @@ const std::set<std::string> codes = {"INVALID",       "NOTFOUND",     "EXISTS", 
                                      "UNAVAILABLE",   "PRECONDITION", "EXHAUSTED", "DENIED",
                                      "UNIMPLEMENTED", "CANCELLED",    "DEADLINE",  "INTERNAL"};
 
-// Every member named under a "properties" has a description, its own or that of what it refers to.
+// Every member under "properties" must have a description, directly or through a reference.
 void look_at_members(const json& schema, const json& definitions, const std::string& where,
                      std::vector<std::string>& undescribed) {
   if (schema.is_object() && schema.contains("properties")) {
@@ -52,7 +52,7 @@ std::string content(const std::filesystem::path& path) {
 
 }  // namespace
 
-TEST_CASE("every schema file is in the program, to the byte") {
+TEST_CASE("every schema file is embedded byte for byte") {
   std::set<std::string> on_disk;
   for (const auto& entry : std::filesystem::directory_iterator(SKEP_SCHEMA_DIR)) {
     if (entry.path().extension() == ".json") on_disk.insert(content(entry.path()));
@@ -63,7 +63,7 @@ TEST_CASE("every schema file is in the program, to the byte") {
   CHECK(inside == on_disk);
 }
 
-TEST_CASE("a schema is found by its interface, and one that is not there is empty") {
+TEST_CASE("a schema is found by its interface, and a missing one is empty") {
   CHECK(json::parse(schema_of("skep.volume/1")).at("interface") == "skep.volume/1");
   CHECK(schema_of("skep.volume/2").empty());
   CHECK(schema_of("").empty());
@@ -93,7 +93,7 @@ TEST_CASE("every member is described and every operation says what it does") {
   }
 }
 
-TEST_CASE("unknown members are allowed everywhere, so that a new one is never a break") {
+TEST_CASE("unknown members are allowed everywhere, so adding one is compatible") {
   for (const Schema& schema : schemas()) {
     INFO(schema.interface);
     CHECK(schema.text.find("\"additionalProperties\": false") == std::string_view::npos);
@@ -101,7 +101,7 @@ TEST_CASE("unknown members are allowed everywhere, so that a new one is never a 
   }
 }
 
-TEST_CASE("no pattern repeats without a bound, for the stack's sake") {
+TEST_CASE("no pattern has unbounded repetition, which could overflow the stack") {
   for (const Schema& schema : schemas()) {
     INFO(schema.interface);
     const json file = json::parse(schema.text);

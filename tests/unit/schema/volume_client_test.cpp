@@ -1,4 +1,4 @@
-// What the daemon's volume client sends, and what it can read, against the published schemas.
+// Checks the daemon's volume client against the published schemas.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <set>
@@ -16,7 +16,7 @@ using skep::test::Recording;
 
 }  // namespace
 
-TEST_CASE("what the daemon asks a volume driver is what the schemas say") {
+TEST_CASE("the daemon's volume requests match the schemas") {
   Recording driver;
   VolumeDriver volumes(driver.plugin());
   driver.ok(volumes.scope());

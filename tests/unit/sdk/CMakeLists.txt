@@ -1,4 +1,4 @@
-# The C++ wrapper of the SDK, through the tables it makes, and the C header, through the example on it.
+# Tests the SDK's C++ wrapper through its tables, and the C header through its example.
 find_package(nlohmann_json REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(SKEP_CJSON REQUIRED IMPORTED_TARGET libcjson)

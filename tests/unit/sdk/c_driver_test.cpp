@@ -1,4 +1,4 @@
-// What the C header does for every driver, seen through the example that stands on it.
+// Tests the C header through the example driver built on it.
 // SPDX-License-Identifier: Apache-2.0
 #include <dlfcn.h>
 
@@ -35,7 +35,7 @@ struct Folder {
 
 }  // namespace
 
-TEST_CASE("in C, a name with a NUL in it is refused, and not taken for what stands before it") {
+TEST_CASE("in C, a name containing NUL is refused, not truncated") {
   const Folder folder;
   FakeHost host(plugin().create);
   REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
@@ -48,12 +48,12 @@ TEST_CASE("in C, a name with a NUL in it is refused, and not taken for what stan
     CHECK(refused.error.find("without NUL") != std::string::npos);
   }
   CHECK(fs::exists(folder.path + "/v"));
-  // A backslash before it makes it what it says.
+  // An escaped backslash makes it literal text.
   CHECK(host.call(remove, R"({"volume":"v","x":"\\u0000 \\"})").status == SKEP_OK);
   CHECK_FALSE(fs::exists(folder.path + "/v"));
 }
 
-TEST_CASE("in C, a file beside the volumes is no volume, and hides none") {
+TEST_CASE("in C, a stray file is not a volume and hides none") {
   const Folder folder;
   FakeHost host(plugin().create);
   REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
@@ -68,7 +68,7 @@ TEST_CASE("in C, a file beside the volumes is no volume, and hides none") {
   CHECK(host.volume(&skep_volume_1::get, {{"volume", "notes"}}).status == SKEP_E_NOTFOUND);
 }
 
-TEST_CASE("in C, a count ends when nobody waits for it, and when its time is over") {
+TEST_CASE("in C, usage stops on cancellation and at its deadline") {
   const Folder folder;
   FakeHost host(plugin().create);
   REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
@@ -83,11 +83,11 @@ TEST_CASE("in C, a count ends when nobody waits for it, and when its time is ove
   CHECK(cancelled.error == "nobody waits for it any more");
   host.looks_until_unwanted = -1;
   CHECK(counted().status == SKEP_OK);
-  host.deadline = 1;  // a millisecond after the machine's start
+  host.deadline = 1;  // one millisecond after boot
   CHECK(counted().status == SKEP_E_DEADLINE);
 }
 
-TEST_CASE("in C, what a system call says becomes the code that fits it") {
+TEST_CASE("in C, errno maps to the matching status code") {
   CHECK(c_header_code_of(ENOSPC) == SKEP_E_EXHAUSTED);
   CHECK(c_header_code_of(EMFILE) == SKEP_E_EXHAUSTED);
   CHECK(c_header_code_of(EBUSY) == SKEP_E_BUSY);
@@ -95,11 +95,11 @@ TEST_CASE("in C, what a system call says becomes the code that fits it") {
   CHECK(c_header_code_of(EIO) == SKEP_E_INTERNAL);
 }
 
-TEST_CASE("in C, every file of a driver hears that nobody waits for the operation") {
+TEST_CASE("in C, cancellation is visible in every source file of a driver") {
   CHECK(c_header_unwanted_in_another_file() == SKEP_E_CANCELLED);
 }
 
-TEST_CASE("in C, an operation without any memory ends, and nothing crashes") {
+TEST_CASE("in C, an operation completes without crashing when memory runs out") {
   CHECK(c_header_without_memory() < SKEP_OK);
 }
 

@@ -1,4 +1,4 @@
-/* skep/c/driver.h from inside, where a driver that is loaded can't be brought to.
+/* Exercises the parts of skep/c/driver.h that tests can't reach through a loaded driver.
  * SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/sdk/c_header.h"
 

@@ -10,9 +10,9 @@ extern "C" {
 
 /* The code that skep_fail_errno gives for this errno. */
 skep_status c_header_code_of(int number);
-/* Runs an operation while there is no memory at all; the status that it was completed with. */
+/* Runs an operation with every allocation failing. Returns its status. */
 skep_status c_header_without_memory(void);
-/* What an operation that nobody waits for ends with when another file of its driver asks. */
+/* The status of a cancelled operation that checks for cancellation in another source file. */
 skep_status c_header_unwanted_in_another_file(void);
 
 #ifdef __cplusplus

@@ -1,8 +1,7 @@
-// A host of one driver, in the test itself: it calls an operation and keeps what came of it.
+// An in-process host for one driver. It calls an operation and returns the outcome.
 //
-// It goes through the instance's tables, as a real host does, and fails when an operation does not
-// end exactly once. Operations end before the call returns; a driver that answers later is not for
-// it.
+// It uses the instance's tables like a real host, and fails unless each operation completes exactly
+// once. It supports only synchronous completion.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -68,8 +67,8 @@ class FakeHost {
 
   static skep_op* operation() { return reinterpret_cast<skep_op*>(uintptr_t{7}); }
 
-  // What the driver is told of its operation: its deadline, and how often it may look before nobody
-  // waits for the operation any more; -1 is never.
+  // The operation's deadline, and how many cancellation checks pass before it is cancelled; -1
+  // means never.
   int64_t deadline = -1;
   int looks_until_unwanted = -1;
 
@@ -113,7 +112,7 @@ class FakeHost {
   const skep_instance* instance_;
 };
 
-// The same, of a class that is compiled into the test.
+// The same, for a driver class compiled into the test.
 template <class D>
 class HostOf : public FakeHost {
  public:

@@ -1,5 +1,5 @@
-// Load balancers: what the wrapper reads and refuses, and lb-null, the example that keeps the whole
-// of the contract about generations.
+// Tests the wrapper's balancer request parsing, and lb-null, the example that implements the full
+// generation contract.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/examples/lb-null/driver.cpp"
 #include "tests/unit/sdk/fake_host.hpp"
@@ -54,20 +54,20 @@ TEST_CASE("an apply moves a scope from its generation to the next, and only from
           SKEP_OK);
     CHECK(host.in_force() == Names{"b", "c"});
   }
-  SECTION("a change of another base is refused, and changes nothing") {
+  SECTION("a change with another base is refused and changes nothing") {
     CHECK(host.apply(4, 7, json::array({Balancer::service("c")})).status == SKEP_E_PRECONDITION);
     CHECK(host.in_force() == Names{"a", "b"});
   }
-  SECTION("what is not newer succeeds, changes nothing, and tells what is in force") {
+  SECTION("a stale change succeeds without effect and reports the current generation") {
     CHECK(host.apply(0, 5, json::array({Balancer::service("c")})).reply.at("generation") == 5);
     CHECK(host.apply(3, 4, json::array({Balancer::service("c")})).reply.at("generation") == 5);
     CHECK(host.in_force() == Names{"a", "b"});
   }
-  SECTION("a full state replaces") {
+  SECTION("a full state replaces everything") {
     CHECK(host.apply(0, 9, json::array({Balancer::service("c")})).status == SKEP_OK);
     CHECK(host.in_force() == Names{"c"});
   }
-  SECTION("some fail: they are named, the others are in force, the generation is not") {
+  SECTION("failed services are named, the rest are applied, and the generation stays") {
     const auto outcome =
         host.apply(5, 6, json::array({Balancer::service("c"), Balancer::service("d", 3)}));
     CHECK(outcome.status == SKEP_E_INTERNAL);
@@ -75,7 +75,7 @@ TEST_CASE("an apply moves a scope from its generation to the next, and only from
     CHECK(host.in_force() == Names{"a", "b", "c"});
     CHECK(host.apply(5, 7, json::array({Balancer::service("d", 2)})).reply.at("generation") == 7);
   }
-  SECTION("release takes all away, once and again") {
+  SECTION("release removes everything and is idempotent") {
     CHECK(host.lb(&skep_lb_1::release, {{"scope", "ingress"}}).status == SKEP_OK);
     CHECK(host.lb(&skep_lb_1::release, {{"scope", "ingress"}}).status == SKEP_OK);
     CHECK(host.lb(&skep_lb_1::dump, {{"scope", "ingress"}}).status == SKEP_E_NOTFOUND);
@@ -92,7 +92,7 @@ TEST_CASE("the pages of a full state reach the driver as one change") {
   CHECK(host.in_force() == Names{"a"});
   const json last = json::array({Balancer::service("c")});
 
-  SECTION("the last page puts all in force") {
+  SECTION("the last page applies all pages") {
     CHECK(host.apply(0, 2, last).reply.at("generation") == 2);
     CHECK(host.in_force() == Names{"b", "c"});
   }
@@ -105,7 +105,7 @@ TEST_CASE("the pages of a full state reach the driver as one change") {
     host.apply(0, 2, last);
     CHECK(host.in_force() == Names{"c"});
   }
-  SECTION("a difference has no pages") {
+  SECTION("a diff can't be paged") {
     page["base_generation"] = 1;
     CHECK(host.lb(&skep_lb_1::apply, page).status == SKEP_E_INVALID);
   }
@@ -121,7 +121,7 @@ TEST_CASE("a backend's node address and MAC come back in a dump") {
   CHECK(dumped["backends"][0]["mac"] == "02:42:0a:00:00:02");
 }
 
-TEST_CASE("an endpoint is attached once, and otherwise is refused") {
+TEST_CASE("an endpoint is attached once, and a conflicting attach is refused") {
   Balancer host;
   json request = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/24"}}};
   CHECK(host.lb(&skep_lb_1::endpoint_attach, request).status == SKEP_OK);
@@ -133,7 +133,7 @@ TEST_CASE("an endpoint is attached once, and otherwise is refused") {
   CHECK(host.lb(&skep_lb_1::endpoint_attach, request).status == SKEP_OK);
 }
 
-TEST_CASE("an entry that is wrong is named by its place, and nothing is applied") {
+TEST_CASE("an invalid entry is reported by position, and nothing is applied") {
   Balancer host;
   const auto refusal = [&](const char* pointer, const json& value) {
     json service = Balancer::service("a", 2);

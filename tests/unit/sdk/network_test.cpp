@@ -1,5 +1,4 @@
-// What network.hpp gives every network driver: the arithmetic of subnets, names for interfaces,
-// requests that are checked, and absence that is done.
+// Tests network.hpp: subnet arithmetic, interface names, request validation and idempotent removal.
 // SPDX-License-Identifier: Apache-2.0
 #include "skep/cpp/network.hpp"
 
@@ -53,7 +52,7 @@ struct Networks : HostOf<Nowhere> {
 
 }  // namespace
 
-TEST_CASE("a subnet is read, or refused by its member's name") {
+TEST_CASE("a subnet is parsed, or refused with its member's name") {
   const Ipv4Subnet subnet = Ipv4Subnet::read("10.1.2.0/29", "subnet");
   CHECK(subnet.text() == "10.1.2.0/29");
   CHECK(subnet.size() == 8);
@@ -71,7 +70,7 @@ TEST_CASE("a subnet is read, or refused by its member's name") {
   }
 }
 
-TEST_CASE("an interface's name fits the kernel, and is the same for the same id only") {
+TEST_CASE("an interface name fits the kernel's limit and is stable and unique per id") {
   std::set<std::string> names;
   for (int i = 0; i < 1000; ++i)
     names.insert(interface_name("prt", "endpoint-" + std::to_string(i)));
@@ -81,7 +80,7 @@ TEST_CASE("an interface's name fits the kernel, and is the same for the same id 
   CHECK(interface_name("bri", "a") != interface_name("prt", "a"));
 }
 
-TEST_CASE("a network's requests are checked before the driver, and absence is done") {
+TEST_CASE("network requests are validated first, and removing a missing object succeeds") {
   Networks host;
   const json create = {{"network", "n"}, {"name", "mine"}, {"mtu", 1400}};
   CHECK(host.network(&skep_network_1::create, create).reply.at("mtu") == 1400);

@@ -1,4 +1,4 @@
-// What VolumeDriver does for the driver that derives from it: holders, pages, sharings, absence.
+// Tests how VolumeDriver handles holders, paging, sharing modes and missing volumes.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -82,7 +82,7 @@ TEST_CASE("a volume that is held is not removed, and the refusal names a holder"
   CHECK(host.remove("v").status == SKEP_OK);
 }
 
-TEST_CASE("a restored volume is held by whom the host names, and one that is gone is not found") {
+TEST_CASE("a restored volume gets the host's holders, and a missing one is not found") {
   Volumes host;
   host.make("v");
   const auto restore = [&](const char* id) {
@@ -102,13 +102,13 @@ TEST_CASE("a publish that fails leaves no holder behind") {
   CHECK(host.remove("v").status == SKEP_OK);
 }
 
-TEST_CASE("taking away what isn't there has done its work") {
+TEST_CASE("removing a missing volume succeeds") {
   Volumes host;
   CHECK(host.remove("nothing").status == SKEP_OK);
   CHECK(host.unpublish("nobody").status == SKEP_OK);
 }
 
-TEST_CASE("create and validate refuse the same options and sharings") {
+TEST_CASE("create and validate refuse the same options and sharing modes") {
   Volumes host;
   for (const auto member : {&skep_volume_1::create, &skep_volume_1::validate}) {
     const auto option = host.volume(member, {{"volume", "v"}, {"options", {{"odd", "1"}}}});
@@ -122,8 +122,7 @@ TEST_CASE("create and validate refuse the same options and sharings") {
         json{{"scope", "local"}, {"sharing", {"all", "none"}}});
 }
 
-TEST_CASE(
-    "a walk through the list tells a volume that stays exactly once, while others come and go") {
+TEST_CASE("paging lists each remaining volume exactly once while others come and go") {
   Volumes host;
   for (const char* name : {"d", "b", "f", "a"}) host.make(name);
   const auto page = [&](const json& request) {
@@ -169,7 +168,7 @@ TEST_CASE("usage counts the files of a folder, each once") {
   std::filesystem::remove_all(folder);
 }
 
-TEST_CASE("a count ends when nobody waits for it, and when its time is over") {
+TEST_CASE("usage stops on cancellation and at its deadline") {
   std::string root = fs::temp_directory_path() / "skep-usage-XXXXXX";
   REQUIRE(mkdtemp(root.data()) != nullptr);
   for (int file = 0; file < 100; ++file) std::ofstream(root + "/" + std::to_string(file)) << "x";
@@ -183,7 +182,7 @@ TEST_CASE("a count ends when nobody waits for it, and when its time is over") {
   CHECK(cancelled.error == "nobody waits for it any more");
   host.looks_until_unwanted = -1;
   CHECK(counted().status == SKEP_OK);
-  host.deadline = 1;  // a millisecond after the machine's start
+  host.deadline = 1;  // one millisecond after boot
   CHECK(counted().status == SKEP_E_DEADLINE);
   host.deadline = std::numeric_limits<int64_t>::max();
   CHECK(counted().status == SKEP_OK);
@@ -191,7 +190,7 @@ TEST_CASE("a count ends when nobody waits for it, and when its time is over") {
   fs::remove_all(root);
 }
 
-TEST_CASE("usage counts to the last folder with few descriptors, and what can't be read is told") {
+TEST_CASE("usage counts every folder with few descriptors and reports unreadable ones") {
   std::string root = fs::temp_directory_path() / "skep-usage-XXXXXX";
   REQUIRE(mkdtemp(root.data()) != nullptr);
   std::string folder = root;
@@ -231,7 +230,7 @@ TEST_CASE("usage counts to the last folder with few descriptors, and what can't 
   fs::remove_all(root);
 }
 
-TEST_CASE("a name that could leave the driver's folder is refused") {
+TEST_CASE("a name that could escape the driver's folder is refused") {
   for (const char* name : {"", ".", "..", ".hidden", "a/b", "../a", "a b", "-a"}) {
     CHECK_THROWS_AS(only_file_name(name, "volume"), Failure);
   }

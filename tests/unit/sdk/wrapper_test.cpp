@@ -44,7 +44,7 @@ class Rich final : public VolumeDriver {
   void reconfigure(const Members&) override {}
 };
 
-// Loses its operation on the way to an exception that it handles itself.
+// Drops its operation while unwinding from an exception that it catches itself.
 class Forgetful final : public Driver {
  public:
   void lose(Call call) {
@@ -79,7 +79,7 @@ Outcome after_throwing(const std::function<void()>& thrower) {
 
 }  // namespace
 
-TEST_CASE("an exception becomes the code that fits it, and its text the sentence") {
+TEST_CASE("an exception maps to the matching status code and error message") {
   const auto failed = after_throwing([] { throw Failure(SKEP_E_DENIED, "no"); });
   CHECK(failed.status == SKEP_E_DENIED);
   CHECK(failed.error == "no");
@@ -100,7 +100,7 @@ TEST_CASE("an exception becomes the code that fits it, and its text the sentence
   CHECK(of_errno(EIO) == SKEP_E_INTERNAL);
 }
 
-TEST_CASE("a failure's detail reaches the host beside the sentence") {
+TEST_CASE("a failure's detail reaches the host along with the message") {
   const auto failed = after_throwing([] {
     throw Failure(SKEP_E_INTERNAL, "some", {{"failed", {1, 2}}});
   });
@@ -108,7 +108,7 @@ TEST_CASE("a failure's detail reaches the host beside the sentence") {
   CHECK(after_throwing([] { throw Failure(SKEP_E_INTERNAL, "some"); }).reply.is_null());
 }
 
-TEST_CASE("an error text is cut between characters, not inside one") {
+TEST_CASE("an error message is truncated at a character boundary") {
   const auto failed = after_throwing([] {
     throw Failure(SKEP_E_INTERNAL, "x" + std::string(SKEP_ERROR_MAX - 2, 'a') + "\u00e4\u00e4");
   });
@@ -116,8 +116,7 @@ TEST_CASE("an error text is cut between characters, not inside one") {
   CHECK(failed.error.back() == 'a');
 }
 
-TEST_CASE(
-    "a request that is no object in UTF-8, too long or too deep is refused before any method") {
+TEST_CASE("a request that isn't a UTF-8 object, or is too long or too deep, reaches no method") {
   Host host;
   REQUIRE(host.configure().status == SKEP_OK);
   bool reached = false;
@@ -136,14 +135,14 @@ TEST_CASE(
   CHECK(raw("{\"volume\":\"v\",\"x\":" + std::string(100, '[') + std::string(100, ']') + "}") ==
         SKEP_E_INVALID);
   CHECK_FALSE(reached);
-  // Brackets inside a text are no depth.
+  // Brackets inside a string don't count as nesting.
   const auto flat = host.call(host.table<skep_volume_1>(SKEP_VOLUME_1).create,
                               R"({"volume":"v","x":"\")" + std::string(100, '[') + "\"}");
   CHECK(flat.status == SKEP_OK);
   CHECK(reached);
 }
 
-TEST_CASE("a member that is missing or of another type is named, and its value is not told") {
+TEST_CASE("a missing or mistyped member is named without revealing its value") {
   Host host;
   REQUIRE(host.configure().status == SKEP_OK);
   const auto error = [&](const json& request) {
@@ -171,7 +170,7 @@ TEST_CASE("a member that is missing or of another type is named, and its value i
   CHECK(holders.error == "\"holders[1]\" must be text, not a number");
 }
 
-TEST_CASE("members nobody knows are ignored") {
+TEST_CASE("unknown members are ignored") {
   Host host;
   REQUIRE(host.configure().status == SKEP_OK);
   CHECK(create(host, {{"from the future", {1, 2, 3}}}).status == SKEP_OK);
@@ -212,7 +211,7 @@ TEST_CASE("an operation before configure, or after drain, is refused; probe stil
   CHECK(host.base(&skep_base_1::shutdown).status == SKEP_OK);
 }
 
-TEST_CASE("configure brings place and config once; a repetition is answered, a change is not") {
+TEST_CASE("configure delivers place and config once, accepts a repeat, and refuses a change") {
   Host host;
   const auto wrong = host.configure({{"figure", 12}});
   CHECK(wrong.status == SKEP_E_INVALID);
@@ -229,7 +228,7 @@ TEST_CASE("configure brings place and config once; a repetition is answered, a c
   CHECK(host.driver().figure == 5);
 }
 
-TEST_CASE("what a class does not override is not in its table") {
+TEST_CASE("a class's table has only the methods that it overrides") {
   const HostOf<Obedient> plain;
   const auto& few = plain.table<skep_volume_1>(SKEP_VOLUME_1);
   for (const skep_call optional :
@@ -274,7 +273,7 @@ TEST_CASE("inside a method the log, the deadline and the cancellation belong to 
   CHECK(host.lines == std::vector<std::string>{"0:outside", "7:inside"});
 }
 
-TEST_CASE("an operation that is dropped on the way to a handled exception ends all the same") {
+TEST_CASE("an operation dropped during a handled exception still completes") {
   HostOf<Forgetful> host;
   const auto dropped = host.base(&skep_base_1::capabilities);
   CHECK(dropped.status == SKEP_E_INTERNAL);
@@ -282,7 +281,7 @@ TEST_CASE("an operation that is dropped on the way to a handled exception ends a
   CHECK(host.lines == std::vector<std::string>{"0:handled"});
 }
 
-TEST_CASE("note and descriptor say the same, from one line") {
+TEST_CASE("one declaration gives a matching note and descriptor") {
   constexpr skep_note note = detail::note_of("my-id", "1.2.3", Rich::plugin_interfaces);
   CHECK(std::string(note.desc) ==
         "abi=1.0;host=0;id=my-id;ver=1.2.3;ifs=skep.base/1 skep.volume/1");

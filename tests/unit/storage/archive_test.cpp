@@ -1,4 +1,4 @@
-// A cluster in a file: what goes in comes out, and every damage is one sentence.
+// Cluster archives round-trip, and any damage gives a clear error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/archive.hpp"
 
@@ -41,7 +41,7 @@ std::string refusal(const std::string& file, const std::optional<std::string>& p
 
 }  // namespace
 
-TEST_CASE("what was saved is read again, sealed or not, empty, or a whole number of chunks long") {
+TEST_CASE("an archive round-trips, encrypted or not, empty or a whole number of chunks long") {
   for (const std::optional<std::string>& phrase : {std::optional<std::string>(), {kPhrase}}) {
     const auto read = read_archive(made(phrase, state()), phrase);
     REQUIRE(read);
@@ -54,14 +54,14 @@ TEST_CASE("what was saved is read again, sealed or not, empty, or a whole number
   CHECK(made({}, state()).ends_with(kArchiveEnd));
 }
 
-TEST_CASE("a sealed archive shows nothing of what is in it, and never the same bytes twice") {
+TEST_CASE("an encrypted archive hides its content and never has the same bytes twice") {
   const std::string secret(1000, 's');
   const std::string file = made(kPhrase, secret);
   CHECK(file.find("ssssssss") == std::string::npos);
   CHECK(file != made(kPhrase, secret));
 }
 
-TEST_CASE("a wrong passphrase, none, and one that is not needed") {
+TEST_CASE("wrong, missing and unnecessary passphrases") {
   const std::string file = made(kPhrase, state());
   const auto wrong = read_archive(file, "correct horsf");
   REQUIRE_FALSE(wrong);
@@ -71,14 +71,14 @@ TEST_CASE("a wrong passphrase, none, and one that is not needed") {
   CHECK(read_archive(made({}, state()), kPhrase).error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE("what is no archive says so, and a later format is named") {
+TEST_CASE("a non-archive and a newer format are reported as such") {
   CHECK(refusal("") == "this is not a snapshot of a cluster");
   CHECK(refusal("SQLite format 3") == "this is not a snapshot of a cluster");
   CHECK(refusal("skep snapshot 2\n") ==
         "the snapshot is of a format that this version of skep does not know");
 }
 
-TEST_CASE("cut anywhere, an archive is refused") {
+TEST_CASE("an archive truncated anywhere is refused") {
   const std::string file = made({}, state());
   for (size_t size = 1; size < file.size(); size += size < 600 ? 1 : 4999) {
     INFO("the first " << size << " of " << file.size() << " bytes");
@@ -90,7 +90,7 @@ TEST_CASE("cut anywhere, an archive is refused") {
   }
 }
 
-TEST_CASE("a bit flipped anywhere, bytes behind the end, and chunks in another order are found") {
+TEST_CASE("flipped bits, trailing bytes and reordered chunks are detected") {
   const std::string file = made({}, state());
   for (size_t at = 0; at < file.size(); at += at < 600 || at + 200 > file.size() ? 1 : 997) {
     INFO("byte " << at << " of " << file.size());
@@ -99,7 +99,7 @@ TEST_CASE("a bit flipped anywhere, bytes behind the end, and chunks in another o
     CHECK_FALSE(read_archive(damaged, {}));
   }
   CHECK_FALSE(read_archive(file + "x", {}));
-  // The chunks of the state are of one size but for the last: the first two change places.
+  // Swap the first two chunks. All but the last have the same size.
   const size_t record = 4 + (256 << 10) + Seal::kOverhead;
   const size_t last =
       file.size() - kArchiveEnd.size() - 4 - Seal::kOverhead - 600'000 % (256 << 10);
@@ -107,20 +107,20 @@ TEST_CASE("a bit flipped anywhere, bytes behind the end, and chunks in another o
   swapped.replace(last - 2 * record, record, file, last - record, record);
   swapped.replace(last - record, record, file, last - 2 * record, record);
   CHECK(refusal(swapped) == "the snapshot is damaged: chunk 1 does not open");
-  // And a chunk of another archive.
+  // Substitute a chunk from another archive.
   const std::string other = made({}, std::string(600'000, 'o'));
   std::string mixed = file;
   mixed.replace(last - record, record, other, last - record, record);
   CHECK(refusal(mixed) == "the snapshot is damaged: chunk 2 does not open");
 }
 
-TEST_CASE("a head that asks for a key of a terabyte is refused") {
+TEST_CASE("a header whose key derivation needs a terabyte is refused") {
   std::string file = made(kPhrase, "");
   const auto at = file.find("scrypt-log-n 16");
   REQUIRE(at != std::string::npos);
   file.replace(at, 15, "scrypt-log-n 33");
   CHECK(refusal(file, kPhrase) == "the snapshot is damaged: its head fails the checksum");
-  // By someone who knows how the checksum is made.
+  // Recompute the checksum, as an attacker would.
   const size_t end = file.find("scrypt-r 8\n") + 11;
   uint32_t checksum = chunk_checksum(std::string_view(file).substr(0, end));
   for (size_t i = 0; i < 4; ++i, checksum >>= 8) file[end + i] = static_cast<char>(checksum);
@@ -128,7 +128,7 @@ TEST_CASE("a head that asks for a key of a terabyte is refused") {
         "the snapshot is damaged: it asks for a key that takes too much to derive");
 }
 
-TEST_CASE("a sink that fails ends the writing") {
+TEST_CASE("a failing sink stops the write") {
   const auto writer = ArchiveWriter::begin(kManifest, {}, [](std::string_view) -> Status {
     return skep::fail(ErrorKind::exhausted, "the disk is full");
   });

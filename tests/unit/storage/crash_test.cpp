@@ -1,5 +1,5 @@
-// The power is cut at each operation of a run in turn: what was acknowledged is there, what was
-// being done is there whole or not at all, and nothing half-made is left behind.
+// Cuts the power at each operation of a run in turn. Acknowledged writes survive, the interrupted
+// write is atomic, and no partial files remain.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -34,19 +34,19 @@ bool holds(const std::optional<Loaded>& loaded, const Model& model) {
                     model.entries.end(), same);
 }
 
-// Long ones only begin at random: the whole takes most of the test's time otherwise.
+// Only the start of a long string is random. Otherwise this would dominate the test's time.
 std::string random_bytes(std::mt19937_64& random, size_t most) {
   std::string bytes(random() % most, static_cast<char>('a' + random() % 26));
   for (size_t i = 0; i < bytes.size() && i < 40; ++i) bytes[i] = static_cast<char>(random());
   return bytes;
 }
 
-// A random run against a store, with the model beside it. Each step ends when the store fails.
+// Applies a random run to a store and to the model. Each step stops when the store fails.
 class Run {
  public:
   Run(FaultyDisk& disk, uint64_t seed) : disk_(disk), random_(seed) {}
 
-  // False when the power has gone.
+  // Returns false if the power was cut.
   bool go(int steps) {
     Result<std::unique_ptr<LogStore>> store = open_on(disk_);
     if (!store) return false;
@@ -116,7 +116,7 @@ class Run {
     return keep(store_->persist(next));
   }
 
-  // A group of one, of another generation: both or neither.
+  // Forces a single-member group and a new generation, atomically.
   bool begin_anew() {
     const uint64_t last = std::max(wanted_.last(), wanted_.snapshot.at.index.value);
     raft::Persist next;
@@ -164,10 +164,10 @@ class Run {
   std::mt19937_64 random_;
   std::unique_ptr<LogStore> store_;
   Model acknowledged_;
-  Model wanted_;  // once the step at hand is through
+  Model wanted_;  // after the current step
 };
 
-// Only what belongs there.
+// Checks that there are no stray files.
 void check_tidy(const FaultyDisk& disk, const Loaded& loaded) {
   size_t snapshots = 0;
   for (const std::string& path : disk.paths()) {
@@ -200,7 +200,7 @@ void crash_and_check(uint64_t seed, uint64_t cut, int steps) {
     return;
   }
   check_tidy(disk, **loaded);
-  // And it goes on from there.
+  // The recovered store accepts writes.
   const uint64_t last =
       std::max((*loaded)->snapshot.at.index.value,
                (*loaded)->entries.empty() ? 0 : (*loaded)->entries.back().index.value);
@@ -209,7 +209,7 @@ void crash_and_check(uint64_t seed, uint64_t cut, int steps) {
 
 }  // namespace
 
-TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves nothing half-made") {
+TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves nothing partial") {
   constexpr int kSteps = 30;
   constexpr uint64_t kSeed = 1;
   uint64_t operations = 0;
@@ -223,7 +223,7 @@ TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves no
   for (uint64_t cut = 0; cut < operations; ++cut) crash_and_check(kSeed, cut, kSteps);
 }
 
-TEST_CASE("a power cut at random in long runs with fresh seeds") {
+TEST_CASE("random power cuts in long runs with fresh seeds") {
   const uint64_t base = std::random_device{}();
   for (uint64_t i = 0; i < 20; ++i) crash_and_check(base + i, (base + i * 7919) % 1000, 70);
 }

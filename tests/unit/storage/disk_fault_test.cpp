@@ -1,7 +1,7 @@
-// What a disk does to a log, by name, and the outcome that is promised. Traps of segmented logs (a
-// torn write in a preallocated area, a recycled segment, a segment half-created on a full disk)
-// have no place of their own while the log is SQLite's; their outcomes are here all the same. Where
-// a guard is named, it was taken out and the test was seen to fail.
+// Tests each disk fault against its promised outcome. The traps of segmented logs (a torn write in
+// a preallocated area, a recycled segment, a half-created segment on a full disk) don't apply
+// directly to SQLite, but their outcomes are tested anyway. "Guard" names the code whose removal
+// was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/executor_work_guard.hpp>
 #include <thread>
@@ -20,8 +20,8 @@ raft::Persist numbered(uint64_t index, size_t size = 100) {
   return batch({{2}, {1}, {1}}, {entry(2, index, std::string(size, 'n'))});
 }
 
-// Commits `count` entries after the three of fill(), and closes without SQLite having the chance to
-// move its log into the database.
+// Commits `count` entries after the three from fill(), and closes without letting SQLite
+// checkpoint.
 void commit_and_cut(FaultyDisk& disk, uint64_t count) {
   std::unique_ptr<LogStore> store = opened_on(disk);
   REQUIRE(store->load());
@@ -37,7 +37,7 @@ size_t entries_after(FaultyDisk& disk) {
 
 }  // namespace
 
-TEST_CASE("trap 23: a torn tail that nobody was told of is cut") {
+TEST_CASE("trap 23: an unacknowledged torn tail is truncated") {
   FaultyDisk disk(1);
   fill(disk);
   {
@@ -52,7 +52,7 @@ TEST_CASE("trap 23: a torn tail that nobody was told of is cut") {
 }
 
 // Guard: check_write_ahead_log, before SQLite sees the file.
-TEST_CASE("trap 23: damage in the middle of the log is not taken for its end") {
+TEST_CASE("trap 23: damage in the middle of the log is not mistaken for its end") {
   FaultyDisk disk(2);
   fill(disk);
   commit_and_cut(disk, 10);
@@ -78,25 +78,25 @@ TEST_CASE("a commit is one flush, and two pages when it is small") {
   fill(disk);
   const std::unique_ptr<LogStore> store = opened_on(disk);
   REQUIRE(store->load());
-  REQUIRE(store->persist(numbered(4, 512)));  // the first one begins the log anew
+  REQUIRE(store->persist(numbered(4, 512)));  // the first commit resets the WAL
   const uint64_t syncs = disk.syncs();
   const uint64_t bytes = disk.bytes_written();
   constexpr uint64_t kCommits = 200;
   for (uint64_t i = 0; i < kCommits; ++i) REQUIRE(store->persist(numbered(5 + i, 512)));
   CHECK(disk.syncs() - syncs == kCommits);
-  // And a third where a page of entries is full.
+  // A third page is written when a page of entries fills up.
   CHECK((disk.bytes_written() - bytes) / kCommits < 3 * 4120);
 }
 
 // Torn writes of every size are also in crash_test.cpp.
-TEST_CASE("trap 24: a torn write into a log file that is used again is no entry") {
+TEST_CASE("trap 24: a torn write in a reused log file is not read as an entry") {
   FaultyDisk disk(3);
   fill(disk);
   {
     const std::unique_ptr<LogStore> store = opened_on(disk);
     REQUIRE(store->load());
     uint64_t index = 4;
-    // Long enough for the log file to be used from its beginning again.
+    // Write enough for the log file to wrap around.
     for (; index < 700; ++index) {
       REQUIRE(store->persist(numbered(index, 3000)));
       REQUIRE(store->tidy());
@@ -108,7 +108,7 @@ TEST_CASE("trap 24: a torn write into a log file that is used again is no entry"
   CHECK(entries_after(disk) == 699);
 }
 
-TEST_CASE("trap 25: frames of an earlier use of the log file are not read as new ones") {
+TEST_CASE("trap 25: stale frames in a reused log file are not read as new") {
   FaultyDisk disk(4);
   fill(disk);
   {
@@ -119,12 +119,12 @@ TEST_CASE("trap 25: frames of an earlier use of the log file are not read as new
       REQUIRE(store->tidy());
     }
   }
-  // The file now holds a few new frames and many old ones behind them, all valid in their time.
+  // The file now has a few new frames followed by many stale but well-formed ones.
   commit_and_cut(disk, 0);
   CHECK(entries_after(disk) == 699);
 }
 
-TEST_CASE("trap 26: before the disk is full the store is read-only, and says so") {
+TEST_CASE("trap 26: the store reports read-only before the disk is full") {
   FaultyDisk disk(5);
   disk.set_capacity(40 << 20);
   const RoomLimits limits{8 << 20, 16 << 20};
@@ -140,7 +140,7 @@ TEST_CASE("trap 26: before the disk is full the store is read-only, and says so"
   CHECK(store->room().read_only->kind == ErrorKind::exhausted);
   CHECK(store->room().read_only->message ==
         "read-only: the disk of this manager is nearly full (7 MiB free)");
-  CHECK(store->persist(numbered(1)));  // what is on its way is written
+  CHECK(store->persist(numbered(1)));  // writes in flight succeed
 
   disk.set_capacity(31 << 20);  // above the mark, but not by a quarter
   REQUIRE(store->tidy());
@@ -150,7 +150,7 @@ TEST_CASE("trap 26: before the disk is full the store is read-only, and says so"
   CHECK_FALSE(store->room().read_only);
 }
 
-// Guard: the second attempt in transaction(), with the ballast given up.
+// Guard: the retry in transaction() after releasing the ballast.
 TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a restart") {
   FaultyDisk disk(6);
   disk.set_capacity(4 << 20);
@@ -161,7 +161,7 @@ TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a
     REQUIRE(store->initialise(kIdentity, kAlone));
     REQUIRE(disk.content("/d/raft.ballast").size() == (1 << 20));
     const uint64_t before = disk.operations();
-    // Others fill the disk up.
+    // Other programs fill the disk.
     disk.set_capacity((1 << 20) + (200 << 10));
     while (!disk.content("/d/raft.ballast").empty()) {
       const Status done = store->persist(numbered(++index, 10'000));
@@ -170,7 +170,7 @@ TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a
     }
     CHECK(index > 1);
     CHECK(disk.operations() > before);
-    // The room that was won holds for some time; then there is none, and that is final.
+    // The freed space lasts a while. After that the failure is final.
     Status last;
     while (last) {
       last = store->persist(numbered(index + 1, 10'000));
@@ -180,7 +180,7 @@ TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a
     CHECK(last.error().kind == ErrorKind::exhausted);
     CHECK(store->broken());
   }
-  // No room at all, and no power either.
+  // Cut the power on the completely full disk.
   disk.restart();
   CHECK(entries_after(disk) == index);
   disk.set_capacity(16 << 20);
@@ -191,7 +191,7 @@ TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a
   CHECK(store->persist(numbered(index + 1)));
 }
 
-TEST_CASE("trap 27: what was refused on a full disk leaves nothing behind that is found later") {
+TEST_CASE("trap 27: a write refused on a full disk never reappears") {
   FaultyDisk disk(7);
   fill(disk);
   {
@@ -210,8 +210,8 @@ TEST_CASE("trap 27: what was refused on a full disk leaves nothing behind that i
   CHECK(store->persist(numbered(4)));
 }
 
-// Guard: SqliteLogStore::latch keeps why.
-TEST_CASE("trap 28: once a flush failed nothing is acknowledged, though the next one works") {
+// Guard: SqliteLogStore::latch remembers the failure.
+TEST_CASE("trap 28: nothing is acknowledged after a failed flush, even if the next would work") {
   const std::string file = GENERATE("-wal", "raft.db");
   const bool power_goes = GENERATE(false, true);
   FaultyDisk disk(8);
@@ -234,7 +234,7 @@ TEST_CASE("trap 28: once a flush failed nothing is acknowledged, though the next
     if (power_goes) disk.cut_power_after(0);
   }
   if (!power_goes) {
-    // The machine's memory still has what the disk has not.
+    // The page cache still has data that the disk doesn't.
     const std::unique_ptr<LogStore> next = opened_on(disk);
     const Result<std::optional<Loaded>> loaded = next->load();
     if (!loaded) FAIL(loaded.error().message);
@@ -248,7 +248,7 @@ TEST_CASE("trap 28: once a flush failed nothing is acknowledged, though the next
   CHECK(entries_after(disk) >= kept);
 }
 
-TEST_CASE("trap 28: a restart believes the disk and not what memory says of a failed flush") {
+TEST_CASE("trap 28: after a failed flush a restart trusts the disk, not the page cache") {
   for (uint64_t cut = 0; cut < 25; ++cut) {
     INFO(cut);
     FaultyDisk disk(cut);
@@ -256,11 +256,11 @@ TEST_CASE("trap 28: a restart believes the disk and not what memory says of a fa
     {
       const std::unique_ptr<LogStore> store = opened_on(disk);
       REQUIRE(store->load());
-      // The second flush: the first is of the log's header. Nothing else is in the log, so nothing
-      // else would hide a half-moved transaction.
+      // Fail the second flush; the first is for the log's header. The log holds nothing else that
+      // could hide a half-checkpointed transaction.
       disk.fail({Operation::sync, 2, Times::once, "-wal"});
       CHECK_FALSE(store->persist(numbered(4, 20'000)));
-      // The process ends at once, without closing anything.
+      // The process exits at once, without closing anything.
       disk.fail({Operation::write, 1, Times::for_ever, ""});
     }
     disk.heal();
@@ -296,7 +296,7 @@ TEST_CASE("trap 28: an I/O error of any kind is final and loses nothing that was
   }
 }
 
-TEST_CASE("trap 29: a disk that hangs holds up no one but those who wait for it") {
+TEST_CASE("trap 29: a hanging disk blocks only the callers that wait for it") {
   FaultyDisk disk(9);
   fill(disk);
   boost::asio::io_context loop;
@@ -315,26 +315,26 @@ TEST_CASE("trap 29: a disk that hangs holds up no one but those who wait for it"
   CHECK(answer->has_value());
 }
 
-// Guard: the question for the commit index when the log is loaded.
-TEST_CASE("trap 32: a log that ends before what was committed is refused, not cut to fit") {
+// Guard: the commit index check on load.
+TEST_CASE("trap 32: a log that ends before the commit index is refused, not adjusted") {
   FaultyDisk disk(10);
   fill(disk);
   {
     const std::unique_ptr<LogStore> store = opened_on(disk);
     REQUIRE(store->load());
-    // What consensus must never ask for; the checksums are right.
+    // Raft must never request this. The checksums are valid.
     REQUIRE(store->persist(batch({{2}, {1}, {9}}, {})));
   }
   CHECK(load_failure(disk) ==
         "raft log on disk: entry 9 was committed but the log ends at entry 3");
 }
 
-TEST_CASE("any single bit that flips at rest is found, or changes nothing") {
+TEST_CASE("any single bit flip at rest is detected or harmless") {
   size_t found = 0;
   std::mt19937_64 random(11);
   for (int i = 0; i < 300; ++i) {
     FaultyDisk disk(static_cast<uint64_t>(i));
-    fill(disk);  // closed in order: all of it is in the database file
+    fill(disk);  // a clean close moves everything to the database
     const uint64_t bits = disk.content(kPath).size() * 8;
     disk.flip_bit(kPath, random() % bits);
     const Result<std::unique_ptr<LogStore>> store = open_on(disk);

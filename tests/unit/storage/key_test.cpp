@@ -1,4 +1,4 @@
-// The keys of a log: made with it, wrapped by the swarm's lock, changed, and forgotten in time.
+// Tests a log's keys: creation, wrapping with the unlock key, rotation and retirement.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/storage/store_bench.hpp"
 
@@ -14,14 +14,15 @@ UnlockKey new_key() {
 }
 
 size_t keys_in_use(FaultyDisk& disk) {
-  // Each key is 36 bytes; the file of a plain one ends with 4 more, in base 64 after one line.
+  // Each key is 36 bytes, and a plaintext file has 4 more at the end. They follow the first line,
+  // in base64.
   const std::string text = disk.content(kKeyPath);
   return (text.size() - text.find('\n')) / 4 * 3 / 36;
 }
 
 }  // namespace
 
-TEST_CASE("an unlock key reads back from its text, and nothing else does") {
+TEST_CASE("an unlock key round-trips through text, and other text is rejected") {
   const UnlockKey key = new_key();
   const std::string text = key.text();
   CHECK(text.substr(0, 9) == "SWMKEY-1-");
@@ -37,7 +38,7 @@ TEST_CASE("an unlock key reads back from its text, and nothing else does") {
   }
 }
 
-TEST_CASE("a seal opens only as what it was closed about, and unchanged") {
+TEST_CASE("decryption needs the same associated data and unmodified ciphertext") {
   Result<Seal> seal = Seal::with(*Secret::random());
   REQUIRE(seal.has_value());
   const std::string about_it = about(RecordKind::entry, {1, 2, 3});
@@ -55,21 +56,21 @@ TEST_CASE("a seal opens only as what it was closed about, and unchanged") {
   CHECK_FALSE(seal->open(about_it, "").has_value());
 }
 
-TEST_CASE("a log without its key, or with another's, is refused with that reason") {
+TEST_CASE("a log with a missing or foreign key is refused with that reason") {
   FaultyDisk disk(1);
   fill(disk);
-  SECTION("it is gone") {
+  SECTION("the key is missing") {
     disk.erase(kKeyPath);
     CHECK(load_failure(disk) ==
           "raft log on disk: raft.key is missing; without it the log can't be read");
   }
-  SECTION("it is another's") {
+  SECTION("the key belongs to another log") {
     FaultyDisk other(2);
     fill(other);
     disk.set_content(kKeyPath, other.content(kKeyPath));
     CHECK(load_failure(disk) == "raft log on disk: raft.key is not the key of this log");
   }
-  SECTION("it is damaged") {
+  SECTION("the key is damaged") {
     for (uint64_t bit = 3; bit < disk.content(kKeyPath).size() * 8; bit += 37) {
       disk.flip_bit(kKeyPath, bit);
       INFO(bit);
@@ -115,7 +116,7 @@ TEST_CASE("a locked manager starts with its unlock key and with no other") {
   CHECK(reloaded(disk).entries.size() == 4);
 }
 
-TEST_CASE("an old data key goes once a snapshot and the cut behind it need it no more") {
+TEST_CASE("an old data key is dropped once a snapshot and compaction make it unused") {
   FaultyDisk disk(4);
   fill(disk);
   const std::unique_ptr<LogStore> store = opened_on(disk);
@@ -139,7 +140,7 @@ TEST_CASE("an old data key goes once a snapshot and the cut behind it need it no
   CHECK((*loaded)->snapshot.state == "under the second key");
 }
 
-TEST_CASE("a change of the lock that is cut off leaves the old key or the new one") {
+TEST_CASE("an interrupted unlock key change leaves the old key or the new one") {
   const UnlockKey key = new_key();
   for (uint64_t cut = 0; cut < 14; ++cut) {
     INFO(cut);

@@ -1,4 +1,4 @@
-// Long work on the storage thread: in slices, beside the persists, and given up at the end.
+// Long jobs on the storage thread run in slices between persists, and are abandoned at shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/executor_work_guard.hpp>
 #include <future>
@@ -35,7 +35,7 @@ raft::Persist next_entry(uint64_t index) {
 
 }  // namespace
 
-TEST_CASE("a persist does not wait for a snapshot that is being made") {
+TEST_CASE("a persist does not wait for a snapshot in progress") {
   FaultyDisk disk(1);
   fill(disk);
   Loop loop;
@@ -70,7 +70,7 @@ TEST_CASE("a persist does not wait for a snapshot that is being made") {
   CHECK(snapshot->error().kind == ErrorKind::conflict);
 }
 
-TEST_CASE("a state that can't be written out is no snapshot") {
+TEST_CASE("a state that can't be serialised produces no snapshot") {
   FaultyDisk disk(2);
   fill(disk);
   Loop loop;
@@ -88,7 +88,7 @@ TEST_CASE("a state that can't be written out is no snapshot") {
   CHECK(reloaded(disk).snapshot.at.index == raft::Index{0});
 }
 
-TEST_CASE("a persister that goes finishes persists and gives a snapshot up") {
+TEST_CASE("destroying a persister finishes persists and abandons a snapshot") {
   FaultyDisk disk(3);
   fill(disk);
   Loop loop;
@@ -99,7 +99,7 @@ TEST_CASE("a persister that goes finishes persists and gives a snapshot up") {
     persister.save_snapshot(
         {{3}, {2}, kAlone},
         [](const Persister::SnapshotSink& sink) -> Status {
-          for (;;) SKEP_TRY(sink(std::string(1000, 'x')));  // without an end
+          for (;;) SKEP_TRY(sink(std::string(1000, 'x')));  // never ends
         },
         [&](Status status) { saved = status; });
     persister.persist(next_entry(4), [&](Status status) { persisted = status; });
@@ -113,7 +113,7 @@ TEST_CASE("a persister that goes finishes persists and gives a snapshot up") {
   CHECK(snapshot_file(disk).empty());
 }
 
-TEST_CASE("chunks go out and come in through the storage thread, and a bad disk answers too") {
+TEST_CASE("chunks are read and stored on the storage thread, which replies even on a bad disk") {
   FaultyDisk from(4);
   FaultyDisk to(5);
   fill(from);
@@ -154,7 +154,7 @@ TEST_CASE("chunks go out and come in through the storage thread, and a bad disk 
   CHECK_FALSE(why->has_value());
 }
 
-TEST_CASE("the loop hears when the disk gets short of room, and when it has some again") {
+TEST_CASE("the loop is notified when disk space runs low and when it recovers") {
   FaultyDisk disk(6);
   fill(disk);
   disk.set_capacity(8 << 20);

@@ -16,7 +16,7 @@ namespace {
 const raft::Configuration kLoneVoter{{{1}}, {}};
 const Identity kOwnIdentity{{{1, 2}}, {{3, 4}}, {1}, {1}, {1}};
 
-// The shell around the core in its smallest form: what the manager does, without the rest.
+// A minimal version of the manager's loop around the raft core.
 class Shell {
  public:
   explicit Shell(const std::string& path) {
@@ -97,7 +97,7 @@ class Shell {
 
 }  // namespace
 
-TEST_CASE("what a single voter committed is there after a restart, and after a snapshot") {
+TEST_CASE("a single voter's commits survive a restart and a snapshot") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   {
@@ -127,7 +127,7 @@ TEST_CASE("what a single voter committed is there after a restart, and after a s
   CHECK(shell.state() == std::vector<std::string>{"entry 51"});
 }
 
-TEST_CASE("work that was asked for is finished before the persister goes") {
+TEST_CASE("requested work finishes before the persister is destroyed") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   boost::asio::io_context loop;
@@ -147,7 +147,7 @@ TEST_CASE("work that was asked for is finished before the persister goes") {
   CHECK((*(*open_sqlite_log_store(path))->load())->entries.size() == 20);
 }
 
-TEST_CASE("an unlock key that is in force already changes nothing on the disk") {
+TEST_CASE("setting the current unlock key again changes nothing on disk") {
   const testing::TemporaryFolder folder;
   const UnlockKey key = *UnlockKey::random();
   boost::asio::io_context loop;
@@ -172,7 +172,7 @@ TEST_CASE("an unlock key that is in force already changes nothing on the disk") 
     CHECK(key_file() == unsealed);
     CHECK(set(key));
     CHECK(key_file() != unsealed);
-    // Nothing was sealed with the first data key: it goes at the next look around.
+    // Nothing was encrypted with the first data key, so the next maintenance pass drops it.
     const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(30);
     while (set(key)) REQUIRE(std::chrono::steady_clock::now() < end);
     const std::string sealed = key_file();

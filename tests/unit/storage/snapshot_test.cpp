@@ -1,5 +1,5 @@
-// Snapshots on the disk: whole or not at all, found damaged when they are, and handed on in chunks.
-// Crashes between the steps are in crash_test.cpp.
+// Tests snapshots on disk: atomicity, damage detection and chunked transfer. Crashes between steps
+// are in crash_test.cpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/storage/store_bench.hpp"
 
@@ -50,13 +50,13 @@ TEST_CASE("a snapshot of any size is read in chunks as it was written") {
     REQUIRE_FALSE(chunk.bytes->empty());
   }
   CHECK(got == state);
-  // From the middle of a chunk, and at what is not there (any more).
+  // Read from the middle of a chunk, past the end, and from a missing snapshot.
   if (size > 1) CHECK(*read(*store, kAt, 1).bytes == state.substr(1, kChunk - 1));
   CHECK_FALSE(read(*store, kAt, size + 1).bytes);
   CHECK_FALSE(read(*store, {{2}, {2}, kAlone}, 0).bytes);
 }
 
-TEST_CASE("what is on the disk can be read by nobody without the key") {
+TEST_CASE("data on disk is unreadable without the key") {
   const std::string secret = "a very secret sentence of some length";
   FaultyDisk disk(2);
   {
@@ -70,7 +70,7 @@ TEST_CASE("what is on the disk can be read by nobody without the key") {
   CHECK(reloaded(disk).snapshot.state == secret);
 }
 
-TEST_CASE("a snapshot file that is missing, cut short or damaged is refused by its name") {
+TEST_CASE("a missing, truncated or damaged snapshot file is refused by name") {
   FaultyDisk disk(3);
   with_snapshot(disk, state_of(3 * kChunk + 5)).reset();
   const std::string path = snapshot_file(disk);
@@ -89,7 +89,7 @@ TEST_CASE("a snapshot file that is missing, cut short or damaged is refused by i
     CHECK(load_failure(disk) ==
           "chunk 2 of the snapshot file " + path + ": does not open with its key: it was changed");
   }
-  SECTION("two chunks have changed places") {
+  SECTION("two chunks are swapped") {
     disk.set_content(path, whole.substr(on_disk, on_disk) + whole.substr(0, on_disk) +
                                whole.substr(2 * on_disk));
     CHECK(load_failure(disk).find("chunk 0 of the snapshot file") == 0);
@@ -100,8 +100,8 @@ TEST_CASE("a snapshot file that is missing, cut short or damaged is refused by i
   }
 }
 
-// Guard: the first question of compact().
-TEST_CASE("trap 30: the log is cut only behind a snapshot that is durable") {
+// Guard: the first check in compact().
+TEST_CASE("trap 30: the log is compacted only up to a durable snapshot") {
   FaultyDisk disk(4);
   fill(disk);
   {
@@ -116,7 +116,7 @@ TEST_CASE("trap 30: the log is cut only behind a snapshot that is durable") {
   CHECK(reloaded(disk).entries.size() == 3);
 }
 
-TEST_CASE("a snapshot whose file can't be written or flushed takes nobody's place") {
+TEST_CASE("a snapshot that can't be written or flushed replaces nothing") {
   FaultyDisk disk(5);
   const std::unique_ptr<LogStore> store = with_snapshot(disk, "the first");
   const auto operation = GENERATE(FaultyDisk::Operation::write, FaultyDisk::Operation::sync,
@@ -125,14 +125,14 @@ TEST_CASE("a snapshot whose file can't be written or flushed takes nobody's plac
              operation == FaultyDisk::Operation::name ? "snapshots" : ".tmp"});
   REQUIRE(store->persist(batch({{2}, {1}, {4}}, {entry(2, 4, "four")})));
   CHECK_FALSE(save(*store, {{4}, {2}, kAlone}, state_of(kChunk * 2)));
-  CHECK_FALSE(store->broken());  // the log itself is well
+  CHECK_FALSE(store->broken());  // the log is healthy
   CHECK(*read(*store, kAt, 0).bytes == "the first");
   REQUIRE(save(*store, {{4}, {2}, kAlone}, "the second"));
   CHECK(*read(*store, {{4}, {2}, kAlone}, 0).bytes == "the second");
 }
 
 // Guard: write_batch stores the hard state in the transaction that names the snapshot.
-TEST_CASE("trap 31: a received snapshot takes the place of the log together with the hard state") {
+TEST_CASE("trap 31: a received snapshot replaces the log atomically with the hard state") {
   FaultyDisk disk(6);
   const std::string state = state_of(2 * kChunk + 9);
   const raft::SnapshotPointer at{{50}, {4}, {{{1}, {2}, {3}}, {}, {}}};
@@ -161,7 +161,7 @@ TEST_CASE("trap 31: a received snapshot takes the place of the log together with
   CHECK(loaded.entries[0].index == raft::Index{51});
 }
 
-TEST_CASE("chunks are taken in order, once each, and only when they are sound") {
+TEST_CASE("chunks are accepted in order, once each, and only if intact") {
   FaultyDisk disk(7);
   fill(disk);
   const std::unique_ptr<LogStore> store = opened_on(disk);
@@ -175,18 +175,18 @@ TEST_CASE("chunks are taken in order, once each, and only when they are sound") 
   damaged.checksum ^= 1;
   CHECK(store->store_chunk(damaged)->received == kChunk);
   CHECK(store->store_chunk(chunk_of(at, state, kChunk))->received == 2 * kChunk);
-  SECTION("another snapshot begins anew") {
+  SECTION("another snapshot restarts the transfer") {
     const raft::SnapshotPointer newer{{60}, {4}, kAlone};
     CHECK(store->store_chunk(chunk_of(newer, state, 2 * kChunk))->received == 0);
     CHECK(store->store_chunk(chunk_of(at, state, 2 * kChunk))->received == 0);
   }
-  SECTION("after a restart it begins anew") {
+  SECTION("the transfer starts over after a restart") {
     const std::unique_ptr<LogStore> next = opened_on(disk);
     REQUIRE(next->load());
     CHECK(snapshot_file(disk).empty());
     CHECK(next->store_chunk(chunk_of(at, state, 2 * kChunk))->received == 0);
   }
-  SECTION("one that is not whole can't be installed") {
+  SECTION("an incomplete snapshot can't be installed") {
     raft::Persist install;
     install.install = at;
     CHECK_FALSE(store->persist(install));
@@ -194,7 +194,7 @@ TEST_CASE("chunks are taken in order, once each, and only when they are sound") 
   }
 }
 
-TEST_CASE("a snapshot made here gives way to a newer one that came in") {
+TEST_CASE("a local snapshot yields to a newer received one") {
   FaultyDisk disk(8);
   const std::unique_ptr<LogStore> store = with_snapshot(disk, "old");
   REQUIRE(store->persist(batch({{2}, {1}, {4}}, {entry(2, 4, "four")})));
@@ -207,7 +207,7 @@ TEST_CASE("a snapshot made here gives way to a newer one that came in") {
   CHECK(*read(*store, {{50}, {4}, kAlone}, 0).bytes == "new");
 }
 
-TEST_CASE("a long log is compacted in steps, and what comes between them is kept") {
+TEST_CASE("a long log is compacted in steps, and writes between them are kept") {
   FaultyDisk disk(9);
   uint64_t index = 0;
   {

@@ -1,5 +1,4 @@
-// What was persisted comes back, what was changed behind our back is found, and a failed write is
-// the last one.
+// Persisted data is recovered, outside changes are detected, and a failed write is final.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_log_store.hpp"
 
@@ -64,7 +63,7 @@ std::string load_failure_after(const std::string& path, const char* sql) {
 
 }  // namespace
 
-TEST_CASE("from its first entry on a log is written into a file that does not grow") {
+TEST_CASE("the log file is preallocated from the first entry on") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   const std::unique_ptr<LogStore> store = opened(path);
@@ -75,7 +74,7 @@ TEST_CASE("from its first entry on a log is written into a file that does not gr
   CHECK(std::filesystem::file_size(path + "-wal") == size);
 }
 
-TEST_CASE("a new store is empty, and is made once") {
+TEST_CASE("a new store is empty and can be initialised only once") {
   const testing::TemporaryFolder folder;
   const std::unique_ptr<LogStore> store = opened(folder.file("raft.db"));
   const Result<std::optional<Loaded>> nothing = store->load();
@@ -89,7 +88,7 @@ TEST_CASE("a new store is empty, and is made once") {
         (std::filesystem::perms::owner_read | std::filesystem::perms::owner_write));
 }
 
-TEST_CASE("what was persisted is there after opening again") {
+TEST_CASE("persisted data survives reopening") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   fill(path);
@@ -122,7 +121,7 @@ TEST_CASE("a batch that truncates replaces the tail") {
   CHECK(*(*loaded)->entries[1].bytes == "other");
 }
 
-TEST_CASE("a snapshot survives, and compaction cuts what it covers") {
+TEST_CASE("a snapshot survives, and compaction drops the entries that it covers") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   fill(path);
@@ -143,7 +142,7 @@ TEST_CASE("a snapshot survives, and compaction cuts what it covers") {
   CHECK((*loaded)->entries[0].index == raft::Index{4});
 }
 
-TEST_CASE("a row that was changed or lost is found, and the error says which") {
+TEST_CASE("a changed or lost row is detected and named in the error") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   fill(path);
@@ -163,7 +162,7 @@ TEST_CASE("a row that was changed or lost is found, and the error says which") {
                              " WHERE idx = 3") ==
           "raft log on disk: entry 3 does not open with its key: it was changed");
   }
-  SECTION("an entry is cut short") {
+  SECTION("an entry is truncated") {
     CHECK(load_failure_after(path, "UPDATE entries SET bytes = x'01000000aa' WHERE idx = 2") ==
           "raft log on disk: entry 2 is cut short");
   }
@@ -193,7 +192,7 @@ TEST_CASE("a row that was changed or lost is found, and the error says which") {
   }
 }
 
-TEST_CASE("a file that is no database is an error") {
+TEST_CASE("a file that is not a database is an error") {
   const testing::TemporaryFolder folder;
   {
     Result<Connection> raw = Connection::open(folder.file("raft.db"));
@@ -211,7 +210,7 @@ TEST_CASE("a store that is open can't be opened twice") {
   CHECK(second.error().kind == ErrorKind::conflict);
 }
 
-TEST_CASE("after a failed write nothing is written, even when the disk is well again") {
+TEST_CASE("nothing is written after a failed write, even if the disk recovers") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   fill(path);
@@ -239,10 +238,10 @@ TEST_CASE("after a failed write nothing is written, even when the disk is well a
   }
   const Result<std::optional<Loaded>> loaded = opened(path)->load();
   REQUIRE(loaded.has_value());
-  CHECK((*loaded)->entries.size() == 3);  // all that was ever acknowledged, and nothing else
+  CHECK((*loaded)->entries.size() == 3);  // exactly the acknowledged entries
 }
 
-TEST_CASE("a log of the format before is refused, and left as it is") {
+TEST_CASE("a log in the previous format is refused and left unchanged") {
   const testing::TemporaryFolder folder;
   const std::string path = folder.file("raft.db");
   {

@@ -1,4 +1,4 @@
-// A log store on a disk that fails, and what it should hold: shared by the tests of both.
+// Shared test fixtures for a log store on a faulty disk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,7 +33,7 @@ inline std::unique_ptr<LogStore> opened_on(FaultyDisk& disk, RoomLimits room = {
   return std::move(*store);
 }
 
-// Opened and loaded. Requires: there is a log.
+// Opens and loads the log. Requires: it exists.
 inline Loaded reloaded(FaultyDisk& disk) {
   const std::unique_ptr<LogStore> store = opened_on(disk);
   Result<std::optional<Loaded>> loaded = store->load();
@@ -81,7 +81,7 @@ inline raft::StoreChunk chunk_of(const raft::SnapshotPointer& at, const std::str
   return chunk;
 }
 
-// All its chunks.
+// Stores all chunks of a snapshot.
 inline Status receive(LogStore& store, const raft::SnapshotPointer& at, const std::string& state) {
   uint64_t offset = 0;
   for (;;) {
@@ -92,7 +92,7 @@ inline Status receive(LogStore& store, const raft::SnapshotPointer& at, const st
   }
 }
 
-// Three entries, closed.
+// Writes three entries and closes the store.
 inline void fill(FaultyDisk& disk) {
   const std::unique_ptr<LogStore> store = opened_on(disk);
   REQUIRE(store->initialise(kIdentity, kAlone));

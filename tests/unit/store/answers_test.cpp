@@ -1,4 +1,4 @@
-// Requests that were answered: remembered by every manager alike, for a while, across snapshots.
+// All managers remember the same answered requests, for a limited time and across snapshots.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -33,7 +33,7 @@ size_t answers(const store::Store& store) {
 
 }  // namespace
 
-TEST_CASE("a request that is asked again is answered the same and makes nothing new") {
+TEST_CASE("a retried request gets the same answer and creates nothing") {
   store::Store store;
   std::string first;
   std::string again;
@@ -46,7 +46,7 @@ TEST_CASE("a request that is asked again is answered the same and makes nothing 
   CHECK(services(store) == 1);
 }
 
-TEST_CASE("a request that stands twice in one draft is done once") {
+TEST_CASE("a request that appears twice in one draft runs once") {
   store::Store store;
   apply(store, at(0), [&](auto& draft) {
     CHECK(create_once(draft, request(1), 1) == create_once(draft, request(1), 2));
@@ -82,11 +82,11 @@ TEST_CASE("a snapshot carries the answers, and so does a replay of the entries (
   CHECK(services(loaded) == 40);
 }
 
-TEST_CASE("managers that came by the same entries in different ways go on being equal") {
+TEST_CASE("managers that got the same entries in different ways stay equal") {
   store::Store always;
   store::Store joined;
   for (uint64_t i = 1; i <= 60; ++i) {
-    // A minute and more between entries: answers are forgotten all the time.
+    // Entries are over a minute apart, so answers keep expiring.
     const store::Transaction transaction =
         apply(always, at(static_cast<int64_t>(i) * 73),
               [&](auto& draft) { create_once(draft, request(i), i); });
@@ -102,7 +102,7 @@ TEST_CASE("managers that came by the same entries in different ways go on being 
   CHECK(answers(joined) == 9);
 }
 
-TEST_CASE("an answer is forgotten ten minutes later, by the time of the entries alone") {
+TEST_CASE("an answer expires after ten minutes, measured by entry timestamps") {
   store::Store store;
   apply(store, at(0), [&](auto& draft) { create_once(draft, request(1), 1); });
   apply(store, at(599), [&](auto& draft) { create_once(draft, request(2), 2); });
@@ -112,7 +112,7 @@ TEST_CASE("an answer is forgotten ten minutes later, by the time of the entries 
   CHECK(store.answered(request(2)));
 }
 
-TEST_CASE("of too many answers the oldest are forgotten") {
+TEST_CASE("the oldest answers are evicted when there are too many") {
   store::Store store;
   const uint64_t count = store::kAnswersMax + 10;
   store::Transaction transaction{at(1), {}, {}};
@@ -127,7 +127,7 @@ TEST_CASE("of too many answers the oldest are forgotten") {
   CHECK(store.answered(request(count)));
 }
 
-TEST_CASE("when an id comes twice in the log the first answer stands") {
+TEST_CASE("the first answer wins when an id appears twice in the log") {
   store::Store store;
   for (const char* text : {"first", "second"}) {
     store::Transaction transaction{at(0), {}, {}};
@@ -139,7 +139,7 @@ TEST_CASE("when an id comes twice in the log the first answer stands") {
   CHECK(answers(store) == 1);
 }
 
-TEST_CASE("an error that was the answer is the answer again") {
+TEST_CASE("a remembered error is returned again") {
   store::Store store;
   apply(store, at(0), [&](auto& draft) {
     draft.put(service(1, "web"));

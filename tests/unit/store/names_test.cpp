@@ -1,4 +1,4 @@
-// Finding rows by what people call them, in the store and in drafts that change the names.
+// Tests finding rows by name, in the store and in drafts that rename them.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -64,7 +64,7 @@ TEST_CASE("a config is found by name, and by the new name once it has one") {
   CHECK(store.config_by_name("site.conf") == nullptr);
 }
 
-TEST_CASE("a draft shows its own rows and the base's in one order of ids") {
+TEST_CASE("a draft merges its own rows and the base's in id order") {
   store::Store store;
   apply(store, at(0), [](auto& draft) {
     for (uint64_t number : {2u, 4u, 6u, 8u}) {
@@ -88,7 +88,7 @@ TEST_CASE("a draft shows its own rows and the base's in one order of ids") {
   CHECK(tasks_in_order(store, {{0, 4}}, 2) == std::vector<uint64_t>{4, 6});
 }
 
-TEST_CASE("the beginning of an id gives the first id that could be meant") {
+TEST_CASE("an id prefix gives the first possible id") {
   const model::ServiceId id{{77, 88}};
   const std::string text = id.str();
   for (size_t length = 0; length <= text.size(); ++length) {

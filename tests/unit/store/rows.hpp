@@ -1,4 +1,4 @@
-// Rows with just enough in them, made by number.
+// Minimal rows, identified by number.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

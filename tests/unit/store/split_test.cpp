@@ -1,4 +1,4 @@
-// Decisions over the size of an entry: every prefix is a valid state, and no answer comes too
+// Tests decisions larger than one entry: every prefix is a valid state, and no answer comes too
 // early.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/split.hpp"
@@ -28,7 +28,7 @@ void apply_parts(store::Store& store, const std::vector<store::Part>& parts, Loo
 
 }  // namespace
 
-TEST_CASE("what fits one entry is one part") {
+TEST_CASE("a decision that fits in one entry is one part") {
   store::Store store;
   store::Draft draft(store);
   draft.put(config(1, "a"));
@@ -61,7 +61,7 @@ TEST_CASE("a service comes with its spec, and is answered before the tasks that 
   for (uint64_t i = 1; i <= 8; ++i) CHECK(store.answered(request(i)));
 }
 
-TEST_CASE("a removal is answered with the part that removes, which comes last") {
+TEST_CASE("a removal is answered with the last part, which does the removing") {
   store::Store store;
   apply(store, at(0), [](auto& draft) {
     draft.put_spec({{{1, 1}}, 1}, spec("web"));
@@ -85,7 +85,7 @@ TEST_CASE("a removal is answered with the part that removes, which comes last") 
   CHECK(store.answered(request(1)));
 }
 
-TEST_CASE("an answer that finds no room beside a big row goes into a part of its own") {
+TEST_CASE("an answer that doesn't fit next to a large row gets its own part") {
   store::Store store;
   store::Draft draft(store);
   draft.put(config(1, "big", kPart - 100));

@@ -1,4 +1,4 @@
-// The state as bytes: all of it, equal for equal states, and told apart from damage.
+// State serialisation is complete and deterministic, and detects damage.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <random>
@@ -32,7 +32,7 @@ void fill(store::Store& store, uint64_t tasks) {
 
 }  // namespace
 
-TEST_CASE("a state comes back from its bytes, whatever it holds") {
+TEST_CASE("any state round-trips through bytes") {
   store::Store store;
   fill(store, 3'000);
   const std::string bytes = store::encode(store.dump());
@@ -52,7 +52,7 @@ TEST_CASE("a state comes back from its bytes, whatever it holds") {
   CHECK(of_node == 1);
 }
 
-TEST_CASE("a state is written in pieces, and a sink that fails ends it") {
+TEST_CASE("a state is written in pieces, and a failing sink stops it") {
   store::Store store;
   fill(store, 20'000);
   std::string joined;
@@ -74,7 +74,7 @@ TEST_CASE("a state is written in pieces, and a sink that fails ends it") {
   CHECK(pieces == 1);
 }
 
-TEST_CASE("bytes of a state that are cut short anywhere are refused") {
+TEST_CASE("a state truncated anywhere is refused") {
   store::Store store;
   fill(store, 600);
   const std::string bytes = store::encode(store.dump());
@@ -85,7 +85,7 @@ TEST_CASE("bytes of a state that are cut short anywhere are refused") {
   REQUIRE_FALSE(store::decode_state(bytes + "x"));
 }
 
-TEST_CASE("a format this version does not know is refused by its number") {
+TEST_CASE("an unknown format is refused by its number") {
   std::string bytes = store::encode(store::State());
   REQUIRE(store::decode_state(bytes));
   bytes[11] = 9;
@@ -93,7 +93,7 @@ TEST_CASE("a format this version does not know is refused by its number") {
         "state: format 9 is not known to this version");
 }
 
-TEST_CASE("a copy of the state is not touched by what is applied after it") {
+TEST_CASE("a copy of the state is unaffected by later entries") {
   store::Store store;
   fill(store, 2'000);
   const store::State before = store.dump();
@@ -107,11 +107,9 @@ TEST_CASE("a copy of the state is not touched by what is applied after it") {
   CHECK(store::encode(store.dump()) != bytes);
 }
 
-// Rows come and go in an order of chance; now and then a manager joins by snapshot, so that its
-// tables and counts were built another way than those of the managers before it. Guard: load()
-// counts who refers to a spec.
-TEST_CASE(
-    "the same entries give the same bytes, whatever way a manager came by its state (trap 22)") {
+// Rows are added and removed randomly. Now and then a manager joins from a snapshot, so its tables
+// and counts are built differently from the others'. Guard: load() counts spec references.
+TEST_CASE("the same entries give the same bytes, however a manager got its state (trap 22)") {
   const auto seed = GENERATE(range(1u, 9u));
   CAPTURE(seed);
   std::mt19937 random(seed);

@@ -1,4 +1,4 @@
-// The table against a plain map, and copies that must not notice what became of the original.
+// Tests the table against a plain map, and that copies are independent of the original.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/table.hpp"
 
@@ -38,7 +38,7 @@ void change(Numbers& table, Plain& plain, std::mt19937_64& random, uint64_t keys
 
 }  // namespace
 
-TEST_CASE("a table holds what a map would, whatever is put and erased") {
+TEST_CASE("a table matches a map after any puts and erases") {
   std::mt19937_64 random(1);
   for (const uint64_t keys : {10u, 300u, 5'000u}) {
     Numbers table;
@@ -61,7 +61,7 @@ TEST_CASE("a table holds what a map would, whatever is put and erased") {
   }
 }
 
-TEST_CASE("a copy of a table stays as it was, and changing it does not change the original") {
+TEST_CASE("a table and its copy change independently") {
   std::mt19937_64 random(2);
   Numbers table;
   Plain plain;
@@ -77,7 +77,7 @@ TEST_CASE("a copy of a table stays as it was, and changing it does not change th
   CHECK(contents(table) == plain);
 }
 
-TEST_CASE("a walk begins at the first key that is not less and ends when the visitor says so") {
+TEST_CASE("a walk starts at the lower bound and stops when the visitor says so") {
   Numbers table;
   for (uint64_t key = 0; key < 3'000; key += 2) table.at(key) = 1;
   std::vector<uint64_t> seen;

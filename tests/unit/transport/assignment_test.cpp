@@ -1,4 +1,4 @@
-// Full states and differences, and the queue of reports: the two pure parts of the session.
+// Tests the session's two pure parts: applying full states and diffs, and the report queue.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -49,7 +49,7 @@ TaskReport task_report(uint64_t id, model::TaskState state) {
 
 }  // namespace
 
-TEST_CASE("a full state and the differences after it make the next full states") {
+TEST_CASE("applying diffs to a full state gives the next full states") {
   AssignmentState state;
   rpc::AssignmentsItem full = item(true, 0, 10);
   add_spec(full, 1, "httpd:1");
@@ -76,7 +76,7 @@ TEST_CASE("a full state and the differences after it make the next full states")
   CHECK(state.set().tasks.empty());
 }
 
-TEST_CASE("a difference to another generation is a gap and changes nothing") {
+TEST_CASE("a diff against another generation is a gap and changes nothing") {
   AssignmentState state;
   CHECK(state.apply(item(false, 0, 1)).error().kind == ErrorKind::conflict);
   rpc::AssignmentsItem full = item(true, 0, 10);
@@ -88,7 +88,7 @@ TEST_CASE("a difference to another generation is a gap and changes nothing") {
   CHECK(state.set().tasks.size() == 1);
 }
 
-TEST_CASE("an item that can't be used is refused whole") {
+TEST_CASE("an invalid item is refused entirely") {
   AssignmentState state;
   rpc::AssignmentsItem no_spec = item(true, 0, 1);
   add_task(no_spec, 1, 1);

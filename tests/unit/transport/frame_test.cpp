@@ -1,4 +1,4 @@
-// The frame reader: pieces of any size in, whole frames out, and a limit that holds at once.
+// The frame reader assembles frames from chunks of any size, and enforces its limit immediately.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 
@@ -20,7 +20,7 @@ rpc::Frame item(uint64_t stream, size_t size) {
 
 }  // namespace
 
-TEST_CASE("frames come out whole whatever the pieces") {
+TEST_CASE("frames are reassembled from any chunks") {
   const std::string bytes =
       frame_bytes(item(1, 10)) + frame_bytes(item(2, 0)) + frame_bytes(item(3, 300));
   for (const size_t piece : {1u, 2u, 7u, 1000u}) {
@@ -50,7 +50,7 @@ TEST_CASE("a frame over the limit is refused by its length alone") {
   CHECK_FALSE(reader.next());
 }
 
-TEST_CASE("bytes that are no frame are refused") {
+TEST_CASE("bytes that are not a frame are refused") {
   FrameReader reader(100);
   reader.feed(std::string("\0\0\0\3\xff\xff\xff", 7));
   CHECK(reader.next().error().kind == ErrorKind::invalid);
@@ -59,7 +59,7 @@ TEST_CASE("bytes that are no frame are refused") {
   CHECK(empty.next().error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE("every kind of error comes back from the wire as itself") {
+TEST_CASE("every error kind round-trips through the wire format") {
   for (uint8_t k = 0; k <= static_cast<uint8_t>(ErrorKind::plugin_lost); ++k) {
     const Error sent{static_cast<ErrorKind>(k), "why"};
     rpc::Failure failure;
@@ -71,7 +71,7 @@ TEST_CASE("every kind of error comes back from the wire as itself") {
   CHECK(decode_failure(strange).kind == ErrorKind::internal);
 }
 
-TEST_CASE("addresses are read as people write them") {
+TEST_CASE("addresses are parsed in their common forms") {
   CHECK(parse_host_port("10.0.0.1")->str() == "10.0.0.1:2377");
   CHECK(parse_host_port("host:99")->str() == "host:99");
   CHECK(parse_host_port("fd00::1")->str() == "[fd00::1]:2377");

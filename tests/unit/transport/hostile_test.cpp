@@ -1,5 +1,4 @@
-// Peers that don't keep the protocol: what they send is refused, said in the log, and costs them
-// their own connection only.
+// Protocol violations are rejected and logged, and close only the offender's connection.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/connect.hpp>
 #include <boost/asio/redirect_error.hpp>
@@ -21,7 +20,7 @@ struct Heard {
   bool ended = false;
 };
 
-// Shakes hands as `who`, sends the bytes, and reads until the server closes (or closes itself).
+// Handshakes as `who` and sends the bytes. Then reads until the server closes, or hangs up.
 asio::awaitable<Heard> speak(World& world, uint16_t port, std::optional<NodeCredentials> who,
                              std::string bytes, bool hang_up) {
   const NodeCredentials* credentials = who ? &*who : nullptr;
@@ -49,7 +48,7 @@ asio::awaitable<Heard> speak(World& world, uint16_t port, std::optional<NodeCred
   co_return heard;
 }
 
-// The Goodbye's sentence, or "" if the last frame wasn't one.
+// The Goodbye's message, or "" if the last frame wasn't one.
 std::string goodbye_of(const std::string& bytes) {
   FrameReader reader(kFrameBytesMax);
   reader.feed(bytes);
@@ -95,7 +94,7 @@ TEST_CASE("an oversized frame ends the connection, with the reason on both sides
   f.still_well();
 }
 
-TEST_CASE("a stranger's frames have a smaller limit") {
+TEST_CASE("an unauthenticated peer's frames have a smaller limit") {
   Fixture f;
   const std::string length("\x00\x02\x00\x00", 4);  // 128 KiB
   const Heard stranger = f.world.run(speak(f.world, f.server.port(), std::nullopt, length, false));
@@ -110,7 +109,7 @@ TEST_CASE("garbage ends the connection, with the reason on both sides") {
   f.still_well();
 }
 
-TEST_CASE("a connection cut in the middle of a frame is said so") {
+TEST_CASE("a disconnect in the middle of a frame is reported") {
   Fixture f;
   rpc::Frame frame;
   frame.set_stream(1);
@@ -120,7 +119,7 @@ TEST_CASE("a connection cut in the middle of a frame is said so") {
   f.still_well();
 }
 
-TEST_CASE("an unknown method, version, cluster or too large a request is answered as such") {
+TEST_CASE("an unknown method, version or cluster, or an oversized request, gets a specific error") {
   Fixture f;
   rpc::Frame frame;
   frame.set_stream(1);
@@ -144,7 +143,7 @@ TEST_CASE("an unknown method, version, cluster or too large a request is answere
     request->set_payload(std::string(70'000, 'x'));
     expected = "over the limit of 65536";
   }
-  // A second, wrong frame makes the server end the connection, which ends the reading.
+  // A second, invalid frame makes the server disconnect, which ends the read.
   rpc::Frame wrong;
   wrong.mutable_end();
   const Heard heard = f.send(frame_bytes(frame) + frame_bytes(wrong));
@@ -158,7 +157,7 @@ TEST_CASE("an unknown method, version, cluster or too large a request is answere
   CHECK(goodbye_of(heard.bytes) == "a frame that only the accepting side may send");
 }
 
-TEST_CASE("something that doesn't speak TLS is no manager") {
+TEST_CASE("a server that doesn't speak TLS is not a manager") {
   World world;
   tcp::acceptor plain(world.loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));
   plain.async_accept([](boost::system::error_code code, tcp::socket socket) {
@@ -172,7 +171,7 @@ TEST_CASE("something that doesn't speak TLS is no manager") {
   CHECK(client.error().message.find(address + ": it is not a skep manager") != std::string::npos);
 }
 
-TEST_CASE("something that accepts and then says nothing is given up in time") {
+TEST_CASE("a server that accepts and stays silent times out") {
   World world;
   tcp::acceptor silent(world.loop, tcp::endpoint(asio::ip::address_v4::loopback(), 0));
   ClientOptions options = world.client_options(std::nullopt);

@@ -1,4 +1,4 @@
-// Joining: the whole way from a token to credentials, and each way it can fail.
+// Tests joining, from token to credentials, and each way it can fail.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/join.hpp"
 
@@ -14,14 +14,14 @@ using namespace skep::transport;
 
 namespace {
 
-// A manager's certificate handlers, as small as they can be: signs at the second question.
+// Minimal certificate handlers for a manager. They sign on the second request.
 struct Signer {
   World world;
   RpcServer server{world.loop.get_executor(), world.server_options()};
   std::string worker_token;
   std::string manager_token;
   std::string certificate;
-  std::string behind_root;  // what follows the right root in the answer
+  std::string behind_root;  // appended to the real root in the reply
   int questions = 0;
 
   static std::string token_of(const KeyAndCertificate& root) {
@@ -78,7 +78,7 @@ struct Signer {
 
 }  // namespace
 
-TEST_CASE("a token and an address make a node, whose role is the token's") {
+TEST_CASE("a node joins with a token and an address, and gets the token's role") {
   Signer signer;
   const Result<NodeCredentials> worker = signer.join(signer.worker_token, {signer.here()});
   REQUIRE(worker);
@@ -99,7 +99,7 @@ TEST_CASE("a rotated token is an invalid join token") {
   CHECK(joined.error() == Error{ErrorKind::invalid, "invalid join token"});
 }
 
-TEST_CASE("a manager of another cluster is found out before the token is sent") {
+TEST_CASE("a manager of another cluster is detected before the token is sent") {
   Signer signer;
   World other;
   const Result<NodeCredentials> joined = signer.join(Signer::token_of(other.root), {signer.here()});
@@ -110,7 +110,7 @@ TEST_CASE("a manager of another cluster is found out before the token is sent") 
   CHECK(signer.certificate.empty());
 }
 
-TEST_CASE("an address where nobody listens is named, and the next one is tried") {
+TEST_CASE("an unreachable address is named, and the next one is tried") {
   Signer signer;
   asio::ip::tcp::acceptor taken(signer.world.loop, {asio::ip::address_v4::loopback(), 0});
   const std::string dead = "127.0.0.1:" + std::to_string(taken.local_endpoint().port());
@@ -128,7 +128,7 @@ TEST_CASE("a malformed token or no address is refused before anything is dialled
   CHECK(signer.join(signer.worker_token, {}).error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE("a second root behind the one that the token vouches for is not trusted along with it") {
+TEST_CASE("a second root appended to the token's root is not trusted") {
   Signer signer;
   World other;
   signer.behind_root = other.root.certificate_pem;

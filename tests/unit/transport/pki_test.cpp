@@ -1,4 +1,4 @@
-// Certificates: what the signer puts in, what it refuses, and what is on disk afterwards.
+// Tests certificate contents, the signer's checks, and credentials on disk.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki.hpp"
 
@@ -31,7 +31,7 @@ mode_t mode_of(const fs::path& path) {
 
 }  // namespace
 
-TEST_CASE("a node certificate says who its holder is") {
+TEST_CASE("a node certificate identifies its holder") {
   World world;
   const NodeCredentials made = world.node(5, model::NodeRole::worker);
   const Result<PeerIdentity> who = identity_of(made.certificate_pem);
@@ -54,7 +54,7 @@ TEST_CASE("credentials of another root or with another key are refused") {
   CHECK_FALSE(check_credentials(other.root.certificate_pem, a.certificate_pem, a.key_pem));
 }
 
-TEST_CASE("what isn't a certificate request is not signed") {
+TEST_CASE("an invalid certificate request is not signed") {
   World world;
   CertificateOrder order;
   order.node = model::NodeId{{1, 5}};
@@ -77,7 +77,7 @@ TEST_CASE("the issuer's subject and key are DER sequences") {
   CHECK(issuer->public_key_der.size() == 91);  // SubjectPublicKeyInfo of a P-256 key
 }
 
-TEST_CASE("credentials survive on disk, for their owner's eyes only") {
+TEST_CASE("credentials are persisted, readable only by their owner") {
   World world;
   Folder folder;
   const Result<std::optional<NodeCredentials>> none = load_credentials(folder.path);
@@ -98,7 +98,7 @@ TEST_CASE("credentials survive on disk, for their owner's eyes only") {
   CHECK_FALSE(load_credentials(folder.path)->has_value());
 }
 
-TEST_CASE("a sealed key is on disk in its sealed forms alone, and back again plain") {
+TEST_CASE("a locked key is stored only in encrypted form, and can be made plain again") {
   World world;
   Folder folder;
   const NodeCredentials manager = world.node(5, model::NodeRole::manager);
@@ -135,13 +135,13 @@ TEST_CASE("a damaged credentials file is an error that names the folder") {
 
 namespace {
 
-// Root A, root B, and B as A signed it across.
+// Root A, root B, and B cross-signed by A.
 struct TwoRoots {
   World a;
   World b;
   std::string crossed = *cross_sign(a.root, b.root.certificate_pem, wall_now());
 
-  // A certificate of B with what A says of B behind it.
+  // A certificate issued by B, followed by the cross-signed certificate.
   NodeCredentials of_b(uint64_t id, model::NodeRole role) const {
     NodeCredentials made = b.node(id, role);
     made.certificate_pem += crossed;
@@ -152,7 +152,7 @@ struct TwoRoots {
 
 }  // namespace
 
-TEST_CASE("what the new root signed is accepted by who knows either root, or both") {
+TEST_CASE("the new root's certificates are accepted by nodes that trust either root or both") {
   TwoRoots two;
   const NodeCredentials made = two.of_b(5, model::NodeRole::worker);
   const std::string& chain = made.certificate_pem;
@@ -162,7 +162,7 @@ TEST_CASE("what the new root signed is accepted by who knows either root, or bot
   REQUIRE(by_old);
   REQUIRE(by_new);
   REQUIRE(by_both);
-  // However it was reached, its issuer is B.
+  // The issuer is B, whichever chain verified it.
   const model::Issuer b = *issuer_info(two.b.root.certificate_pem);
   CHECK(by_old->issuer == b);
   CHECK(by_new->issuer == b);
@@ -170,12 +170,12 @@ TEST_CASE("what the new root signed is accepted by who knows either root, or bot
   CHECK(by_both->issuer != *issuer_info(two.a.root.certificate_pem));
 }
 
-TEST_CASE("the old root's certificates are good while both are trusted, and not after") {
+TEST_CASE("the old root's certificates are valid while both are trusted, and not after") {
   TwoRoots two;
   const NodeCredentials made = two.a.node(5, model::NodeRole::worker);
   CHECK(check_credentials(two.both(), made.certificate_pem, made.key_pem));
   CHECK_FALSE(check_credentials(two.b.root.certificate_pem, made.certificate_pem, made.key_pem));
-  // Nor does the certificate that A signed for B turn things round.
+  // Cross-signing doesn't work in the opposite direction.
   CHECK_FALSE(check_credentials(two.b.root.certificate_pem, made.certificate_pem + two.crossed,
                                 made.key_pem));
 }
@@ -186,7 +186,7 @@ TEST_CASE("without the cross-signed certificate the old root doesn't vouch for t
   CHECK_FALSE(check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
 }
 
-TEST_CASE("a certificate says when it began, when it ends, and has a number of its own") {
+TEST_CASE("a certificate has a validity period and a unique serial number") {
   World world;
   const NodeCredentials one = world.node(5, model::NodeRole::worker);
   const NodeCredentials two = world.node(5, model::NodeRole::worker);
@@ -197,12 +197,12 @@ TEST_CASE("a certificate says when it began, when it ends, and has a number of i
   CHECK(one.draw != two.draw);
 }
 
-TEST_CASE("roots and certificate that change together are never apart on disk") {
+TEST_CASE("roots and certificate stay consistent on disk while both change") {
   TwoRoots two;
   Folder folder;
   REQUIRE(save_credentials(folder.path, two.a.node(5, model::NodeRole::worker)));
   const NodeCredentials fresh = two.b.node(5, model::NodeRole::worker);
-  // node.pem can't be replaced: what is there before the last step must still be good.
+  // Make replacing node.pem fail. The state before that last step must still be valid.
   fs::create_directory(folder.path / "node.pem.new");
   std::ofstream(folder.path / "node.pem.new" / "in the way") << "x";
   REQUIRE_FALSE(save_credentials(folder.path, fresh));
@@ -217,19 +217,19 @@ TEST_CASE("roots and certificate that change together are never apart on disk") 
   CHECK((*after)->certificate_pem == fresh.certificate_pem);
 }
 
-TEST_CASE("a root that an administrator brings is taken if it is one") {
+TEST_CASE("a valid root from an administrator is accepted") {
   World world;
   const auto given = check_given_root(world.root.certificate_pem, world.root.key_pem, wall_now());
   REQUIRE(given);
   CHECK(given->certificate_pem == world.root.certificate_pem);
-  // Lines before the text, as openssl prints them, are no difference.
+  // Leading text, as openssl prints it, is ignored.
   const auto chatty = check_given_root("subject=CN = x\n" + world.root.certificate_pem,
                                        world.root.key_pem, wall_now());
   REQUIRE(chatty);
   CHECK(*&chatty->certificate_pem == given->certificate_pem);
 }
 
-TEST_CASE("a given root is refused with what is wrong with it") {
+TEST_CASE("an invalid supplied root is refused with the reason") {
   TwoRoots two;
   const KeyAndCertificate& root = two.a.root;
   const auto why = [](const Result<KeyAndCertificate>& given) {

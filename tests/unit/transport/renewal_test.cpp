@@ -1,6 +1,5 @@
-// A node's certificate against a manager that signs: renewed in time, at once when something else
-// is wanted, again after a failure; and what the node says when it is too late. The clock is the
-// test's.
+// Tests certificate renewal against a signing manager: on schedule, on demand, after a failure, and
+// after expiry. The test controls the clock.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -19,7 +18,7 @@ using agent::AgentSession;
 
 namespace {
 
-// A manager that tells a node's row and the cluster's roots, and signs what it is asked to.
+// A manager that sends the node's row and the cluster's roots, and signs every request.
 struct RenewalStage {
   World world;
   KeyAndCertificate signer = world.root;
@@ -33,7 +32,7 @@ struct RenewalStage {
   model::Nanoseconds signs_ahead{0};  // of the node's clock
   bool full_disk = false;
   std::vector<model::NodeTrust> told;  // by beats
-  model::NodeTrust told_first;         // at the session's begin
+  model::NodeTrust told_first;         // at session start
   asio::steady_timer news{world.loop};
 
   model::WallTime now = wall_now();
@@ -146,9 +145,9 @@ struct RenewalStage {
     session->start();
     world.until([&] { return connections == 1 || !refusals.empty(); });
   }
-  // The clock is looked at again with the next item.
+  // The next item makes the session recheck the clock.
   void tell() { news.cancel(); }
-  // Beats and items go to and fro for a while.
+  // Exchanges heartbeats and items for a while.
   void idle() {
     const size_t lines = world.logged.size();
     const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(200);
@@ -159,7 +158,7 @@ struct RenewalStage {
 
 }  // namespace
 
-TEST_CASE("a certificate is renewed when its moment has come, with a new key, on the connection") {
+TEST_CASE("a certificate is renewed when due, with a new key, on the existing connection") {
   RenewalStage stage;
   stage.start();
   stage.now = identity::renewal_time(stage.mine.life, stage.mine.draw) + std::chrono::seconds(-1);
@@ -173,12 +172,12 @@ TEST_CASE("a certificate is renewed when its moment has come, with a new key, on
   CHECK(stage.stored[0].life.not_after > stage.mine.life.not_after);
   CHECK(stage.stored[0].identity.node == stage.mine.identity.node);
   stage.idle();
-  CHECK(stage.signed_count == 1);  // the next one has its own moment
-  CHECK(stage.sessions == 1);      // nothing was dropped for it
+  CHECK(stage.signed_count == 1);  // the next renewal isn't due
+  CHECK(stage.sessions == 1);      // no reconnect was needed
   CHECK(stage.session->connected());
 }
 
-TEST_CASE("another role is asked for at once, and the node dials again with it") {
+TEST_CASE("a role change renews at once, and the node reconnects with the new role") {
   RenewalStage stage;
   stage.start();
   stage.role = model::NodeRole::manager;
@@ -190,7 +189,7 @@ TEST_CASE("another role is asked for at once, and the node dials again with it")
   CHECK(stage.signed_count == 1);
 }
 
-TEST_CASE("a new root is trusted, then had, then the old one dropped, on one connection") {
+TEST_CASE("a node trusts a new root, renews under it, and drops the old one, on one connection") {
   RenewalStage stage;
   stage.start();
   CHECK(stage.told_first.issuer == stage.mine.issuer);
@@ -215,7 +214,7 @@ TEST_CASE("a new root is trusted, then had, then the old one dropped, on one con
   CHECK(stage.sessions == 1);
 }
 
-TEST_CASE("a renewal that fails is told with its reason and tried again, and not stored halfway") {
+TEST_CASE("a failed renewal is reported and retried, and stores nothing partial") {
   RenewalStage stage;
   stage.refuse = true;
   stage.start();
@@ -238,11 +237,10 @@ TEST_CASE("a renewal that fails is told with its reason and tried again, and not
   CHECK(stage.stored.size() == 1);
 }
 
-TEST_CASE(
-    "a certificate that no trusted root vouches for is not taken up, nor asked for on and on") {
+TEST_CASE("an untrusted certificate is rejected and not requested in a loop") {
   RenewalStage stage;
   stage.start();
-  stage.signer = *make_root(wall_now());  // whose certificates nobody vouches for
+  stage.signer = *make_root(wall_now());  // an untrusted signer
   stage.tell();
   stage.world.until([&] { return stage.warnings.size() == 1; });
   stage.idle();
@@ -251,11 +249,11 @@ TEST_CASE(
   CHECK(stage.session->connected());
 }
 
-TEST_CASE("a node whose certificate has run out says so in words") {
+TEST_CASE("a node reports that its certificate has expired") {
   RenewalStage stage;
   CertificateOrder order{model::NodeId{{1, 9}}, stage.world.cluster, model::NodeRole::worker};
   order.lifetime = std::chrono::hours(1);
-  // By the clock that the session reads: a second in between would make it four hours.
+  // Use the session's clock: one second of difference would make it four hours.
   stage.mine = *make_credentials(stage.world.root, order, stage.now + (-std::chrono::hours(6)));
   stage.start();
   REQUIRE(stage.refusals.size() == 1);
@@ -265,7 +263,7 @@ TEST_CASE("a node whose certificate has run out says so in words") {
             "again") == 0);
 }
 
-TEST_CASE("a new certificate that isn't good yet by this node's clock is not taken up") {
+TEST_CASE("a new certificate that isn't valid yet by the node's clock is rejected") {
   RenewalStage stage;
   stage.signs_ahead = std::chrono::hours(2);
   stage.start();
@@ -275,7 +273,7 @@ TEST_CASE("a new certificate that isn't good yet by this node's clock is not tak
   CHECK(stage.warnings[0].find("this machine's clock is behind the managers'") !=
         std::string::npos);
   CHECK(stage.stored.empty());
-  // Half an hour is what certificates are dated back for.
+  // Backdating covers half an hour of clock skew.
   stage.signs_ahead = std::chrono::minutes(30);
   stage.now = stage.now + std::chrono::seconds(3);
   stage.tell();

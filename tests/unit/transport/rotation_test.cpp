@@ -1,5 +1,5 @@
-// The root changes while connections stand: over real TLS, nobody is cut off who need not be, and
-// who knows the old root alone is refused at the end.
+// Tests root rotation with open connections, over real TLS. No node is disconnected needlessly, and
+// nodes with only the old root are refused at the end.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/transport/world.hpp"
 
@@ -14,7 +14,7 @@ asio::awaitable<Result<std::string>> echo_over(Caller, std::string payload) {
   co_return payload;
 }
 
-// Root A, root B that takes its place, and a server that goes along.
+// Root A, its replacement B, and a server that follows the rotation.
 struct Change {
   World world;
   KeyAndCertificate next = *make_root(wall_now());
@@ -49,7 +49,7 @@ struct Change {
     return world.run(
         RpcClient::connect(world.loop.get_executor(), world.address(server), std::move(options)));
   }
-  // What a call on a fresh connection of `who` ends with: "" is well.
+  // The error of a call by `who` on a new connection; "" on success.
   std::string call_of(const NodeCredentials& who) {
     const auto client = dial(who);
     return client ? call_on(**client) : client.error().message;
@@ -62,7 +62,7 @@ struct Change {
 
 }  // namespace
 
-TEST_CASE("a connection outlives the rotation, and meanwhile either root's certificate will do") {
+TEST_CASE("a connection survives the rotation, during which either root's certificates work") {
   Change change;
   const std::string& a = change.world.root.certificate_pem;
   const std::string& b = change.next.certificate_pem;
@@ -72,38 +72,39 @@ TEST_CASE("a connection outlives the rotation, and meanwhile either root's certi
   REQUIRE(standing);
   CHECK(change.call_on(**standing).empty());
 
-  // It has begun: the server trusts both and still has its old certificate.
+  // The rotation starts: the server trusts both roots and still has its old certificate.
   REQUIRE(change.server.set_credentials(change.of_a(1, manager, change.both)));
   CHECK(change.call_of(change.of_a(10, worker, a)).empty());
   CHECK(change.call_of(change.of_b(11, worker, change.both)).empty());
 
-  // Its certificate is the new root's: who has not heard of that accepts it all the same.
+  // The server now has a certificate from the new root. Nodes unaware of the rotation still accept
+  // it.
   REQUIRE(change.server.set_credentials(change.of_b(1, manager, change.both)));
   CHECK(change.call_of(change.of_a(12, worker, a)).empty());
   CHECK(change.call_of(change.of_a(13, worker, change.both)).empty());
   CHECK(change.call_of(change.of_b(14, worker, a)).empty());
   CHECK(change.call_of(change.of_b(15, worker, b)).empty());
 
-  // It is over.
+  // The rotation is complete.
   REQUIRE(change.server.set_credentials(change.of_b(1, manager, b)));
   CHECK(change.call_on(**standing).empty());
   CHECK(change.call_of(change.of_b(16, worker, change.both)).empty());
   CHECK(change.call_of(change.of_b(17, worker, b)).empty());
   const std::string refused = change.call_of(change.of_a(18, worker, a));
   CHECK(refused.find("did not accept this node's certificate") != std::string::npos);
-  // A manager that missed it all isn't taken for one by those who know the new root alone.
+  // Nodes that trust only the new root reject a manager that missed the rotation.
   REQUIRE(change.server.set_credentials(change.of_a(1, manager, a)));
   const auto deceived = change.dial(change.of_b(19, worker, b));
   REQUIRE_FALSE(deceived);
   CHECK(deceived.error().message.find("isn't of this cluster") != std::string::npos);
 }
 
-TEST_CASE("a server that hasn't heard of the rotation takes certificates of the new root") {
+TEST_CASE("a server unaware of the rotation accepts the new root's certificates") {
   Change change;
   CHECK(change.call_of(change.of_b(9, model::NodeRole::worker, change.both)).empty());
 }
 
-TEST_CASE("the connection of a node that is removed ends at once, with that reason") {
+TEST_CASE("a removed node is disconnected at once, with that reason") {
   Change change;
   const auto removed = change.dial(change.of_a(9, model::NodeRole::worker, change.both));
   const auto kept = change.dial(change.of_a(10, model::NodeRole::worker, change.both));
@@ -118,7 +119,7 @@ TEST_CASE("the connection of a node that is removed ends at once, with that reas
   CHECK(change.call_on(**kept).empty());
 }
 
-TEST_CASE("a certificate that has run out, or isn't good yet, is told apart from a foreign one") {
+TEST_CASE("an expired or not yet valid certificate is distinguished from a foreign one") {
   Change change;
   World& world = change.world;
   const auto server_of = [&](model::WallTime when) {
@@ -131,7 +132,7 @@ TEST_CASE("a certificate that has run out, or isn't good yet, is told apart from
   CHECK(change.call_of(worker).find("has run out by this machine's clock") != std::string::npos);
   server_of(wall_now() + std::chrono::hours(2));
   CHECK(change.call_of(worker).find("isn't good yet") != std::string::npos);
-  // Half an hour between the clocks is no trouble.
+  // Half an hour of clock skew is tolerated.
   server_of(wall_now() + std::chrono::minutes(30));
   CHECK(change.call_of(worker).empty());
 }

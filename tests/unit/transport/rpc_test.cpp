@@ -1,4 +1,4 @@
-// Calls and streams over real TLS on loopback: who gets through, and how calls end.
+// Tests access control and completion of calls and streams, over real TLS on loopback.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -15,7 +15,7 @@ namespace {
 
 constexpr milliseconds kLong{10'000};
 
-// Answers who called and what with.
+// Replies with the caller's identity and the payload.
 asio::awaitable<Result<std::string>> echo(Caller caller, std::string payload) {
   const std::string who = caller.identity ? caller.identity->node.str() : "anyone";
   co_return who + " " + payload;
@@ -29,7 +29,7 @@ Result<std::unique_ptr<RpcClient>> dial(World& world, const RpcServer& server,
 
 }  // namespace
 
-TEST_CASE("a call carries the caller's identity there and the answer back") {
+TEST_CASE("a call delivers the caller's identity and returns the reply") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   server.handle(Method::heartbeat, echo);
@@ -43,7 +43,7 @@ TEST_CASE("a call carries the caller's identity there and the answer back") {
   CHECK(*answer == worker.identity.node.str() + " hello");
 }
 
-TEST_CASE("without a certificate a worker's method is denied, and what anyone may is not") {
+TEST_CASE("without a certificate, worker methods are denied and public ones are allowed") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   server.handle(Method::heartbeat, echo);
@@ -57,7 +57,7 @@ TEST_CASE("without a certificate a worker's method is denied, and what anyone ma
   CHECK(*world.run((*client)->call(Method::get_root, "x", kLong)) == "anyone x");
 }
 
-TEST_CASE("a worker is denied a manager's method, and what isn't built says so") {
+TEST_CASE("a worker is denied manager methods, and unimplemented methods say so") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   REQUIRE(server.listen("127.0.0.1:0"));
@@ -70,7 +70,7 @@ TEST_CASE("a worker is denied a manager's method, and what isn't built says so")
         ErrorKind::unimplemented);
 }
 
-TEST_CASE("a server of another cluster is not talked to") {
+TEST_CASE("a client rejects a server of another cluster") {
   World world;
   World other;
   RpcServer server(world.loop.get_executor(), world.server_options());
@@ -83,7 +83,7 @@ TEST_CASE("a server of another cluster is not talked to") {
   CHECK(client.error().message.find("isn't of this cluster") != std::string::npos);
 }
 
-TEST_CASE("a worker's certificate doesn't make a manager") {
+TEST_CASE("a worker's certificate is not accepted as a manager's") {
   World world;
   ServerOptions options = world.server_options();
   options.credentials = world.node(3, model::NodeRole::worker);
@@ -126,7 +126,7 @@ TEST_CASE("a removed node is refused by its id") {
   CHECK(world.run((*kept)->call(Method::heartbeat, "", kLong)));
 }
 
-TEST_CASE("a stream brings its items in order and then its end") {
+TEST_CASE("a stream delivers its items in order and then ends") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   server.handle_stream(
@@ -155,7 +155,7 @@ TEST_CASE("a stream brings its items in order and then its end") {
   }
 }
 
-TEST_CASE("a reader that has enough ends the stream, and the handler is cancelled") {
+TEST_CASE("a reader can end a stream early, which cancels the handler") {
   World world;
   bool cancelled = false;
   RpcServer server(world.loop.get_executor(), world.server_options());
@@ -189,7 +189,7 @@ TEST_CASE("a reader that has enough ends the stream, and the handler is cancelle
   world.until([&] { return cancelled; });
 }
 
-TEST_CASE("a call that isn't answered in time ends by its deadline on both sides") {
+TEST_CASE("an unanswered call times out on both sides") {
   World world;
   bool cancelled = false;
   RpcServer server(world.loop.get_executor(), world.server_options());
@@ -229,7 +229,7 @@ TEST_CASE("a stopping server ends the calls of its clients with that reason") {
   world.settle();
 }
 
-TEST_CASE("a port that is taken, or no IP address, is an error that names it") {
+TEST_CASE("the error for a busy port or an invalid IP address names it") {
   World world;
   RpcServer first(world.loop.get_executor(), world.server_options());
   REQUIRE(first.listen("127.0.0.1:0"));
@@ -241,8 +241,8 @@ TEST_CASE("a port that is taken, or no IP address, is an error that names it") {
   CHECK_FALSE(third.listen("somewhere:1"));
 }
 
-// What is told arrives in order and costs no answer; the call behind it shows that it is there.
-TEST_CASE("what is told is done and not answered, and a refusal of it disturbs nobody") {
+// One-way messages arrive in order and get no reply. The following call proves that they arrived.
+TEST_CASE("a one-way message is handled without a reply, and its refusal affects nothing else") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   std::string heard;
@@ -264,8 +264,8 @@ TEST_CASE("what is told is done and not answered, and a refusal of it disturbs n
   (*manager)->tell(Method::raft, "nobody hears this");
 }
 
-// A manager that does not lead forwards what a thousand of its own callers ask for.
-TEST_CASE("a worker's calls at once are bounded, a manager's are as many as it has callers") {
+// A follower may forward the requests of a thousand callers.
+TEST_CASE("a worker's concurrent calls are bounded, but a manager's scale with its callers") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   asio::steady_timer gate(world.loop, asio::steady_timer::time_point::max());

@@ -1,5 +1,5 @@
-// The session against a manager played by the test: it comes back after a restart and asks for
-// everything, notices gaps, loses no report, and says when it is refused.
+// Tests the session against a fake manager. It reconnects after a restart and requests the full
+// state, detects gaps, loses no report, and reports refusals.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
@@ -29,7 +29,7 @@ asio::awaitable<void> wait_for_cancel() {
   co_await forever.async_wait(asio::redirect_error(asio::use_awaitable, code));
 }
 
-// A manager with fixed answers that counts what it was asked.
+// A manager that returns fixed replies and counts requests.
 struct Stage {
   World world;
   NodeCredentials manager = world.node(1, model::NodeRole::manager);
@@ -38,7 +38,7 @@ struct Stage {
   uint16_t port = 0;
   bool removed = false;
   raft::Generation group{1};                  // what the manager says
-  std::vector<raft::Generation> generations;  // what the node was to keep
+  std::vector<raft::Generation> generations;  // for the node to persist
   bool gap_once = false;
   bool fail_status = false;
   int sessions = 0;
@@ -177,7 +177,8 @@ TaskReport report(uint64_t id, model::TaskState state) {
 
 }  // namespace
 
-TEST_CASE("a session brings the node's row, the managers and the full state, and beats") {
+TEST_CASE(
+    "a session delivers the node's row, the managers and the full state, and sends heartbeats") {
   Stage stage;
   stage.serve();
   const auto session = stage.session();
@@ -191,14 +192,14 @@ TEST_CASE("a session brings the node's row, the managers and the full state, and
   CHECK(session->connected());
 }
 
-TEST_CASE("when the manager restarts the session comes back and asks for the full state") {
+TEST_CASE("after a manager restart the session reconnects and requests the full state") {
   Stage stage;
   stage.serve();
   const auto session = stage.session();
   stage.world.until([&] { return stage.sets.size() == 1; });
   stage.server.reset();
   stage.world.until([&] { return !session->connected() && stage.connections.size() == 2; });
-  session->report({report(1, model::TaskState::running)});  // nobody there to take it
+  session->report({report(1, model::TaskState::running)});  // the manager is down
   stage.serve();
   stage.world.until([&] { return stage.sets.size() == 2 && stage.states.size() == 1; });
   CHECK(stage.sessions == 2);
@@ -206,7 +207,7 @@ TEST_CASE("when the manager restarts the session comes back and asks for the ful
   stage.world.until([&] { return session->unsent_reports() == 0; });
 }
 
-TEST_CASE("after a gap the full state is asked for on the same session") {
+TEST_CASE("after a gap the full state is requested on the same session") {
   Stage stage;
   stage.gap_once = true;
   stage.serve();
@@ -217,7 +218,7 @@ TEST_CASE("after a gap the full state is asked for on the same session") {
   CHECK(stage.sets[1].generation == 200);
 }
 
-TEST_CASE("a report that a manager could not commit is sent again, the newest of its task") {
+TEST_CASE("a task's newest report is resent if the manager could not commit it") {
   Stage stage;
   stage.fail_status = true;
   stage.serve();
@@ -233,14 +234,14 @@ TEST_CASE("a report that a manager could not commit is sent again, the newest of
 }
 
 // Seen to fail without the comparison in check_generation.
-TEST_CASE("a manager of a group that was given up is not taken; a later group is remembered") {
+TEST_CASE("a manager of an abandoned group is rejected, and a newer group is remembered") {
   Stage stage;
   stage.group = raft::next_generation({1}, 77);
   stage.serve();
   const auto session = stage.session();
   stage.world.until([&] { return stage.sets.size() == 1; });
   CHECK(stage.generations == std::vector<raft::Generation>{stage.group});
-  // A manager of old is back at that address, and does not know.
+  // An old manager returns at that address, unaware of the new group.
   stage.server.reset();
   stage.world.until([&] { return !session->connected(); });
   const raft::Generation present = std::exchange(stage.group, raft::Generation{1});
@@ -255,7 +256,7 @@ TEST_CASE("a manager of a group that was given up is not taken; a later group is
   CHECK(stage.generations.size() == 1);
 }
 
-TEST_CASE("a removed node is told once, and taken back when it is accepted again") {
+TEST_CASE("a removed node is notified once, and reconnects when it is accepted again") {
   Stage stage;
   stage.removed = true;
   stage.serve();
@@ -268,7 +269,7 @@ TEST_CASE("a removed node is told once, and taken back when it is accepted again
   CHECK(stage.refusals.size() == 1);
 }
 
-TEST_CASE("a changed description is told by a new session, and away reaches the manager") {
+TEST_CASE("a changed description is sent in a new session, and away reaches the manager") {
   Stage stage;
   stage.serve();
   const auto session = stage.session();

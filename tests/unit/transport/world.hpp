@@ -1,7 +1,7 @@
-// A loop, a cluster root and a few identities: what every test of the transport needs.
+// Shared by the transport tests: a loop, a cluster root and a few identities.
 //
-// `run` drives the loop until a coroutine is done and gives its result; it fails the test when that
-// takes longer than a bound that is far beyond what a healthy run needs.
+// `run` drives the loop until a coroutine finishes and returns its result. It fails the test after
+// a generous timeout.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -81,7 +81,7 @@ struct World {
       if (loop.stopped()) loop.restart();
     }
   }
-  // Lets what was closed run to its end, so that nothing outlives the test.
+  // Lets closed objects finish, so that nothing outlives the test.
   void settle() {
     loop.restart();
     loop.run_for(std::chrono::milliseconds(20));

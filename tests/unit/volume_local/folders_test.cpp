@@ -1,4 +1,4 @@
-// Volumes on disk: whole or not there, whatever happens while they are made.
+// Volumes are created on disk atomically.
 // SPDX-License-Identifier: Apache-2.0
 #include "folders.hpp"
 
@@ -34,7 +34,7 @@ size_t entries(const std::string& folder) {
 
 }  // namespace
 
-TEST_CASE("a volume is there with its record and its data, whatever the umask") {
+TEST_CASE("a volume has its record and data, whatever the umask") {
   const Root root;
   const Folders folders(root.path);
   const mode_t mask = umask(077);
@@ -54,7 +54,7 @@ TEST_CASE("a volume is there with its record and its data, whatever the umask") 
   CHECK_FALSE(folders.read("w"));
 }
 
-TEST_CASE("a volume whose making fails leaves nothing, not even a name") {
+TEST_CASE("a failed create leaves nothing, not even a name") {
   const Root root;
   const Folders folders(root.path);
   CHECK_THROWS_AS(folders.make("v", {},
@@ -70,8 +70,7 @@ TEST_CASE("a volume whose making fails leaves nothing, not even a name") {
   CHECK(entries(root.path) == 1);
 }
 
-TEST_CASE(
-    "what a crash left half made is no volume, is in nobody's way, and is found to be swept") {
+TEST_CASE("a crash's leftovers are not volumes, block nothing, and are listed for sweeping") {
   const Root root;
   const Folders folders(root.path);
   fs::create_directories(root.path + "/.new-v/_data");
@@ -79,7 +78,7 @@ TEST_CASE(
   CHECK(folders.names().empty());
   const std::vector<std::string> unfinished = folders.unfinished();
   CHECK(unfinished.size() == 2);
-  // Somebody may delete these while the same names are used again.
+  // The leftovers may be deleted while their names are being reused.
   folders.make("v", {}, plain);
   folders.make("w", {}, plain);
   const std::optional<std::string> old = folders.take_away("w");
@@ -93,7 +92,7 @@ TEST_CASE(
   CHECK(folders.unfinished().size() == 3);
 }
 
-TEST_CASE("a volume is taken away by one step, as often as one of its name comes again") {
+TEST_CASE("a volume is removed atomically, however often its name is reused") {
   const Root root;
   const Folders folders(root.path);
   CHECK_FALSE(folders.take_away("v"));

@@ -1,4 +1,4 @@
-// Docker's options of a local volume, and the sizes it may have.
+// Tests Docker's local volume options and sizes.
 // SPDX-License-Identifier: Apache-2.0
 #include "options.hpp"
 
@@ -29,7 +29,7 @@ TEST_CASE("without options a volume is a folder, with or without a limit") {
   CHECK(shape_of({{"size", "4k"}}, 4096).capacity_bytes == 4096);
 }
 
-TEST_CASE("flags of o become flags, the rest goes to the file system") {
+TEST_CASE("flags in o become mount flags, and the rest goes to the file system") {
   const Shape shape = shape_of(
       {{"type", "tmpfs"}, {"device", "tmpfs"}, {"o", "size=1m,noexec,ro,rw,,uid=5,rshared"}}, {});
   REQUIRE(shape.mount);
@@ -40,7 +40,7 @@ TEST_CASE("flags of o become flags, the rest goes to the file system") {
   CHECK_FALSE(shape.limit_bytes);
 }
 
-TEST_CASE("a capacity is the size of a tmpfs, and of nothing else that is mounted") {
+TEST_CASE("a capacity sets the size of a tmpfs, but of no other mount") {
   const sdk::TextMap tmpfs = {{"type", "tmpfs"}, {"device", "tmpfs"}};
   CHECK(shape_of(tmpfs, 1 << 20).mount->data == "size=1048576");
   CHECK(shape_of(tmpfs, 1 << 20).capacity_bytes == 1 << 20);
@@ -51,7 +51,7 @@ TEST_CASE("a capacity is the size of a tmpfs, and of nothing else that is mounte
         "\"options.size\": what is mounted from /srv has a size of its own");
 }
 
-TEST_CASE("a bind is of an absolute path and has no options of a file system") {
+TEST_CASE("a bind needs an absolute path and takes no file system options") {
   const Shape shape = shape_of({{"type", "none"}, {"device", "/srv"}, {"o", "bind,ro"}}, {});
   CHECK(shape.mount->bind());
   CHECK(shape.mount->flags == (MS_BIND | MS_RDONLY));
@@ -66,7 +66,7 @@ TEST_CASE("a bind is of an absolute path and has no options of a file system") {
         "\"options.o\": a bind has no option \"uid=4\"");
 }
 
-TEST_CASE("an option that is unknown, missing or senseless is named") {
+TEST_CASE("an unknown, missing or invalid option is named") {
   CHECK(refusal({{"colour", "red"}}) == "there is no option \"colour\"");
   CHECK(refusal({{"o", "ro"}}) ==
         "\"options.type\" is missing: what is mounted has a type and a device");
@@ -82,7 +82,7 @@ TEST_CASE("an option that is unknown, missing or senseless is named") {
         "\"options.size\" and \"capacity_bytes\" say different sizes");
 }
 
-TEST_CASE("a size is a number with a unit of 1024") {
+TEST_CASE("size units are powers of 1024") {
   CHECK(bytes_of("1") == 1);
   CHECK(bytes_of("1b") == 1);
   CHECK(bytes_of("2k") == 2048);

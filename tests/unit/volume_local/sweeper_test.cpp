@@ -1,4 +1,4 @@
-// Trees that are deleted in the background: all of them, nothing else, and no longer than wanted.
+// Background deletion removes whole trees and nothing else, and stops on request.
 // SPDX-License-Identifier: Apache-2.0
 #include "sweeper.hpp"
 
@@ -23,7 +23,7 @@ namespace fs = std::filesystem;
 using namespace std::chrono_literals;
 using testing::TemporaryFolder;
 
-// Until `done`, a minute at most; then it is said whether it was.
+// Waits up to a minute for `done`. Returns false on timeout.
 template <class Done>
 bool within_a_minute(Done done) {
   const auto until = std::chrono::steady_clock::now() + 1min;
@@ -49,7 +49,7 @@ struct Log {
   }
 };
 
-// A file that has the attribute "immutable", where the file system has such.
+// An immutable file, if the file system supports that.
 class Immutable {
  public:
   explicit Immutable(std::string path) : path_(std::move(path)) {
@@ -70,7 +70,7 @@ class Immutable {
 
 }  // namespace
 
-TEST_CASE("two that delete one tree are in nobody's way: an old driver beside a new one") {
+TEST_CASE("an old and a new driver can delete the same tree concurrently") {
   const TemporaryFolder folder;
   Log log;
   for (int round = 0; round < 20; ++round) {
@@ -87,7 +87,7 @@ TEST_CASE("two that delete one tree are in nobody's way: an old driver beside a 
   CHECK(log.empty());
 }
 
-TEST_CASE("a tree is deleted with all that is in it, and nothing that a link names") {
+TEST_CASE("a tree is deleted completely without following links") {
   const TemporaryFolder folder;
   fs::create_directories(folder.file("kept"));
   std::ofstream(folder.file("kept/file")) << "kept";
@@ -109,7 +109,7 @@ TEST_CASE("a tree is deleted with all that is in it, and nothing that a link nam
   CHECK(log.empty());
 }
 
-TEST_CASE("a tree may be deeper than there are descriptors, and than a path is long") {
+TEST_CASE("a tree may be deeper than the descriptor and path length limits") {
   const TemporaryFolder folder;
   fs::create_directory(folder.file("tree"));
   int in = open(folder.file("tree").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -136,14 +136,14 @@ TEST_CASE("a tree may be deeper than there are descriptors, and than a path is l
   CHECK(log.empty());
 }
 
-TEST_CASE("the end waits for no tree, and the next one takes up what is left") {
+TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
   const TemporaryFolder folder;
   constexpr int files = 1'000;
   const auto left = [&] {
     std::error_code gone;
     return std::distance(fs::directory_iterator(folder.file("tree"), gone), {});
   };
-  bool cut_off = false;  // a machine that is busy elsewhere may see the whole tree go once or twice
+  bool cut_off = false;  // on a busy machine the deletion may finish first once or twice
   for (int attempt = 0; attempt < 20 && !cut_off; ++attempt) {
     fs::create_directory(folder.file("tree"));
     for (int file = 0; file < files; ++file) {
@@ -166,7 +166,7 @@ TEST_CASE("the end waits for no tree, and the next one takes up what is left") {
   CHECK(log.empty());
 }
 
-TEST_CASE("what can't be deleted is told, and keeps nothing else") {
+TEST_CASE("an undeletable file is reported, and the rest is deleted") {
   const TemporaryFolder folder;
   for (const char* tree : {"stays", "goes"}) fs::create_directories(folder.file(tree));
   const Immutable file(folder.file("stays/file"));
