@@ -1,10 +1,10 @@
 # skep: a container-cluster orchestrator.
 #
-# One module per folder, one target per module; who may use whom is in docs/architecture.md and kept by
-# `./dev tidy`. There is one preset (RelWithDebInfo, assertions on); `./dev` drives it.
+# One module per folder, one target per module. docs/architecture.md lists the allowed dependencies, and `./dev tidy`
+# enforces them. There is one preset (RelWithDebInfo, assertions on); `./dev` drives it.
 cmake_minimum_required(VERSION 3.25)
 
-# The clang of Debian 12, or of 13.
+# The clang versions in Debian 12 and 13.
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
 project(skep VERSION 0.3.0 LANGUAGES C CXX)
@@ -15,11 +15,10 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-# Line tables are enough for a backtrace and halve the objects. No NDEBUG: assertions stay on.
+# Line tables are enough for a backtrace and halve the object size. No NDEBUG: assertions stay on.
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
-# The optimiser takes most of a build's time. Builds that only check the code do without it, whatever a
-# target asks for.
+# The optimiser takes most of the build time. Builds that only check the code disable it, overriding per-target flags.
 option(SKEP_OPTIMIZE "optimise C++" ON)
 if(NOT SKEP_OPTIMIZE)
   string(APPEND CMAKE_CXX_COMPILE_OBJECT " -O0")

@@ -1,15 +1,14 @@
-# Precompiled headers: the libraries' headers are parsed once for a kind of room, not once for a file.
+# Precompiled headers: library headers are parsed once per kind of module instead of once per file.
 #
-# A room names its kind in SKEP_HEADERS (the nearest CMakeLists.txt above decides) and skep_warnings()
-# does the rest. The kinds keep to the floors: what a room may not include is not in its kind either.
-# A source still includes what it uses; the build with g++ has no precompiled headers and shows a
-# forgotten include. Only headers of the system are here: one of ours would rebuild every room.
-# None that needs a library linked by the mere including, as boost/asio/ssl does.
+# A module sets its kind in SKEP_HEADERS (the nearest enclosing CMakeLists.txt wins), and skep_warnings() does the rest.
+# The kinds respect the layers: they contain nothing that the module may not include. Sources still include what they
+# use; the g++ build has no precompiled headers and catches missing includes. Only system headers are listed, since
+# changing one of ours would rebuild every module. Headers whose inclusion requires linking a library, such as
+# boost/asio/ssl, are left out.
 #
-# The surprise: a precompiled header fits only files of its own visibility, of its own optimisation
-# (none, or some) and of its own kind of position independence. So plugins and tests have theirs, and
-# programs are compiled like libraries. No time is written into it, or ccache would never meet
-# the same one twice; for the same reason ccache's sloppiness is widened in CMakePresets.json.
+# A precompiled header works only for files with the same visibility, optimisation (on or off) and kind of position
+# independence. So plugins and tests have their own, and programs are compiled like libraries. It has no timestamp, or
+# ccache would never get a hit; CMakePresets.json widens ccache's sloppiness for the same reason.
 set(SKEP_HEADERS std)
 set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)
 
@@ -39,7 +38,7 @@ foreach(kind json plugin daemon)
 endforeach()
 set(skep_test_options -O0)
 
-# skep_headers(target): a target of C++ files starts from the precompiled headers of SKEP_HEADERS.
+# skep_headers(target): makes a C++ target use the precompiled headers for SKEP_HEADERS.
 function(skep_headers target)
   get_target_property(sources ${target} SOURCES)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND sources MATCHES "\\.(cpp|cc)")
@@ -48,7 +47,7 @@ function(skep_headers target)
   endif()
 endfunction()
 
-# skep_write(name text): a file of out/build/headers that is touched only when its text changes.
+# skep_write(name text): writes a file in out/build/headers, touching it only if its text changes.
 function(skep_write name text)
   set(file ${CMAKE_BINARY_DIR}/headers/${name})
   file(WRITE ${file}.new "${text}")
@@ -57,8 +56,8 @@ endfunction()
 
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   skep_write(empty.cpp "")
-  # The headers of an upgraded package bear the day on which it was packed, which is before that of our
-  # build: by time alone nothing would be made anew, and the compiler refuses what doesn't fit.
+  # An upgraded package's headers keep their packaging date, which predates our build. Timestamps alone would trigger no
+  # rebuild, and the compiler rejects a stale precompiled header.
   execute_process(COMMAND dpkg-query -W "-f=// \${Package} \${Version}\n" libc6-dev linux-libc-dev
     libstdc++-*-dev libboost*-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)

@@ -1,9 +1,8 @@
-# How a .proto becomes a library that other rooms import and link.
+# Builds .proto files into a library that other modules import and link.
 #
-# Names are relative to the root of the tree in every direction: `import "core/model/codec/task.proto"`
-# in a .proto, `#include "core/model/codec/task.pb.h"` in C++. Generated files live in the build
-# folder alone, come in as SYSTEM headers, and are compiled with -O1 and without our warnings: they
-# are large, and nobody reads them.
+# Paths are always relative to the root of the tree: `import "core/model/codec/task.proto"` in a .proto, `#include
+# "core/model/codec/task.pb.h"` in C++. Generated files exist only in the build folder and are included as SYSTEM
+# headers. They are large and nobody reads them, so they are compiled with -O1 and without our warnings.
 find_package(Protobuf REQUIRED)
 
 # skep_proto_library(name PROTOS file.proto ... [LINK other_proto_libraries ...])

@@ -1,7 +1,7 @@
-# The few build rules that every room shares: strict warnings and precompiled headers.
+# Build rules shared by all modules: strict warnings and precompiled headers.
 
-# Our own sources compile with warnings as errors, after the precompiled headers of their room's kind;
-# third-party headers come in as SYSTEM includes.
+# Our sources compile with warnings as errors, using their module's precompiled headers. Third-party headers are SYSTEM
+# includes.
 function(skep_warnings target)
   target_compile_options(${target} PRIVATE -Wall -Wextra -Wpedantic -Werror -Wshadow
     -Wno-missing-field-initializers $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor>)
@@ -9,7 +9,7 @@ function(skep_warnings target)
   skep_units(${target})
 endfunction()
 
-# skep_library(name SOURCES ... LINK ...): a static library for one room, includable from the root.
+# skep_library(name SOURCES ... LINK ...): a static library for one module, with includes relative to the root.
 function(skep_library name)
   cmake_parse_arguments(ARG "" "" "SOURCES;LINK;PRIVATE_LINK" ${ARGN})
   add_library(${name} STATIC ${ARG_SOURCES})

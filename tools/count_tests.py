@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Counts tests over all runners, from the JUnit files that ctest leaves.
+"""Counts tests across all runners, from ctest's JUnit files.
 
-A Catch2 program is one test to ctest but many to a person: its own closing line is counted in its place. A
-test that cannot run here ends with 77, or, inside a Catch2 program, prints a line "SKIP: reason"; both are
-listed with their reason, so that nobody takes a skipped test for a passed one. The last line is the count,
-and the exit code is 1 when a test failed or none ran.
+ctest sees a Catch2 program as one test, so we use the counts from the program's summary line instead. A test that
+cannot run here exits with 77 or, inside a Catch2 program, prints a line "SKIP: reason". Both are listed with their
+reason, so a skipped test is not mistaken for a pass. The last line is the count, and the exit code is 1 if a test
+failed or none ran.
 
   count_tests.py FILE.xml...                   prints the count
   count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest
@@ -21,7 +21,7 @@ SKIP_LINE = re.compile(r"^\s*SKIP: *(.+)$", re.M)
 
 
 def catch_counts(output):
-    """(passed, failed) as a Catch2 program says at its end, or None for another program."""
+    """(passed, failed) from a Catch2 program's summary, or None for other programs."""
     if ended := ALL_PASSED.search(output):
         return int(ended[1]), 0
     if ended := SOME_FAILED.search(output):
@@ -39,13 +39,13 @@ def count_case(case):
     if status in ("notrun", "disabled") or case.find("skipped") is not None:
         ran_nothing = case.find("skipped")
         why = (reasons or [ran_nothing.get("message") if ran_nothing is not None else "disabled"])[-1]
-        # A program that was not built is no choice of the machine's.
+        # A program that was not built is a failure, not a skip.
         if "Unable to find executable" in output or "required files" in why.lower():
             return 0, 1, []
         return 0, 0, [why]
     counts = catch_counts(output)
     if status == "fail" or case.find("failure") is not None:
-        # A crash leaves no closing line, or one that does not know of it.
+        # After a crash, the summary line is missing or doesn't include the crash.
         passed, failed = counts or (0, 0)
         return passed, max(failed, 1), reasons
     if counts is None:

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Runs a command in this tree on another release of Debian: debian_root.sh CODENAME COMMAND...
 #
-# The release is installed in out/debian-CODENAME/root by debootstrap, from the mirror that this machine's apt
-# uses, and stays there for the next time. In it the tree has its usual path, but an out/ of its own, so the
-# two releases never touch each other's build. Needs root.
+# debootstrap installs the release in out/debian-CODENAME/root from this machine's apt mirror, and it is kept for the
+# next run. Inside, the tree has its usual path but its own out/, so the two releases never touch each other's build.
+# Needs root.
 #
-# All mounts are in a mount namespace, and all processes in a process namespace, that end with the command.
-# So nothing is left behind, however it ends, and removing out/ can't reach through a mount.
+# The command runs in its own mount and PID namespaces, which end with it. So nothing is left behind however it exits,
+# and removing out/ can't reach through a mount.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 tree=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -27,7 +27,7 @@ if [[ ! -e $place/installed ]]; then
   touch "$place/installed"
 fi
 
-mount --bind "$root" "$root"  # "/" is a mount there, as everywhere: tests make theirs private
+mount --bind "$root" "$root"  # "/" must be a mount point: tests make theirs private
 mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
 mount --rbind /sys "$root/sys"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# What `./dev demo` shows after it has built the programs: a web site that stays up while its cluster changes.
+# The demo that `./dev demo` runs after building: a web site that stays up while its cluster changes.
 #
-# A client beside the nodes requests the site throughout. Requests start at a steady rate and don't wait for each
-# other, so an outage counts for as long as it lasts; none is retried. They go to node1 and node3, because node2
-# loses its power. Each run replaces the last run's cluster, but never a playground that was made by hand.
-# Needs root. SKEP names the program, SKEP_PLAYGROUND_DIR the playground's folder.
+# A client next to the nodes requests the site throughout. Requests start at a steady rate and don't wait for each
+# other, so an outage counts for its full duration; none is retried. They go to node1 and node3, because node2 loses
+# power. Each run replaces the previous run's cluster, but never a manually created playground. Needs root. SKEP names
+# the program, SKEP_PLAYGROUND_DIR the playground's folder.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 
@@ -17,13 +17,13 @@ step_limit_s=120
 request_limit_s=5
 request_interval_s=0.1
 
-# ---- showing ---------------------------------------------------------------------------------------------
+# ---- output ----------------------------------------------------------------------------------------------
 
 bold() { if [[ -t 1 ]]; then printf '\033[1m%s\033[0m\n' "$1"; else echo "$1"; fi; }
 say() { echo; bold "== $1"; }
 die() { echo "demo: $*" >&2; exit 1; }
 
-# A heading, under which requests are counted from now on.
+# Prints a heading. Later requests are counted under it.
 step() { say "$1"; echo "$1" >>"$records/steps"; }
 
 # Prints a command as one would type it, and runs it.

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""The house rules that a machine can check. Prints FILE:LINE: RULE and ends with 1 when one is broken.
+"""Checks the project rules that can be automated. Prints FILE:LINE: RULE and exits with 1 on a violation.
 
-It reads text, not a syntax tree: a rule that would need one is left to review, since a check that cries
-wolf is soon switched off. Floors (who may include whom) are the part that matters most; the table is
-`FLOORS`. An exception is a line in a table here, with its reason, never a mark in the file it excuses.
-Only files that git tracks or would track are looked at.
+It works on text, not a syntax tree. Rules that would need one are left to review, since a check with false positives
+soon gets disabled. Layering (which module may include which) matters most; its table is `LAYERS`. Exceptions go in a
+table here with their reason, never in the exempted file. Only files that git tracks or would track are checked.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -17,21 +16,21 @@ import sys
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
-# A flat switch, one case after another, reads well at any length; this much still fits a mind.
+# A flat switch stays readable even when long, so it has a higher limit.
 SWITCH_LINES_MAX = 200
 HEADER_WORDS_MIN = 3
 
 CPP = (".cpp", ".hpp", ".c", ".h")
 HASH = (".sh", ".cmake", ".py", ".sed")  # and CMakeLists.txt, dev, .ci/run
 
-# What core/ may see of the standard library: everything but files, threads, clocks and terminals.
+# The standard headers that core/ may use: everything except files, threads, clocks and terminals.
 CORE_STD = set("""algorithm any array bit cassert cctype charconv chrono cmath compare concepts coroutine cstddef cstdint
 cstdio cstdlib cstring deque exception expected format forward_list functional initializer_list iterator limits list
 map memory numbers numeric optional queue random ranges ratio set source_location span stack stdexcept string
 string_view system_error tuple type_traits typeinfo unordered_map unordered_set utility variant vector
 version""".split())
 
-# (files, includes they may not have, why)
+# (files, forbidden includes, reason)
 LAYERS = [
     (r"core/", r"(daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
     (r"core/model/", r"core/(?!model/)", "core/model is the lowest layer"),
@@ -72,7 +71,7 @@ HEAVY_ALLOWED = {
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
 }
 
-# (pattern, where it is forbidden, where it is allowed after all, what to say)
+# (pattern, where it is forbidden, exceptions, message)
 EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
 PURE = r"core/"
@@ -83,7 +82,7 @@ FORBIDDEN_CODE = [
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
     (r"\bsystem_clock\b", EVERYWHERE,
-     # gRPC's alarms take nothing else.
+     # gRPC's alarms accept no other clock.
      r"daemon/base/clock\.cpp|cli/clock\.cpp|plugins/runtime-containerd/rpc\.cpp|tests/",
      "wall time comes from the clock adapter"),
     (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name is too vague"),
@@ -98,8 +97,8 @@ FORBIDDEN_TEXT = [
     (re.compile(r"(?<![\w./-])/(work|root|home)" + r"/\w"), "a machine-specific path"),
 ]
 
-# Each trap that other implementations of raft fell into has a number. A test names it, as "trap 7", and says which
-# guard makes it pass.
+# The traps that other raft implementations fell into are numbered. A test cites one as "trap 7" and says which guard
+# makes it pass.
 TRAPS = range(1, 36)
 TRAPS_WITHOUT_TEST = {
     15: "lease-based reads are not implemented",
@@ -125,7 +124,7 @@ def read(path):
         return file.read()
 
 
-# ---- C++ as far as it must be understood ------------------------------------------------------------------
+# ---- minimal C++ parsing ---------------------------------------------------------------------------------
 
 TOKEN = re.compile(
     r'//[^\n]*|/\*.*?\*/|R"([^\s()\\]{0,16})\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|(?<![0-9A-Fa-f])\'(?:\\.|[^\'\\\n])+\'',
@@ -236,7 +235,7 @@ LOOP_LINES = 8
 
 
 def check_sleeps(path):
-    """A pause between two looks at a state is fine; a sleep for a guessed time hides a race."""
+    """Sleeping between polls is fine; sleeping for a guessed time hides a race."""
     if str(path) == "daemon/base/async/sleep.hpp":  # defines sleep_for; its callers are checked
         return
     lines = code_only(path).split("\n")
@@ -264,7 +263,7 @@ LOCAL_VALUE = re.compile(r"(?:static |inline |thread_local )*(?:constexpr|const|
 
 
 def local_names(path):
-    """(line, name, what it is) of the definitions that stand in an unnamed namespace."""
+    """(line, name, kind) of each definition in an unnamed namespace."""
     code, unnamed = code_only(path).split("\n"), False
     for number, line in enumerate(read(path).split("\n"), 1):
         if line in ("namespace {", "}  // namespace"):
@@ -285,7 +284,7 @@ def parameter_types(text):
 
 
 def may_overload(one, other):
-    """Each call must find its own function: by the number of arguments, by types of ours, or by a pointer."""
+    """Overloads must be distinguishable: by argument count, by our own types, or by a pointer."""
     if not (isinstance(one, tuple) and isinstance(other, tuple)):
         return one == other and one not in ("type", "value")  # the same alias
     ours = re.compile(r"(.*::)?[A-Z]\w+")
@@ -349,13 +348,13 @@ def check_guard(path):
 
 # ---- protobuf --------------------------------------------------------------------------------------------
 
-# Written from somebody else's field numbers; their documentation is theirs.
+# These mirror a third party's field numbers and are documented upstream.
 PROTO_FOREIGN = {"plugins/runtime-containerd/proto/cri.proto"}
 PROTO_FIELD = re.compile(r"^\s*(repeated |optional )?[\w.]+ \w+ = \d+( \[[^\]]*\])?;")
 
 
 def check_proto(path):
-    """A field has a comment behind it, or above it or its group; a small message's own comment will do."""
+    """A field needs a comment after it, above it or above its group. A small message's own comment is enough."""
     covered = in_message = False
     lines = read(path).split("\n")
     for number, line in enumerate(lines, 1):
@@ -445,7 +444,7 @@ def check_file(path):
         lines = read(path).count("\n")
         if lines > FILE_LINES_MAX:
             report(path, FILE_LINES_MAX, f"a file of {lines} lines; at most {FILE_LINES_MAX}")
-        # Build lists speak for themselves; their licence is the tree's.
+        # Build files need no header; the tree's licence covers them.
         if os.path.basename(path) != "CMakeLists.txt" and not path.endswith(".cmake"):
             check_header(path)
     if path.endswith(CPP):
