@@ -61,7 +61,7 @@ Result<int> test(const PluginTestOptions& given, const Words& files) {
     const Result<int> outcome = test_one(given, file);
     std::cout.flush();
     if (!outcome) std::fprintf(stderr, "%s\n", outcome.error().message.c_str());
-    worst = std::max(worst, outcome.value_or(conformance::exit_cannot_run));
+    worst = std::max(worst, outcome.value_or(conformance::kExitCannotRun));
   }
   return worst;
 }

@@ -13,7 +13,7 @@ namespace {
 struct Touched {
   template <class T>
   std::pair<Kind, model::IdBits> operator()(const Replaced<T>& change) const {
-    return {Noun<T>::kind, (change.after ? change.after : change.before)->id.bits};
+    return {Noun<T>::kKind, (change.after ? change.after : change.before)->id.bits};
   }
 };
 
@@ -89,7 +89,7 @@ std::vector<Change> Draft::changes() const {
         out.emplace_back(Upsert<T>{row});
       } else if (base_.get(id)) {
         // A row created and erased within the draft never existed in the base.
-        gone.emplace_back(store::erase(Noun<T>::kind, id));
+        gone.emplace_back(store::erase(Noun<T>::kKind, id));
       }
     }
   });

@@ -54,7 +54,7 @@ struct Noun;
 
 template <>
 struct Noun<model::Cluster> {
-  static constexpr Kind kind = Kind::cluster;
+  static constexpr Kind kKind = Kind::cluster;
   using Message = proto::Cluster;
   static size_t heap_bytes(const model::Cluster& row);
   // Includes the trust state: new keys and tokens are prepared from its value at the given version.
@@ -69,7 +69,7 @@ struct Noun<model::Cluster> {
 
 template <>
 struct Noun<model::Network> {
-  static constexpr Kind kind = Kind::network;
+  static constexpr Kind kKind = Kind::network;
   using Message = proto::Network;
   static size_t heap_bytes(const model::Network& row);
   static const std::string& name(const model::Network& row) { return row.spec.name; }
@@ -77,7 +77,7 @@ struct Noun<model::Network> {
 
 template <>
 struct Noun<model::Config> {
-  static constexpr Kind kind = Kind::config;
+  static constexpr Kind kKind = Kind::config;
   using Message = proto::Config;
   static size_t heap_bytes(const model::Config& row);
   static const std::string& name(const model::Config& row) { return row.spec.name; }
@@ -86,7 +86,7 @@ struct Noun<model::Config> {
 
 template <>
 struct Noun<model::Node> {
-  static constexpr Kind kind = Kind::node;
+  static constexpr Kind kKind = Kind::node;
   using Message = proto::Node;
   static size_t heap_bytes(const model::Node& row);
   static bool same_spec(const model::Node& a, const model::Node& b) { return a.spec == b.spec; }
@@ -94,7 +94,7 @@ struct Noun<model::Node> {
 
 template <>
 struct Noun<model::Service> {
-  static constexpr Kind kind = Kind::service;
+  static constexpr Kind kKind = Kind::service;
   using Message = proto::Service;
   static size_t heap_bytes(const model::Service& row);
   static const std::string& name(const model::Service& row) { return row.name; }
@@ -105,7 +105,7 @@ struct Noun<model::Service> {
 
 template <>
 struct Noun<model::Task> {
-  static constexpr Kind kind = Kind::task;
+  static constexpr Kind kKind = Kind::task;
   using Message = proto::Task;
   static size_t heap_bytes(const model::Task& row);
 };

@@ -68,7 +68,7 @@ void Store::put(const SpecRow& change, Applied&) {
 void Store::put(const Erase& gone, Applied& out) {
   if (gone.kind == Kind::spec) specs_.erase({model::ServiceId{gone.id}, gone.version});
   each_noun([&]<class T>() {
-    if (gone.kind == Noun<T>::kind) this->erase<T>(IdOf<T>{gone.id}, out);
+    if (gone.kind == Noun<T>::kKind) this->erase<T>(IdOf<T>{gone.id}, out);
   });
 }
 

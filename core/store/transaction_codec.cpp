@@ -84,7 +84,7 @@ Result<Change> decode_spec(const proto::SpecRow& from) {
 
 Result<Kind> decode_kind(proto::RowKind from) {
   bool known = from == proto::ROW_KIND_SPEC;
-  each_noun([&]<class T>() { known = known || from == static_cast<int>(Noun<T>::kind); });
+  each_noun([&]<class T>() { known = known || from == static_cast<int>(Noun<T>::kKind); });
   if (known) return static_cast<Kind>(from);
   return fail(ErrorKind::invalid,
               "erase: kind: unknown value " + std::to_string(static_cast<int>(from)));

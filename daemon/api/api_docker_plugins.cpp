@@ -27,7 +27,7 @@ std::string capability_of(const drivers::DriverState& state) {
 }
 
 nlohmann::json docker_plugin(const drivers::DriverState& state) {
-  const bool bridged = state.id == drivers::docker_volume_bridge;
+  const bool bridged = state.id == drivers::kDockerVolumeBridge;
   std::string description = bridged ? "Docker volume plugin" : state.id + " " + state.version;
   const std::string& reason = state.reason.empty() ? state.run.reason : state.reason;
   if (!is_enabled(state) && !reason.empty()) description = reason;

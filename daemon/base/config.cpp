@@ -158,8 +158,8 @@ bool is_plugin_name(std::string_view name) {
 Status read_limits(const toml::table& table, std::string path, std::string_view origin,
                    PluginSection& plugin) {
   Section section(table, std::move(path), origin);
-  SKEP_TRY(section.size("address_space", host::address_space_min, plugin.address_space_bytes));
-  SKEP_TRY(section.count("open_files", host::open_files_min, plugin.open_files));
+  SKEP_TRY(section.size("address_space", host::kAddressSpaceMin, plugin.address_space_bytes));
+  SKEP_TRY(section.count("open_files", host::kOpenFilesMin, plugin.open_files));
   return section.nothing_else();
 }
 
@@ -286,8 +286,8 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     Section section(*log, "log", origin);
     SKEP_TRY(section.text("level", config.log_level));
     SKEP_TRY(section.nothing_else());
-    constexpr std::array<std::string_view, 4> levels = {"debug", "info", "warning", "error"};
-    if (std::find(levels.begin(), levels.end(), config.log_level) == levels.end()) {
+    constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
+    if (std::find(kLevels.begin(), kLevels.end(), config.log_level) == kLevels.end()) {
       return complain(
           origin, *log,
           "'log.level' must be debug, info, warning or error, not '" + config.log_level + "'");

@@ -9,7 +9,7 @@ namespace {
 
 using json = nlohmann::json;
 
-constexpr int depth_max = 32;  // for references and nesting; deeper values are hidden
+constexpr int kDepthMax = 32;  // for references and nesting; deeper values are hidden
 
 class Redactor {
  public:
@@ -18,7 +18,7 @@ class Redactor {
   void hide(json& value, const json& schema, int depth) const {
     if (!schema.is_object()) return;
     const auto secret = schema.find("secret");
-    if (depth > depth_max || (secret != schema.end() && *secret == true)) {
+    if (depth > kDepthMax || (secret != schema.end() && *secret == true)) {
       value = "(hidden)";
       return;
     }

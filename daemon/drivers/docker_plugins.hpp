@@ -13,7 +13,7 @@
 namespace skep::drivers {
 
 // The bridge's plugin id. Users know each of its instances by its name alone.
-inline constexpr std::string_view docker_volume_bridge = "volume-rexray";
+inline constexpr std::string_view kDockerVolumeBridge = "volume-rexray";
 
 // Each NAME for which one of `directories`, or its subdirectory NAME, has NAME.sock, NAME.spec or
 // NAME.json. Skips unreadable directories, names with unusual characters, and the local driver's.

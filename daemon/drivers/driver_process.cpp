@@ -15,7 +15,7 @@ namespace asio = boost::asio;
 using std::chrono::steady_clock;
 
 // Grace period after the deadline for a cancelled call to return. Then its process is killed.
-constexpr std::chrono::milliseconds overdue_timer{500};
+constexpr std::chrono::milliseconds kOverdueTimer{500};
 
 // How long to wait for a killed process to exit before abandoning it.
 constexpr std::chrono::milliseconds kKillTimeout{2'000};
@@ -109,10 +109,10 @@ void DriverProcess::give_up(uint64_t number) {
   if (found == in_flight_.end() || lost_) return;
   helper_->cancel(number);
   const PendingCall& call = *found->second.call;
-  if (call.deadline_ms == no_deadline || is_unbounded(*call.operation)) return;
+  if (call.deadline_ms == kNoDeadline || is_unbounded(*call.operation)) return;
   const steady_clock::time_point deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
-      loop_, std::max(deadline, steady_clock::now()) + overdue_timer);
+      loop_, std::max(deadline, steady_clock::now()) + kOverdueTimer);
   // The timer is destroyed with the entry, so if it fires the call is still in flight.
   timer->async_wait([self = weak_from_this(), name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {

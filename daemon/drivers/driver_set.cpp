@@ -24,8 +24,8 @@ namespace asio = boost::asio;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-constexpr milliseconds probe_period{10'000};  // for a ready driver
-constexpr milliseconds probe_pause_min{100};  // for a new driver not yet ready
+constexpr milliseconds kProbePeriod{10'000};  // for a ready driver
+constexpr milliseconds kProbePauseMin{100};   // for a new driver not yet ready
 
 struct Probe {
   ProbeState state = ProbeState::unknown;
@@ -83,7 +83,7 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   std::unique_ptr<VolumeDriver> volume;
   std::unique_ptr<BalancerDriver> balancer;
   std::optional<uint64_t> probed_start;  // the restart count at the last probe
-  milliseconds probe_pause = probe_pause_min;
+  milliseconds probe_pause = kProbePauseMin;
 
   bool is_lb() const { return plugin && plugin->has(std::string_view(SKEP_LB_1)); }
   // Whether the node needs this driver to run tasks.
@@ -175,7 +175,7 @@ asio::awaitable<void> DriverSet::Member::probe() {
     state.reason.clear();
     co_return;
   }
-  if (needs_probe()) probe_pause = probe_pause_min / 2;
+  if (needs_probe()) probe_pause = kProbePauseMin / 2;
   probed_start = report.restarts;
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, probe);
   CallOptions options;
@@ -191,7 +191,7 @@ asio::awaitable<void> DriverSet::Member::probe() {
   state.probe = understood ? probe.state : ProbeState::broken;
   state.reason = understood ? probe.reason : understood.error().message;
   probe_pause =
-      state.probe == ProbeState::ready ? probe_period : std::min(probe_pause * 2, probe_period);
+      state.probe == ProbeState::ready ? kProbePeriod : std::min(probe_pause * 2, kProbePeriod);
 }
 
 DriverSet::DriverSet(DriverSetOptions options) : options_(std::move(options)) {}
@@ -369,7 +369,7 @@ asio::awaitable<void> DriverSet::probe() {
 }
 
 milliseconds DriverSet::probe_pause() const {
-  milliseconds pause = probe_period;
+  milliseconds pause = kProbePeriod;
   for (const auto& member : members_) {
     if (!member->plugin || member->plugin->report().state != RunState::serving) continue;
     const bool spare = !lb_choice_.name.empty() && lb_choice_.name != member->state.name;

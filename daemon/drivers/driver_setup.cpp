@@ -64,7 +64,7 @@ using std::chrono::steady_clock;
 // for a timeout of its own, which counts as a response.
 bool timed_out(const Error& error, steady_clock::time_point begun) {
   return error.kind == ErrorKind::deadline &&
-         steady_clock::now() - begun >= std::chrono::milliseconds(call_deadline_ms_default);
+         steady_clock::now() - begun >= std::chrono::milliseconds(kCallDeadlineMsDefault);
 }
 
 bool is_lost(const Error& error, steady_clock::time_point begun) {
@@ -127,7 +127,7 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
         ErrorKind::deadline,
         fmt::format("init_timed_out: {} did not take its configuration within {} s; look "
                     "for its lines in the log",
-                    config.path, call_deadline_ms_default / 1000));
+                    config.path, kCallDeadlineMsDefault / 1000));
   }
   co_return fail(reply.error());
 }

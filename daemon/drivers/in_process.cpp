@@ -14,7 +14,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr size_t workers_max = 32;                         // threads per plugin
+constexpr size_t kWorkersMax = 32;                         // threads per plugin
 constexpr std::chrono::milliseconds kCloseTimeout{5'000};  // for a driver to finish its calls
 
 // Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
@@ -73,7 +73,7 @@ InProcess::InProcess(PluginConfig config, std::string content, std::shared_ptr<C
       identity_(instance->identity()),
       facts_(facts_of(instance->descriptor())),
       instance_(std::move(instance)),
-      workers_(std::make_unique<host::WorkerPool>(workers_max)) {}
+      workers_(std::make_unique<host::WorkerPool>(kWorkersMax)) {}
 
 Result<std::shared_ptr<InProcess>> InProcess::load(PluginConfig config, host::CheckedFile file,
                                                    host::PluginIdentity identity,

@@ -16,11 +16,11 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr int64_t network_deadline_ms = 10'000;
+constexpr int64_t kNetworkDeadlineMs = 10'000;
 
 CallOptions usual() {
   CallOptions options;
-  options.deadline_ms = network_deadline_ms;
+  options.deadline_ms = kNetworkDeadlineMs;
   return options;
 }
 

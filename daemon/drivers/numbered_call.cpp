@@ -8,7 +8,7 @@ namespace skep::drivers {
 namespace {
 
 // Leaves space for the members around the entries.
-constexpr size_t page_bytes_max = SKEP_REQUEST_MAX - 1024;
+constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
 
 int64_t read_generation(const json& document) {
   return document.at("generation").get<int64_t>();
@@ -21,7 +21,7 @@ std::vector<std::string> pages_of(const SetName& set, NumberedChange<json> chang
   size_t bytes = 0;
   for (json& entry : change.upsert) {
     const size_t size = to_text(entry).size() + 1;
-    if (bytes > 0 && bytes + size > page_bytes_max) {
+    if (bytes > 0 && bytes + size > kPageBytesMax) {
       page["more"] = true;
       pages.push_back(to_text(page));
       page.erase("upsert");

@@ -20,7 +20,7 @@ namespace {
 namespace asio = boost::asio;
 using std::chrono::steady_clock;
 
-constexpr size_t items_queued_max = 256;  // per stream, before the driver should pause
+constexpr size_t kItemsQueuedMax = 256;  // per stream, before the driver should pause
 
 // Delivers the outcome to the waiter, if any, on its executor.
 void deliver(const std::shared_ptr<PendingCall>& call, Result<std::string> outcome) {
@@ -71,7 +71,7 @@ asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
                                               std::weak_ptr<Callee> callee) {
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   asio::steady_timer alarm(executor, asio::steady_timer::time_point::max());
-  if (call->deadline_ms != no_deadline) {
+  if (call->deadline_ms != kNoDeadline) {
     alarm.expires_at(steady_clock::time_point(std::chrono::milliseconds(call->deadline_ms)));
   }
   Waiting waiting(call, table, alarm);
@@ -175,7 +175,7 @@ bool CallTable::emit(uint64_t number, std::string_view item) {
     // `alarm` is set exactly while the caller waits.
     if (call->alarm != nullptr && !call->outcome) call->on_item(copy);
   });
-  return call->items_queued > items_queued_max;
+  return call->items_queued > kItemsQueuedMax;
 }
 
 bool CallTable::is_cancelled(uint64_t number) {
@@ -185,7 +185,7 @@ bool CallTable::is_cancelled(uint64_t number) {
 
 int64_t CallTable::deadline_ms(uint64_t number) {
   const std::shared_ptr<PendingCall> call = find(number);
-  return call ? call->deadline_ms : no_deadline;
+  return call ? call->deadline_ms : kNoDeadline;
 }
 
 void CallTable::note_metric(std::string_view name, int64_t value, bool set) {

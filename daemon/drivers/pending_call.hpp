@@ -33,13 +33,13 @@
 
 namespace skep::drivers {
 
-using host::no_deadline;
+using host::kNoDeadline;
 
-inline constexpr int64_t call_deadline_ms_default = 30'000;
+inline constexpr int64_t kCallDeadlineMsDefault = 30'000;
 
 struct CallOptions {
-  // Milliseconds from now until the caller gives up with ErrorKind::deadline; no_deadline for none.
-  int64_t deadline_ms = call_deadline_ms_default;
+  // Milliseconds from now until the caller gives up with ErrorKind::deadline; kNoDeadline for none.
+  int64_t deadline_ms = kCallDeadlineMsDefault;
   // Called on the loop for each stream item, in order, before the call completes. The text is
   // borrowed.
   std::function<void(std::string_view)> on_item;
@@ -50,7 +50,7 @@ struct PendingCall {
   // Set once, before the call is shared.
   uint64_t number = 0;
   const host::Operation* operation = nullptr;
-  int64_t deadline_ms = no_deadline;  // CLOCK_MONOTONIC
+  int64_t deadline_ms = kNoDeadline;  // CLOCK_MONOTONIC
   std::string key;
   std::string request;
   std::chrono::steady_clock::time_point begun;

@@ -93,8 +93,8 @@ asio::awaitable<Result<std::string>> call_host(std::shared_ptr<DriverHost> drive
 
 Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identity) {
   if (config.isolation) return *config.isolation;
-  constexpr std::array<std::string_view, 3> trusted = {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1};
-  const bool kind = std::any_of(trusted.begin(), trusted.end(),
+  constexpr std::array<std::string_view, 3> kTrusted = {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1};
+  const bool kind = std::any_of(kTrusted.begin(), kTrusted.end(),
                                 [&](std::string_view id) { return names(identity, id); });
   return config.shipped && kind ? Isolation::in_process : Isolation::process;
 }

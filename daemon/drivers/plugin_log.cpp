@@ -14,23 +14,23 @@
 namespace skep::drivers {
 namespace {
 
-constexpr size_t log_line_max = 8u << 10;  // bytes
-constexpr uint32_t lines_per_second_max = 1000;
-constexpr std::array<std::string_view, 4> words = {"debug", "info", "warning", "error"};
+constexpr size_t kLogLineMax = 8u << 10;  // bytes
+constexpr uint32_t kLinesPerSecondMax = 1000;
+constexpr std::array<std::string_view, 4> kLevelNames = {"debug", "info", "warning", "error"};
 
 }  // namespace
 
 Result<int32_t> log_level_of(std::string_view word) {
-  const auto found = std::find(words.begin(), words.end(), word);
-  if (found == words.end()) {
+  const auto found = std::find(kLevelNames.begin(), kLevelNames.end(), word);
+  if (found == kLevelNames.end()) {
     return fail(ErrorKind::invalid,
                 "a log level is debug, info, warning or error, not '" + std::string(word) + "'");
   }
-  return static_cast<int32_t>(found - words.begin());
+  return static_cast<int32_t>(found - kLevelNames.begin());
 }
 
 std::string_view log_level_word(int32_t level) {
-  return words.at(static_cast<size_t>(std::clamp(level, SKEP_LOG_DEBUG, SKEP_LOG_ERROR)));
+  return kLevelNames.at(static_cast<size_t>(std::clamp(level, SKEP_LOG_DEBUG, SKEP_LOG_ERROR)));
 }
 
 PluginLog::PluginLog(std::string name, int32_t level) : name_(std::move(name)), level_(level) {}
@@ -42,7 +42,7 @@ bool PluginLog::admits(uint64_t& dropped) const {
     second_begin_ = now;
     in_second_ = 0;
   }
-  if (in_second_ >= lines_per_second_max) {
+  if (in_second_ >= kLinesPerSecondMax) {
     ++dropped_;
     return false;
   }
@@ -59,14 +59,14 @@ void PluginLog::line(uint64_t number, int32_t level, std::string_view message) c
     base::log_plugin_line(
         base::LogLevel::warning,
         fmt::format("plugin {}: ({} further lines were dropped: more than {} came in a second)",
-                    name_, dropped, lines_per_second_max));
+                    name_, dropped, kLinesPerSecondMax));
   }
   base::LogLevel at = base::LogLevel::error;
   if (level <= SKEP_LOG_DEBUG) at = base::LogLevel::debug;
   if (level == SKEP_LOG_INFO) at = base::LogLevel::info;
   if (level == SKEP_LOG_WARNING) at = base::LogLevel::warning;
   const std::string tag = number == 0 ? name_ : fmt::format("{} [op {}]", name_, number);
-  base::log_plugin_line(at, fmt::format("plugin {}: {}", tag, message.substr(0, log_line_max)));
+  base::log_plugin_line(at, fmt::format("plugin {}: {}", tag, message.substr(0, kLogLineMax)));
 }
 
 void PluginLog::misbehaves(uint64_t number, std::string_view how) const {

@@ -10,8 +10,8 @@
 namespace skep::drivers {
 namespace {
 
-constexpr size_t driver_metrics_max = 64;  // per plugin; see skep/abi.h
-constexpr size_t metric_name_max = 64;     // bytes
+constexpr size_t kDriverMetricsMax = 64;  // per plugin; see skep/abi.h
+constexpr size_t kMetricNameMax = 64;     // bytes
 
 // 0, 1, 2 and 3 us have one bucket each. From 4 on there are four buckets per power of two.
 size_t bucket_of(uint64_t microseconds, size_t buckets) {
@@ -28,7 +28,7 @@ uint64_t upper_edge(size_t bucket) {
 }
 
 bool is_name(std::string_view name) {
-  return !name.empty() && name.size() <= metric_name_max &&
+  return !name.empty() && name.size() <= kMetricNameMax &&
          std::all_of(name.begin(), name.end(), [](char c) {
            return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '.';
          });
@@ -38,7 +38,7 @@ bool is_name(std::string_view name) {
 
 void LatencyHistogram::add(std::chrono::microseconds latency) {
   const auto count = static_cast<uint64_t>(std::max<int64_t>(latency.count(), 0));
-  ++buckets_.at(bucket_of(count, buckets_max));
+  ++buckets_.at(bucket_of(count, kBucketsMax));
   ++count_;
 }
 
@@ -48,7 +48,7 @@ std::chrono::microseconds LatencyHistogram::quantile(double share) const {
       std::max<uint64_t>(1, static_cast<uint64_t>(std::ceil(share * static_cast<double>(count_))));
   uint64_t seen = 0;
   size_t bucket = 0;
-  for (; bucket < buckets_max; ++bucket) {
+  for (; bucket < kBucketsMax; ++bucket) {
     seen += buckets_.at(bucket);
     if (seen >= wanted) break;
   }
@@ -77,7 +77,7 @@ bool DriverMetrics::note(std::string_view name, int64_t value, bool set) {
   const std::lock_guard lock(mutex_);
   auto found = values_.find(name);
   if (found == values_.end()) {
-    if (values_.size() >= driver_metrics_max) return false;
+    if (values_.size() >= kDriverMetricsMax) return false;
     found = values_.emplace(std::string(name), Value{}).first;
   }
   found->second.gauge = set;

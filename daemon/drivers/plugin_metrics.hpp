@@ -27,8 +27,8 @@ class LatencyHistogram {
   uint64_t count() const { return count_; }
 
  private:
-  static constexpr size_t buckets_max = 4 * 40;  // up to 2^40 us, twelve days
-  std::array<uint64_t, buckets_max> buckets_{};
+  static constexpr size_t kBucketsMax = 4 * 40;  // up to 2^40 us, twelve days
+  std::array<uint64_t, kBucketsMax> buckets_{};
   uint64_t count_ = 0;
 };
 

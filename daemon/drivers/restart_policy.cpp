@@ -8,25 +8,25 @@ namespace skep::drivers {
 
 RestartPolicy::Milliseconds RestartPolicy::lost(TimePoint now, Milliseconds uptime) {
   losses_.push_back(now);
-  while (now - losses_.front() > window) losses_.pop_front();
+  while (now - losses_.front() > kWindow) losses_.pop_front();
   if (uptime >= kStableUptime) {
     next_ = Milliseconds(0);
     if (on_trial_) losses_ = {now};
     on_trial_ = false;
   }
-  if (on_trial_ || losses_.size() >= losses_max) {
+  if (on_trial_ || losses_.size() >= kLossesMax) {
     open_ = true;
     on_trial_ = true;
-    return open_for;
+    return kOpenFor;
   }
   const Milliseconds wait = next_;
-  next_ = std::clamp(next_ * 2, wait_min, wait_max);
+  next_ = std::clamp(next_ * 2, kWaitMin, kWaitMax);
   return wait;
 }
 
 size_t RestartPolicy::losses(TimePoint now) const {
   return static_cast<size_t>(std::count_if(losses_.begin(), losses_.end(),
-                                           [&](TimePoint loss) { return now - loss <= window; }));
+                                           [&](TimePoint loss) { return now - loss <= kWindow; }));
 }
 
 void RestartPolicy::reset() {

@@ -19,12 +19,12 @@ class RestartPolicy {
   using TimePoint = std::chrono::steady_clock::time_point;
   using Milliseconds = std::chrono::milliseconds;
 
-  static constexpr Milliseconds wait_min{250};
-  static constexpr Milliseconds wait_max{30'000};
+  static constexpr Milliseconds kWaitMin{250};
+  static constexpr Milliseconds kWaitMax{30'000};
   static constexpr Milliseconds kStableUptime{10'000};  // a run this long resets the backoff
-  static constexpr Milliseconds window{120'000};
-  static constexpr size_t losses_max = 5;  // in the window; that many open the breaker
-  static constexpr Milliseconds open_for{30'000};
+  static constexpr Milliseconds kWindow{120'000};
+  static constexpr size_t kLossesMax = 5;  // in the window; that many open the breaker
+  static constexpr Milliseconds kOpenFor{30'000};
 
   // A life ended, or a start failed (`uptime` 0: it never served). How long to wait before the next
   // start.

@@ -41,14 +41,14 @@ E named(const json& document, const char* member,
                                   &document);
 }
 
-constexpr std::array<std::pair<std::string_view, ContainerState::State>, 4> state_names = {{
+constexpr std::array<std::pair<std::string_view, ContainerState::State>, 4> kStateNames = {{
     {"created", ContainerState::State::created},
     {"running", ContainerState::State::running},
     {"paused", ContainerState::State::paused},
     {"stopped", ContainerState::State::stopped},
 }};
 
-constexpr std::array<std::pair<std::string_view, RuntimeEvent::Type>, 6> event_names = {{
+constexpr std::array<std::pair<std::string_view, RuntimeEvent::Type>, 6> kEventNames = {{
     {"create", RuntimeEvent::Type::created},
     {"start", RuntimeEvent::Type::started},
     {"oom", RuntimeEvent::Type::oom},
@@ -57,7 +57,7 @@ constexpr std::array<std::pair<std::string_view, RuntimeEvent::Type>, 6> event_n
     {"gap", RuntimeEvent::Type::gap},
 }};
 
-constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> mount_names = {{
+constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMountNames = {{
     {"bind", ContainerMount::Type::bind},
     {"tmpfs", ContainerMount::Type::tmpfs},
 }};
@@ -93,7 +93,7 @@ void read_lists(const json& document, ContainerRequest& request) {
   if (const auto list = document.find("mounts"); list != document.end()) {
     for (const json& entry : *list) {
       ContainerMount mount;
-      mount.type = named(entry, "type", mount_names);
+      mount.type = named(entry, "type", kMountNames);
       get(entry, "source", mount.source);
       entry.at("target").get_to(mount.target);
       get(entry, "read_only", mount.read_only);
@@ -247,7 +247,7 @@ ContainerState container_state(const json& document) {
   container.spec = container_request(document.at("spec"));
   get(document, "image", container.image);
   get(document, "image_id", container.image_id);
-  container.state = named(document, "state", state_names);
+  container.state = named(document, "state", kStateNames);
   get(document, "pid", container.pid);
   get(document, "exit_code", container.exit_code);
   get(document, "oom_killed", container.oom_killed);
@@ -295,7 +295,7 @@ RuntimeHealth runtime_health(const json& document) {
 RuntimeEvent runtime_event(const json& document) {
   RuntimeEvent event;
   document.at("seq").get_to(event.seq);
-  event.type = named(document, "type", event_names);
+  event.type = named(document, "type", kEventNames);
   get(document, "id", event.id);
   get(document, "exec_id", event.exec_id);
   get(document, "exit_code", event.exit_code);

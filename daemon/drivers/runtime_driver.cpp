@@ -20,9 +20,9 @@ namespace {
 
 namespace asio = boost::asio;
 
-constexpr int64_t create_deadline_ms = 60'000;
-constexpr int64_t stop_extra_ms = 15'000;  // added to the grace, for the kill and cleanup
-constexpr int64_t image_remove_deadline_ms = 120'000;
+constexpr int64_t kCreateDeadlineMs = 60'000;
+constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
+constexpr int64_t kImageRemoveDeadlineMs = 120'000;
 
 CallOptions within_ms(int64_t deadline_ms) {
   CallOptions options;
@@ -63,7 +63,7 @@ int64_t read_exit_code(const json& document) {
 template <class T>
 CallOptions stream_of(const Plugin& plugin, T (*decode)(const json&),
                       std::function<void(T)> on_item) {
-  CallOptions options = within_ms(no_deadline);
+  CallOptions options = within_ms(kNoDeadline);
   if (!on_item) return options;
   options.on_item = [&plugin, decode, on_item = std::move(on_item)](std::string_view text) {
     T value{};
@@ -106,7 +106,7 @@ asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest
   const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),
                                  [](const ContainerMount& mount) { return mount.populate; });
   co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(to_json(request)),
-                         within_ms(fills ? host::filling_create_ms : create_deadline_ms),
+                         within_ms(fills ? host::kFillingCreateMs : kCreateDeadlineMs),
                          &created_container);
 }
 
@@ -116,7 +116,7 @@ asio::awaitable<Result<StartedContainer>> RuntimeDriver::start(std::string id) {
 }
 
 asio::awaitable<Result<ContainerExit>> RuntimeDriver::wait(std::string id) {
-  return ask(*plugin_, RUNTIME_CALL(wait), {}, to_text(id_document(id)), within_ms(no_deadline),
+  return ask(*plugin_, RUNTIME_CALL(wait), {}, to_text(id_document(id)), within_ms(kNoDeadline),
              &container_exit);
 }
 
@@ -125,7 +125,7 @@ asio::awaitable<Status> RuntimeDriver::stop(std::string id, std::string signal, 
   if (!signal.empty()) request["signal"] = signal;
   request["grace_ms"] = grace_ms;
   return tell(*plugin_, RUNTIME_CALL(stop), id, to_text(request),
-              within_ms(grace_ms + stop_extra_ms));
+              within_ms(grace_ms + kStopExtraMs));
 }
 
 asio::awaitable<Status> RuntimeDriver::signal(std::string id, std::string signal) {
@@ -137,7 +137,7 @@ asio::awaitable<Status> RuntimeDriver::signal(std::string id, std::string signal
 asio::awaitable<Status> RuntimeDriver::remove(std::string id, bool force) {
   json request = id_document(id);
   request["force"] = force;
-  return tell(*plugin_, RUNTIME_CALL(remove), id, to_text(request), within_ms(create_deadline_ms));
+  return tell(*plugin_, RUNTIME_CALL(remove), id, to_text(request), within_ms(kCreateDeadlineMs));
 }
 
 asio::awaitable<Result<ContainerState>> RuntimeDriver::inspect(std::string id) {
@@ -176,7 +176,7 @@ asio::awaitable<Status> RuntimeDriver::exec_resize(std::string id, std::string e
 
 asio::awaitable<Result<int64_t>> RuntimeDriver::exec_wait(std::string id, std::string exec_id) {
   return ask(*plugin_, EXEC_CALL(wait), {}, to_text(exec_document(id, exec_id)),
-             within_ms(no_deadline), &read_exit_code);
+             within_ms(kNoDeadline), &read_exit_code);
 }
 
 asio::awaitable<Status> RuntimeDriver::exec_close_stdin(std::string id, std::string exec_id) {
@@ -215,7 +215,7 @@ asio::awaitable<Result<RemovedImage>> RuntimeDriver::image_remove(std::string re
   json request = image_document(reference_or_id);
   request["force"] = force;
   return ask(*plugin_, IMAGES_CALL(remove), reference_or_id, to_text(request),
-             within_ms(image_remove_deadline_ms), &removed_image);
+             within_ms(kImageRemoveDeadlineMs), &removed_image);
 }
 
 asio::awaitable<Status> RuntimeDriver::restore_from(RestoreSource source) {

@@ -26,7 +26,7 @@ using std::chrono::steady_clock;
 constexpr milliseconds kInitTimeout{10'000};  // for a new process to load the library
 constexpr milliseconds kIdleTimeout{10'000};  // for calls to end before the objects move
 constexpr milliseconds kExitTimeout{2'000};   // for a process to destroy its instance and exit
-constexpr size_t waiting_max = 4096;          // calls that wait for a driver to come back
+constexpr size_t kWaitingMax = 4096;          // calls that wait for a driver to come back
 
 }  // namespace
 
@@ -194,7 +194,7 @@ void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
   if (policy_.open()) {
     set_state(RunState::unhealthy,
               fmt::format("driver {} is unhealthy: lost {} times in 2 minutes, the last time: {}",
-                          name, RestartPolicy::losses_max, how));
+                          name, RestartPolicy::kLossesMax, how));
     refuse_waiting();
   } else {
     set_state(RunState::restarting, fmt::format("driver {} is being restarted: {}", name, how));
@@ -259,11 +259,11 @@ void Supervisor::start(std::shared_ptr<PendingCall> call) {
     table_->finish(call->number, fail(ErrorKind::unavailable, reason_));
   } else if (process_ && !gate_closed_ && !process_->is_lost()) {
     process_->start(std::move(call));
-  } else if (waiting_.size() >= waiting_max) {
+  } else if (waiting_.size() >= kWaitingMax) {
     table_->finish(call->number,
                    fail(ErrorKind::unavailable,
                         fmt::format("{} calls wait for driver {} already, which is the limit",
-                                    waiting_max, table_->log.name())));
+                                    kWaitingMax, table_->log.name())));
   } else {
     waiting_.push_back(std::move(call));
   }

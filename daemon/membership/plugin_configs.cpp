@@ -54,7 +54,7 @@ drivers::PluginConfig docker_plugin_config(const std::string& name, const base::
   const auto own = config.volume_drivers.find(name);
   base::PluginSection section;
   section.name = name;
-  section.path = std::string(drivers::docker_volume_bridge) + ".so";
+  section.path = std::string(drivers::kDockerVolumeBridge) + ".so";
   section.config_json = drivers::bridge_config(
       name, config.volume_driver_dirs, own == config.volume_drivers.end() ? "{}" : own->second);
   return plugin_config(section);

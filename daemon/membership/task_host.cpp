@@ -138,7 +138,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
-    const std::string& name = member.id == drivers::docker_volume_bridge ? member.name : member.id;
+    const std::string& name = member.id == drivers::kDockerVolumeBridge ? member.name : member.id;
     volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
   }
   agent_ = std::make_unique<agent::Agent>(loop_, *runtime, networks, std::move(volumes), options,
@@ -197,7 +197,7 @@ model::NodeDescription TaskHost::description() const {
       if (interface == "skep.runtime/1") has_runtime = true;
       if (interface.starts_with("skep.network/")) plugins.push_back({"Network", state.id});
       if (!interface.starts_with("skep.volume/")) continue;
-      if (state.id == drivers::docker_volume_bridge) {
+      if (state.id == drivers::kDockerVolumeBridge) {
         if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
         continue;
       }

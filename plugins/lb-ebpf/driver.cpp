@@ -23,11 +23,11 @@ namespace {
 
 using sdk::Failure;
 
-constexpr int64_t flows_default = 65'536;
-constexpr int64_t flows_min = 1'024;
-constexpr int64_t flows_limit = 16'777'216;
+constexpr int64_t kFlowsDefault = 65'536;
+constexpr int64_t kFlowsMin = 1'024;
+constexpr int64_t kFlowsLimit = 16'777'216;
 
-constexpr const char* config_schema = R"({
+constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -48,7 +48,7 @@ struct Scope {
 
 // An endpoint that names no namespace has no interface to attach to; check() reports it.
 bool is_task(const sdk::LbEndpoint& endpoint) {
-  return endpoint.scope != ingress_scope && !endpoint.netns.empty();
+  return endpoint.scope != kIngressScope && !endpoint.netns.empty();
 }
 
 class EbpfBalancer final : public sdk::BalancerDriver {
@@ -60,12 +60,12 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .keep_source = true,
             .draining = true,
             .needs_fabric = true,
-            .max_backends = large_table_slots};
+            .max_backends = kLargeTableSlots};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {
     flows_max_ = static_cast<uint32_t>(
-        config.integer_within("flows", flows_default, flows_min, flows_limit));
+        config.integer_within("flows", kFlowsDefault, kFlowsMin, kFlowsLimit));
     options_ = {place.run_dir, config.boolean("conntrack", true),
                 [this](const std::string& text) { log(SKEP_LOG_WARNING, text); }};
   }
@@ -89,13 +89,13 @@ class EbpfBalancer final : public sdk::BalancerDriver {
       return !entry.second.services && !entry.second.fabric && entry.second.endpoints.empty();
     });
     for (const std::string& id : ids) scopes_.try_emplace(id);
-    if (!scopes_.contains(ingress_scope)) Mesh::detach(options_.run_dir);
+    if (!scopes_.contains(kIngressScope)) Mesh::detach(options_.run_dir);
     free_unused_maps();
   }
 
   void fabric_set(const std::string& id, const sdk::LbFabric& fabric) override {
-    if (id != ingress_scope && fabric.kind != "vxlan-bridged") return;
-    if (id == ingress_scope && fabric.kind != "vxlan-external") {
+    if (id != kIngressScope && fabric.kind != "vxlan-bridged") return;
+    if (id == kIngressScope && fabric.kind != "vxlan-external") {
       throw Failure(SKEP_E_PRECONDITION,
                     "lb-ebpf needs a fabric of kind vxlan-external, not " + fabric.kind);
     }
@@ -107,7 +107,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
 
   void endpoint_attach(const sdk::LbEndpoint& endpoint) override {
     for (const std::string& address : endpoint.addresses) ipv4_address(address);
-    const bool has_device = is_task(endpoint) || endpoint.scope == ingress_scope;
+    const bool has_device = is_task(endpoint) || endpoint.scope == kIngressScope;
     if (has_device && (endpoint.interface.empty() || endpoint.addresses.empty())) {
       throw Failure(SKEP_E_INVALID,
                     "endpoint " + endpoint.endpoint + " needs an \"interface\" and \"addresses\"");
@@ -129,7 +129,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     const auto removed = scope.endpoints.extract(endpoint);
     if (!removed) return;
     if (scope.overlay) scope.overlay->forget(endpoint);
-    if (id == ingress_scope) {
+    if (id == kIngressScope) {
       scope.mesh.reset();
       Mesh::detach(options_.run_dir);
     }
@@ -143,7 +143,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     Scope& scope = scopes_[request.scope];
     if (!maps_) maps_.emplace(options_.run_dir, flows_max_);
     const int64_t port_max =
-        request.scope == ingress_scope ? mesh_of(scope).port_max() : UINT16_MAX;
+        request.scope == kIngressScope ? mesh_of(scope).port_max() : UINT16_MAX;
     if (!scope.services) scope.services = std::make_unique<Services>(request.scope, *maps_);
     const std::vector<sdk::LbFailedService> failed = scope.services->apply(request, port_max);
     if (request.base_generation == 0) attach_all(scope);
@@ -157,7 +157,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     const Scope& scope = scopes_.at(id);
     const EndedFlows ended = end_flows(*maps_, scope.services->take_backends(task));
     if (ended.established.empty()) return ended.count;
-    if (id == ingress_scope) send_resets(ended.established);
+    if (id == kIngressScope) send_resets(ended.established);
     for_each_task(scope,
                   [&](const sdk::LbEndpoint& one) { Overlay::reset(one, ended.established); });
     return ended.count;
@@ -174,7 +174,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     const Scope& scope = applied_scope(id);
     std::vector<std::string> drift = scope.services->drift();
     if (scope.mesh) std::ranges::move(scope.mesh->drift(), std::back_inserter(drift));
-    if (id == ingress_scope) return drift;
+    if (id == kIngressScope) return drift;
     for (const auto& [name, endpoint] : scope.endpoints) {
       if (!is_task(endpoint)) drift.push_back("endpoint " + name + " has no network namespace");
     }
@@ -201,9 +201,9 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     const std::scoped_lock lock(mutex_);
     Scope& scope = scopes_[id];
     scope.mesh.reset();
-    if (id == ingress_scope) Mesh::detach(options_.run_dir);
+    if (id == kIngressScope) Mesh::detach(options_.run_dir);
     for_each_task(scope, Overlay::detach);
-    if (id != ingress_scope && scope.fabric)
+    if (id != kIngressScope && scope.fabric)
       absent_is_done([&] { Overlay::detach_fabric(*scope.fabric); });
     if (scope.services) scope.services->clear();
     scopes_.erase(id);
@@ -245,7 +245,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
       if (!scope.overlay) scope.overlay = std::make_unique<Overlay>(endpoint.scope, *maps_);
       scope.overlay->attach(endpoint);
       if (scope.fabric) scope.overlay->attach_fabric(*scope.fabric, endpoint.endpoint);
-    } else if (endpoint.scope == ingress_scope && scope.fabric) {
+    } else if (endpoint.scope == kIngressScope && scope.fabric) {
       mesh_of(scope).attach(*scope.fabric, endpoint);
     }
   }
@@ -253,7 +253,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
   void attach_all(Scope& scope) {
     for_each_task(scope, [&](const sdk::LbEndpoint& task) { attach(scope, task); });
     for (const auto& [id, endpoint] : scope.endpoints) {
-      if (endpoint.scope == ingress_scope) attach(scope, endpoint);
+      if (endpoint.scope == kIngressScope) attach(scope, endpoint);
     }
   }
 
@@ -275,4 +275,4 @@ class EbpfBalancer final : public sdk::BalancerDriver {
 }  // namespace skep::lb_ebpf
 
 SKEP_PLUGIN(skep::lb_ebpf::EbpfBalancer, "lb-ebpf", "0.1.0", .vendor = "skep",
-            .config_schema = skep::lb_ebpf::config_schema);
+            .config_schema = skep::lb_ebpf::kConfigSchema);

@@ -23,8 +23,8 @@
 namespace skep::lb_ebpf {
 namespace {
 
-constexpr uint32_t filter_priority = 0x736b;  // "sk"
-constexpr uint32_t filter_handle = 1;
+constexpr uint32_t kFilterPriority = 0x736b;  // "sk"
+constexpr uint32_t kFilterHandle = 1;
 
 void check_netlink(int result, const std::string& action) {
   if (result >= 0) return;
@@ -41,8 +41,8 @@ struct OwnFilter {
     hook.attach_point = direction == Direction::ingress ? BPF_TC_INGRESS : BPF_TC_EGRESS;
     std::memset(&options, 0, sizeof options);
     options.sz = sizeof options;
-    options.handle = filter_handle;
-    options.priority = filter_priority;
+    options.handle = kFilterHandle;
+    options.priority = kFilterPriority;
   }
   bpf_tc_hook hook;
   bpf_tc_opts options;
@@ -131,7 +131,7 @@ Hooks::Filters Hooks::filters(uint32_t device, Direction direction) {
                 "list tc filters");
   Filters found;
   net::consume<rtnl_cls>(cache, [&](rtnl_cls* filter) {
-    (rtnl_cls_get_prio(filter) == filter_priority ? found.ours : found.others) = true;
+    (rtnl_cls_get_prio(filter) == kFilterPriority ? found.ours : found.others) = true;
   });
   return found;
 }

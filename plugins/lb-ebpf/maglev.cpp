@@ -17,8 +17,7 @@ uint64_t stable_hash(std::string_view text) {
 std::vector<uint32_t> maglev_table(std::vector<uint32_t> ids) {
   if (ids.empty()) return {};
   std::sort(ids.begin(), ids.end());
-  const uint32_t size =
-      ids.size() <= small_table_backends_max ? small_table_slots : large_table_slots;
+  const uint32_t size = ids.size() <= kSmallTableBackendsMax ? kSmallTableSlots : kLargeTableSlots;
   struct Walk {
     uint32_t id;
     uint32_t slot;

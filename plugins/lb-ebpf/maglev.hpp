@@ -14,10 +14,10 @@
 namespace skep::lb_ebpf {
 
 // The two sizes of a table. They are prime, so that every stride visits every slot.
-constexpr uint32_t small_table_slots = 997;
-constexpr uint32_t large_table_slots = 15'937;
+constexpr uint32_t kSmallTableSlots = 997;
+constexpr uint32_t kLargeTableSlots = 15'937;
 // Up to this many backends, the shares in a small table differ by at most a tenth.
-constexpr uint32_t small_table_backends_max = 99;
+constexpr uint32_t kSmallTableBackendsMax = 99;
 
 // A hash that is the same on every node and in every version; flow tables store it.
 uint64_t stable_hash(std::string_view text);

@@ -12,15 +12,15 @@ namespace {
 static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32, "the flow tables are frozen");
 
 // An unused entry of these three costs 16 bytes.
-constexpr uint32_t frontends_max = 32'768;
-constexpr uint32_t pages_max = 16'384;
-constexpr uint32_t backends_max = 131'072;
+constexpr uint32_t kFrontendsMax = 32'768;
+constexpr uint32_t kPagesMax = 16'384;
+constexpr uint32_t kBackendsMax = 131'072;
 // Fragmented datagrams in transit at one time.
-constexpr uint32_t fragments_max = 4'096;
+constexpr uint32_t kFragmentsMax = 4'096;
 
-constexpr const char* open_flows_file = "open-flows.id";
-constexpr const char* brief_flows_file = "brief-flows.id";
-constexpr const char* target_ports_file = "target-ports.id";
+constexpr const char* kOpenFlowsFile = "open-flows.id";
+constexpr const char* kBriefFlowsFile = "brief-flows.id";
+constexpr const char* kTargetPortsFile = "target-ports.id";
 
 bpf_map_info describe_map(const Descriptor& map) {
   bpf_map_info info = {};
@@ -58,20 +58,20 @@ Descriptor create_map(const std::string& name, const MapShape& shape) {
 }
 
 SharedMaps::SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max)
-    : adopted(std::filesystem::exists(run_dir / open_flows_file)),
-      open_flows(flow_table(run_dir / open_flows_file, flows_max)),
-      brief_flows(flow_table(run_dir / brief_flows_file, flows_max / 2)),
-      target_ports(lasting_map(run_dir / target_ports_file,
+    : adopted(std::filesystem::exists(run_dir / kOpenFlowsFile)),
+      open_flows(flow_table(run_dir / kOpenFlowsFile, flows_max)),
+      brief_flows(flow_table(run_dir / kBriefFlowsFile, flows_max / 2)),
+      target_ports(lasting_map(run_dir / kTargetPortsFile,
                                {BPF_MAP_TYPE_ARRAY, sizeof(uint32_t), sizeof(port_flags), 1})),
-      fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, fragments_max),
-      frontends("skep_frontends", BPF_MAP_TYPE_HASH, frontends_max),
-      pages("skep_pages", BPF_MAP_TYPE_HASH, pages_max),
-      backends("skep_backends", BPF_MAP_TYPE_HASH, backends_max) {}
+      fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, kFragmentsMax),
+      frontends("skep_frontends", BPF_MAP_TYPE_HASH, kFrontendsMax),
+      pages("skep_pages", BPF_MAP_TYPE_HASH, kPagesMax),
+      backends("skep_backends", BPF_MAP_TYPE_HASH, kBackendsMax) {}
 
 void SharedMaps::forget(const std::filesystem::path& run_dir) {
-  std::filesystem::remove(run_dir / open_flows_file);
-  std::filesystem::remove(run_dir / brief_flows_file);
-  std::filesystem::remove(run_dir / target_ports_file);
+  std::filesystem::remove(run_dir / kOpenFlowsFile);
+  std::filesystem::remove(run_dir / kBriefFlowsFile);
+  std::filesystem::remove(run_dir / kTargetPortsFile);
 }
 
 }  // namespace skep::lb_ebpf

@@ -60,12 +60,12 @@ class Map {
   // Calls visit(key, value) for each entry of a hash map, which may change meanwhile.
   template <class Visit>
   void for_each(Visit visit) const {
-    constexpr uint32_t batch_entries = 1024;
-    std::vector<Key> keys(batch_entries);
-    std::vector<Value> values(batch_entries);
+    constexpr uint32_t kBatchEntries = 1024;
+    std::vector<Key> keys(kBatchEntries);
+    std::vector<Value> values(kBatchEntries);
     uint32_t bucket = 0;
     for (int result = 0; result != -ENOENT;) {
-      uint32_t count = batch_entries;
+      uint32_t count = kBatchEntries;
       result = bpf_map_lookup_batch(map_.get(), &bucket, &bucket, keys.data(), values.data(),
                                     &count, nullptr);
       if (result != -ENOENT) checked(result, "read an eBPF map");

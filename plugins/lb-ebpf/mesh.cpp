@@ -16,12 +16,12 @@
 namespace skep::lb_ebpf {
 namespace {
 
-constexpr uint32_t node_addresses_max = 4'096;
-constexpr uint32_t loopback_index = 1;
-constexpr int64_t tcp_ip_header_bytes = 40;
-constexpr int64_t ephemeral_port_min = 32'768;
-constexpr const char* attached_file = "mesh-attached";
-constexpr std::array loopback_switches = {"route_localnet", "accept_local"};
+constexpr uint32_t kNodeAddressesMax = 4'096;
+constexpr uint32_t kLoopbackIndex = 1;
+constexpr int64_t kTcpIpHeaderBytes = 40;
+constexpr int64_t kEphemeralPortMin = 32'768;
+constexpr const char* kAttachedFile = "mesh-attached";
+constexpr std::array kLoopbackSwitches = {"route_localnet", "accept_local"};
 
 std::string switch_path(const char* name) {
   return std::string("/proc/sys/net/ipv4/conf/lo/") + name;
@@ -51,7 +51,7 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
   const uint32_t gateway = ipv4_address(cidr);
   const int prefix = std::stoi(cidr.substr(cidr.find('/') + 1));
   const uint32_t node = ipv4_address(fabric.address);
-  return {.scope = scope_number(ingress_scope),
+  return {.scope = scope_number(kIngressScope),
           .node = node,
           // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
           // address.
@@ -60,7 +60,7 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
           .bridge_mask = htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - prefix))),
           .bridge_index = device_index(bridge.interface),
           .tunnel_index = device_index(fabric.device),
-          .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - tcp_ip_header_bytes)};
+          .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - kTcpIpHeaderBytes)};
 }
 
 }  // namespace
@@ -68,8 +68,8 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
 Mesh::Mesh(const SharedMaps& maps, Options options)
     : options_(std::move(options)),
       settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
-      addresses_("skep_addresses", BPF_MAP_TYPE_HASH, node_addresses_max),
-      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, node_addresses_max),
+      addresses_("skep_addresses", BPF_MAP_TYPE_HASH, kNodeAddressesMax),
+      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, kNodeAddressesMax),
       programs_(load(maps)),
       address_events_(subscribe_to_addresses()),
       stop_(checked(eventfd(0, EFD_CLOEXEC), "create an eventfd")),
@@ -96,15 +96,15 @@ Programs Mesh::load(const SharedMaps& maps) {
 }
 
 int64_t Mesh::port_max() const {
-  return options_.conntrack ? UINT16_MAX : ephemeral_port_min - 1;
+  return options_.conntrack ? UINT16_MAX : kEphemeralPortMin - 1;
 }
 
 void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::scoped_lock lock(mutex_);
   node_ = settings_of(fabric, bridge);
   settings_.put(0, *node_);
-  write_number(options_.run_dir / attached_file, 1);
-  for (const char* const name : loopback_switches) {
+  write_number(options_.run_dir / kAttachedFile, 1);
+  for (const char* const name : kLoopbackSwitches) {
     if (is_switched_on(name)) continue;
     write_number(options_.run_dir / name, 0);
     write_number(switch_path(name), 1);
@@ -113,21 +113,21 @@ void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
 }
 
 void Mesh::detach(const std::filesystem::path& run_dir) {
-  if (!std::filesystem::exists(run_dir / attached_file)) return;
+  if (!std::filesystem::exists(run_dir / kAttachedFile)) return;
   Hooks hooks;
   for (const Device& device : hooks.devices()) hooks.detach(device.index);
-  for (const char* const name : loopback_switches) {
+  for (const char* const name : kLoopbackSwitches) {
     if (std::filesystem::exists(run_dir / name)) write_number(switch_path(name), 0);
     std::filesystem::remove(run_dir / name);
   }
-  std::filesystem::remove(run_dir / attached_file);
+  std::filesystem::remove(run_dir / kAttachedFile);
 }
 
 // The reply path comes first.
 std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices) const {
   std::vector<Placement> all = {{node_->bridge_index, Direction::ingress, "skep_bridge"},
                                 {node_->tunnel_index, Direction::ingress, "skep_tunnel"},
-                                {loopback_index, Direction::egress, "skep_loopback"}};
+                                {kLoopbackIndex, Direction::egress, "skep_loopback"}};
   for (const Device& device : devices) {
     if (device.addresses.empty() || std::ranges::count(all, device.index, &Placement::device) != 0)
       continue;
@@ -192,7 +192,7 @@ std::vector<std::string> Mesh::drift() {
     sentences.push_back("map skep_addresses was changed");
   if (bare_links_.entries() != wanted_bare_links_)
     sentences.push_back("map skep_bare_links was changed");
-  for (const char* const name : loopback_switches) {
+  for (const char* const name : kLoopbackSwitches) {
     if (!is_switched_on(name)) sentences.push_back(switch_path(name) + " is 0");
   }
   return sentences;

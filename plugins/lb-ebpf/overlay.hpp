@@ -36,7 +36,7 @@ class Overlay {
   void compare(const std::optional<sdk::LbFabric>& fabric, std::vector<std::string>& drift) const;
 
  private:
-  static constexpr uint32_t tasks_max = 1024;  // a Linux bridge's port limit
+  static constexpr uint32_t kTasksMax = 1024;  // a Linux bridge's port limit
 
   struct Port {
     uint64_t mac;  // the task's
@@ -47,7 +47,7 @@ class Overlay {
   settings wanted_settings_;
   std::map<std::string, Port> ports_;  // by endpoint
   std::optional<uint64_t> bridge_mac_;
-  Map<uint64_t, uint32_t> task_ports_{"skep_task_ports", BPF_MAP_TYPE_HASH, tasks_max};
+  Map<uint64_t, uint32_t> task_ports_{"skep_task_ports", BPF_MAP_TYPE_HASH, kTasksMax};
   Map<uint32_t, uint64_t> remote_macs_{"skep_remote", BPF_MAP_TYPE_ARRAY, remote_slots};
   Map<uint32_t, settings> settings_;
   Programs programs_;

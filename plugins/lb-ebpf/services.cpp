@@ -15,12 +15,12 @@
 namespace skep::lb_ebpf {
 namespace {
 
-static_assert(small_table_slots == page_slots, "a small table changes in one atomic step");
+static_assert(kSmallTableSlots == page_slots, "a small table changes in one atomic step");
 
 // A cut follows its removal at once. This bounds the memory for a host that never cuts.
-constexpr size_t awaiting_cut_max = 4'096;
+constexpr size_t kAwaitingCutMax = 4'096;
 // The count of a backend that may have connections from before a restart. It never gets to zero.
-constexpr int64_t connections_unknown = int64_t{1} << 40;
+constexpr int64_t kConnectionsUnknown = int64_t{1} << 40;
 
 uint16_t network_port(int64_t port) {
   return htons(static_cast<uint16_t>(port));
@@ -55,7 +55,7 @@ void check_supported(const sdk::LbService& service, int64_t port_max) {
   };
   refuse_if(service.policy != "maglev", "policies other than maglev");
   refuse_if(service.affinity_s != 0, "affinity");
-  refuse_if(service.backends.size() > large_table_slots, "that many backends");
+  refuse_if(service.backends.size() > kLargeTableSlots, "that many backends");
   for (const sdk::LbBackend& listed : service.backends) refuse_if(listed.weight != 1, "weights");
   for (const sdk::LbPort& port : service.ports) {
     refuse_if(port.protocol == "sctp", "sctp");
@@ -95,7 +95,7 @@ Services::Entries Services::entries_of(const sdk::LbService& service, int64_t po
                                    {entries.id, slots, network_port(port.target)}});
     }
   };
-  if (scope_ == ingress_scope) {
+  if (scope_ == kIngressScope) {
     add_ports(INADDR_ANY);
     return entries;
   }
@@ -155,7 +155,7 @@ void Services::write(const Entries& entries, const Entries& before) {
     if (same_backend(found, member.value)) continue;
     backend value = member.value;
     if (found || before.backends.contains(id) || (maps_.adopted && generation_ == 0))
-      value.connections = connections_unknown;
+      value.connections = kConnectionsUnknown;
     maps_.backends.put({entries.id, id}, value);
   }
   for (size_t i = 0; i < entries.pages.size(); ++i)
@@ -179,7 +179,7 @@ void Services::erase(const Entries& stale, const Entries& kept) {
     const std::optional<backend> found = maps_.backends.find(key);
     maps_.backends.erase(key);
     if (found && found->connections != 0) awaiting_cut_.emplace_back(member.task, key);
-    if (awaiting_cut_.size() > awaiting_cut_max) awaiting_cut_.pop_front();
+    if (awaiting_cut_.size() > kAwaitingCutMax) awaiting_cut_.pop_front();
   }
 }
 

@@ -19,7 +19,7 @@
 
 namespace skep::lb_ebpf {
 
-constexpr const char* ingress_scope = "ingress";
+constexpr const char* kIngressScope = "ingress";
 
 // The number that identifies a scope in map keys.
 uint32_t scope_number(const std::string& scope);

@@ -15,12 +15,12 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int loopback_index = 1;
+constexpr int kLoopbackIndex = 1;
 // As long as conntrack keeps an idle connection. IPVS's own 15 minutes cut pooled connections.
-constexpr uint32_t idle_s_max = 5 * 24 * 3600;
+constexpr uint32_t kIdleSMax = 5 * 24 * 3600;
 // The kernel ends a removed server's flows one tick later, without notification.
-constexpr std::chrono::milliseconds cut_poll{2};
-constexpr std::chrono::seconds cut_limit{2};
+constexpr std::chrono::milliseconds kCutPoll{2};
+constexpr std::chrono::seconds kCutLimit{2};
 
 net::Sysctls director_sysctls(const Director::Place& place) {
   return {{"ipv4/ip_forward", 1},
@@ -47,7 +47,7 @@ const fs::path& prepared_file(const Director::Place& place) {
     fs::remove(place.file);
     // Without any route, IPVS takes every real server's address for a broadcast address.
     net::create_namespace(place.file,
-                          [] { net::Netlink(net::LinkGroup()).set_up(loopback_index); });
+                          [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
   } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.fabric->netns) {
     Director::remove(place.file);
     fs::create_symlink(place.fabric->netns, place.file);
@@ -72,7 +72,7 @@ Director::Director(Place place, const Entries& all)
     net::write_sysctls(director_sysctls(place_));
     if (overlay) rules_.emplace();
   });
-  ipvs_->set_idle_limit(idle_s_max);
+  ipvs_->set_idle_limit(kIdleSMax);
   ipvs_->change(ipvs_->read(), all.table);
   if (overlay) {
     rules_->install(overlay_tables(*place_.fabric), elements_of(all));
@@ -84,7 +84,7 @@ Director::Director(Place place, const Entries& all)
 
 void Director::remove(const fs::path& file) {
   if (!fs::is_symlink(file)) {
-    if (file.filename() == ingress_scope && fs::exists(file)) {
+    if (file.filename() == kIngressScope && fs::exists(file)) {
       Rules().uninstall();
       disconnect_director();
     }
@@ -127,10 +127,10 @@ int64_t Director::cut(const Table& services, const std::set<RealServer>& servers
     for (const RealServer& server : servers) service.weights.erase(server);
   }
   ipvs_->change(services, without);
-  const auto deadline = std::chrono::steady_clock::now() + cut_limit;
+  const auto deadline = std::chrono::steady_clock::now() + kCutLimit;
   int64_t left = 0;
   while ((left = flows()) != 0 && std::chrono::steady_clock::now() < deadline)
-    std::this_thread::sleep_for(cut_poll);
+    std::this_thread::sleep_for(kCutPoll);
   ipvs_->change(without, services);
   if (left != 0)
     throw sdk::Failure(SKEP_E_BUSY, "IPVS still has " + std::to_string(left) + " of the flows");

@@ -24,7 +24,7 @@ class Director {
     std::optional<sdk::LbFabric> fabric = {};
     std::optional<sdk::LbEndpoint> bridge = {};  // for ingress
 
-    bool is_ingress() const { return file.filename() == ingress_scope; }
+    bool is_ingress() const { return file.filename() == kIngressScope; }
   };
 
   // Creates or corrects everything, whatever the kernel's state. Flows of unchanged entries

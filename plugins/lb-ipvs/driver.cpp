@@ -12,7 +12,7 @@
 namespace skep::lb_ipvs {
 namespace {
 
-constexpr const char* config_schema = R"({
+constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -59,7 +59,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     for (const auto& [id, scope] : scopes_) files.erase(file_of(id));
     for (const std::filesystem::path& file : files) {
       const std::string name = file.filename();
-      if (name == ingress_scope || name.starts_with(overlay_prefix)) Director::remove(file);
+      if (name == kIngressScope || name.starts_with(kOverlayPrefix)) Director::remove(file);
     }
   }
 
@@ -119,10 +119,10 @@ class IpvsBalancer final : public sdk::BalancerDriver {
   }
 
  private:
-  static constexpr const char* overlay_prefix = "net";
+  static constexpr const char* kOverlayPrefix = "net";
 
   std::filesystem::path file_of(const std::string& id) const {
-    return run_dir_ / (id == ingress_scope ? id : sdk::interface_name(overlay_prefix, id));
+    return run_dir_ / (id == kIngressScope ? id : sdk::interface_name(kOverlayPrefix, id));
   }
 
   Scope& scope(const std::string& id) {
@@ -149,4 +149,4 @@ class IpvsBalancer final : public sdk::BalancerDriver {
 }  // namespace skep::lb_ipvs
 
 SKEP_PLUGIN(skep::lb_ipvs::IpvsBalancer, "lb-ipvs", "0.1.0", .vendor = "skep",
-            .config_schema = skep::lb_ipvs::config_schema);
+            .config_schema = skep::lb_ipvs::kConfigSchema);

@@ -8,10 +8,10 @@
 namespace skep::lb_ipvs {
 namespace {
 
-constexpr uint32_t alias_first = 0xf0000100;  // 240.0.1.0
-constexpr uint32_t alias_count = 0xffff00;    // up to 240.255.255.255
-constexpr int64_t weight_max = 65'535;
-constexpr int64_t affinity_s_max = 86'400;
+constexpr uint32_t kAliasFirst = 0xf0000100;  // 240.0.1.0
+constexpr uint32_t kAliasCount = 0xffff00;    // up to 240.255.255.255
+constexpr int64_t kWeightMax = 65'535;
+constexpr int64_t kAffinitySMax = 86'400;
 
 void refuse_if(bool asked, const std::string& what) {
   if (asked) throw sdk::Failure(SKEP_E_INVALID, "lb-ipvs doesn't support " + what);
@@ -50,11 +50,11 @@ void Entries::add(const Entries& other) {
 }
 
 Entries Translator::entries_of(const sdk::LbService& service) {
-  refuse_if(service.affinity_s > affinity_s_max, "an affinity of more than a day");
+  refuse_if(service.affinity_s > kAffinitySMax, "an affinity of more than a day");
   Entries entries;
   if (options_.ingress) {
     for (const sdk::LbPort& port : service.ports) {
-      add_frontend(entries, service, frontend_of(director_address, port), port.target);
+      add_frontend(entries, service, frontend_of(kDirectorAddress, port), port.target);
       entries.frontends.insert({port.protocol + "_ports", std::to_string(port.published)});
     }
     return entries;
@@ -74,7 +74,7 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
   made.scheduler = service.policy == "maglev" ? options_.scheduler : service.policy;
   made.affinity_s = static_cast<uint32_t>(service.affinity_s);
   for (const sdk::LbBackend& backend : service.backends) {
-    refuse_if(backend.weight > weight_max, "weights above 65535");
+    refuse_if(backend.weight > kWeightMax, "weights above 65535");
     RealServer server = {ipv4(backend.address),
                          static_cast<uint16_t>(backend.port.value_or(target))};
     const std::string& node = backend.node_address;
@@ -94,8 +94,8 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
 
 uint32_t Translator::alias_of(const std::string& identity) {
   const uint64_t hash = std::stoull(sdk::interface_name("", identity), nullptr, 16);
-  for (uint32_t step = 0; step < alias_count; ++step) {
-    const uint32_t alias = alias_first + static_cast<uint32_t>((hash + step) % alias_count);
+  for (uint32_t step = 0; step < kAliasCount; ++step) {
+    const uint32_t alias = kAliasFirst + static_cast<uint32_t>((hash + step) % kAliasCount);
     if (aliases_.try_emplace(alias, identity).first->second == identity) return alias;
   }
   throw sdk::Failure(SKEP_E_EXHAUSTED, "lb-ipvs has no address left for a backend");

@@ -18,7 +18,7 @@
 
 namespace skep::lb_ipvs {
 
-inline constexpr const char* ingress_scope = "ingress";
+inline constexpr const char* kIngressScope = "ingress";
 
 struct Entries {
   Table table;

@@ -26,13 +26,13 @@
 namespace skep::lb_ipvs {
 
 // The driver's own addresses come from a reserved range (RFC 1112).
-inline constexpr const char* alias_subnet = "240.0.0.0/8";
-inline constexpr const char* veth_name = "skep-ipvs";
-inline constexpr const char* veth_address = "240.0.0.1";
-inline constexpr const char* director_address = "240.0.0.2";
+inline constexpr const char* kAliasSubnet = "240.0.0.0/8";
+inline constexpr const char* kVethName = "skep-ipvs";
+inline constexpr const char* kVethAddress = "240.0.0.1";
+inline constexpr const char* kDirectorAddress = "240.0.0.2";
 // The two placeholders.
-inline constexpr const char* behind_veth = "240.0.0.4";
-inline constexpr const char* behind_tunnel = "240.0.0.5";
+inline constexpr const char* kBehindVeth = "240.0.0.4";
+inline constexpr const char* kBehindTunnel = "240.0.0.5";
 
 // `bridge` is the node's own endpoint.
 Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge);

@@ -20,13 +20,13 @@ namespace {
 
 using Neighbour = std::unique_ptr<rtnl_neigh, net::Freer<rtnl_neigh_put>>;
 
-constexpr uint32_t any_size = 65'000;
-constexpr const char* director_link = "eth0";
-constexpr const char* director_mac = "02:42:f0:00:00:02";
+constexpr uint32_t kAnySize = 65'000;
+constexpr const char* kDirectorLink = "eth0";
+constexpr const char* kDirectorMac = "02:42:f0:00:00:02";
 
 // Clients of 127.0.0.1 leave the node by the veth.
 net::Sysctls veth_sysctls() {
-  return {{std::string("ipv4/conf/") + veth_name + "/route_localnet", 1}};
+  return {{std::string("ipv4/conf/") + kVethName + "/route_localnet", 1}};
 }
 
 struct NodeRoute {
@@ -60,7 +60,7 @@ void send_route(net::Netlink& node, int command, const NodeRoute& route) {
     must(nla_put_u32(message, LWTUNNEL_IP_DST, inet_addr(route.tunnel_end.c_str())));
     must(nla_nest_end(message, nest));
     nest = net::checked(nla_nest_start(message, RTA_METRICS));
-    must(nla_put_u32(message, RTAX_MTU, any_size));
+    must(nla_put_u32(message, RTAX_MTU, kAnySize));
     must(nla_nest_end(message, nest));
   }
   must(node.request([&](nl_sock* socket) { return nl_send_sync(socket, owner.release()); }));
@@ -86,8 +86,8 @@ Neighbour tunnel_neighbour(int link) {
   Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), link);
   rtnl_neigh_set_state(neighbour.get(), NUD_PERMANENT);
-  rtnl_neigh_set_lladdr(neighbour.get(), net::parse(director_mac, AF_LLC).get());
-  net::require(rtnl_neigh_set_dst(neighbour.get(), net::parse(behind_tunnel, AF_INET).get()),
+  rtnl_neigh_set_lladdr(neighbour.get(), net::parse(kDirectorMac, AF_LLC).get());
+  net::require(rtnl_neigh_set_dst(neighbour.get(), net::parse(kBehindTunnel, AF_INET).get()),
                "the tunnel's neighbour");
   return neighbour;
 }
@@ -100,7 +100,7 @@ int neighbour_link(net::Netlink& node) {
     int link = 0;
     net::consume<rtnl_neigh>(list, [&](rtnl_neigh* entry) {
       if (rtnl_neigh_get_state(entry) == NUD_PERMANENT &&
-          net::text_of(rtnl_neigh_get_dst(entry)) == behind_tunnel)
+          net::text_of(rtnl_neigh_get_dst(entry)) == kBehindTunnel)
         link = rtnl_neigh_get_ifindex(entry);
     });
     return link;
@@ -125,33 +125,33 @@ int bring_up(net::Netlink& netlink, const std::string& name, const std::string& 
 void connect_director(int director, const sdk::LbFabric& fabric) {
   net::Netlink node(net::link_group("lb-ipvs"));
   net::Netlink inside(director);
-  if (!inside.link(director_link)) {
-    node.remove_link(veth_name);  // left over from another namespace
-    node.make_veth({veth_name, 0, director_link, director_mac, director, any_size});
+  if (!inside.link(kDirectorLink)) {
+    node.remove_link(kVethName);  // left over from another namespace
+    node.make_veth({kVethName, 0, kDirectorLink, kDirectorMac, director, kAnySize});
   }
   net::write_sysctls(veth_sysctls());
-  const int veth = bring_up(node, veth_name, veth_address);
-  inside.add_default_route(bring_up(inside, director_link, director_address), veth_address);
-  send_route(node, RTM_NEWROUTE, {behind_veth, director_address, veth});
+  const int veth = bring_up(node, kVethName, kVethAddress);
+  inside.add_default_route(bring_up(inside, kDirectorLink, kDirectorAddress), kVethAddress);
+  send_route(node, RTM_NEWROUTE, {kBehindVeth, kDirectorAddress, veth});
   const int tunnel = link_index(node, fabric.device);
   node.request([&](nl_sock* socket) {
     net::require(
         rtnl_neigh_add(socket, tunnel_neighbour(tunnel).get(), NLM_F_CREATE | NLM_F_REPLACE),
         "the tunnel's neighbour");
   });
-  send_route(node, RTM_NEWROUTE, {alias_subnet, behind_tunnel, tunnel, fabric.address});
+  send_route(node, RTM_NEWROUTE, {kAliasSubnet, kBehindTunnel, tunnel, fabric.address});
 }
 
 // A link that goes down, or loses its address, loses its routes.
 std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabric) {
   net::Netlink node(net::LinkGroup{});
-  if (!node.link(veth_name)) return {std::string("link ") + veth_name + " is missing"};
+  if (!node.link(kVethName)) return {std::string("link ") + kVethName + " is missing"};
   std::vector<std::string> drift = net::sysctl_drift(veth_sysctls());
   int way_back = 0;
-  net::in_namespace(director, [&] { way_back = routed_link(veth_address); });
-  if (routed_link(director_address) == 0 || way_back == 0)
-    drift.push_back(std::string("a route over link ") + veth_name + " is missing");
-  if (routed_link(behind_tunnel) == 0)
+  net::in_namespace(director, [&] { way_back = routed_link(kVethAddress); });
+  if (routed_link(kDirectorAddress) == 0 || way_back == 0)
+    drift.push_back(std::string("a route over link ") + kVethName + " is missing");
+  if (routed_link(kBehindTunnel) == 0)
     drift.push_back("the route over link " + fabric.device + " is missing");
   if (neighbour_link(node) == 0)
     drift.push_back("the neighbour on link " + fabric.device + " is missing");
@@ -161,9 +161,9 @@ std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabri
 // Removing the veth drops the masqueraded flows, so a retransmitted SYN finds the next balancer.
 void disconnect_director() {
   net::Netlink node(net::LinkGroup{});
-  node.remove_link(veth_name);
-  if (const int link = routed_link(behind_tunnel))
-    send_route(node, RTM_DELROUTE, {alias_subnet, behind_tunnel, link});
+  node.remove_link(kVethName);
+  if (const int link = routed_link(kBehindTunnel))
+    send_route(node, RTM_DELROUTE, {kAliasSubnet, kBehindTunnel, link});
   if (const int link = neighbour_link(node)) {
     node.request([&](nl_sock* socket) {
       net::require(rtnl_neigh_delete(socket, tunnel_neighbour(link).get(), 0),

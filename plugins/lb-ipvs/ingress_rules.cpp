@@ -15,9 +15,9 @@
 namespace skep::lb_ipvs {
 namespace {
 
-constexpr int64_t tcp_ip_header_bytes = 40;
+constexpr int64_t kTcpIpHeaderBytes = 40;
 
-constexpr const char* tunnel_rules = R"(
+constexpr const char* kTunnelRules = R"(
   map nodes { type ipv4_addr : ipv4_addr; }
   map envelopes { typeof ip daddr : @th,96,128; }
   # Mark and priority outlive the outer header. These two turn them back into an address and a port.
@@ -48,7 +48,7 @@ constexpr const char* tunnel_rules = R"(
   }
 )";
 
-constexpr const char* translation_rules = R"(
+constexpr const char* kTranslationRules = R"(
   set tcp_ports { type inet_service; }
   set udp_ports { type inet_service; }
 
@@ -90,7 +90,7 @@ constexpr const char* translation_rules = R"(
   }
 )";
 
-constexpr const char* routing_rules = R"(
+constexpr const char* kRoutingRules = R"(
   chain note_sender {
     type filter hook prerouting priority -199
     iifname "$tunnel" ct state invalid,untracked drop
@@ -118,7 +118,7 @@ constexpr const char* routing_rules = R"(
 )";
 
 // The destination MAC of a tunnelled frame names the backend, not this device.
-constexpr const char* device_rules = R"(
+constexpr const char* kDeviceRules = R"(
   chain arrivals {
     type filter hook ingress device "$tunnel" priority 0
     meta protocol != ip drop
@@ -153,21 +153,21 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"local_source", fabric.address.starts_with("127.") ? gateway : fabric.address},
       {"tunnel", fabric.device},
       {"tunnel_port", std::to_string(udp_port_of(fabric.device))},
-      {"segment_bytes", std::to_string(fabric.mtu - tcp_ip_header_bytes)},
+      {"segment_bytes", std::to_string(fabric.mtu - kTcpIpHeaderBytes)},
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},
       {"bridge_mask", std::to_string(mask)},
-      {"director", director_address},
-      {"veth", veth_name},
-      {"veth_address", veth_address},
-      {"behind_veth", behind_veth},
-      {"behind_tunnel", behind_tunnel},
-      {"aliases", alias_subnet},
+      {"director", kDirectorAddress},
+      {"veth", kVethName},
+      {"veth_address", kVethAddress},
+      {"behind_veth", kBehindVeth},
+      {"behind_tunnel", kBehindTunnel},
+      {"aliases", kAliasSubnet},
       {"director_zone", "29547"},  // "sk"
       {"tunnel_zone", "29548"},
       {"udp_zone", "29549"}};
-  return {{"ip", filled(std::string(tunnel_rules) + translation_rules + routing_rules, values)},
-          {"netdev", filled(device_rules, values)}};
+  return {{"ip", filled(std::string(kTunnelRules) + kTranslationRules + kRoutingRules, values)},
+          {"netdev", filled(kDeviceRules, values)}};
 }
 
 }  // namespace skep::lb_ipvs

@@ -18,7 +18,7 @@ namespace {
 using Message = std::unique_ptr<nl_msg, net::Freer<nlmsg_free>>;
 
 // The weight reported for a server that isn't masqueraded. It never equals a desired weight.
-constexpr uint32_t wrong_method = UINT32_MAX;
+constexpr uint32_t kWrongMethod = UINT32_MAX;
 
 template <class Value>
 void put(nl_msg* message, int attribute, const Value& value) {
@@ -146,7 +146,7 @@ std::map<RealServer, uint32_t> Ipvs::read_servers(const Frontend& frontend, int 
                                ntohs(get<uint16_t>(entry, IPVS_DEST_ATTR_PORT))};
     const bool wrong = attribute == IPVS_DEST_ATTR_WEIGHT &&
                        get<uint32_t>(entry, IPVS_DEST_ATTR_FWD_METHOD) != IP_VS_CONN_F_MASQ;
-    values[server] = wrong ? wrong_method : get<uint32_t>(entry, attribute);
+    values[server] = wrong ? kWrongMethod : get<uint32_t>(entry, attribute);
   });
   return values;
 }

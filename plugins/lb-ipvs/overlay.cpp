@@ -8,7 +8,7 @@
 namespace skep::lb_ipvs {
 namespace {
 
-constexpr const char* overlay_ip_rules = R"(
+constexpr const char* kOverlayIpRules = R"(
   map marks { type ipv4_addr : mark; }
   set twins { type ipv4_addr . ipv4_addr; flags dynamic; timeout 10s; size 65536; }
 
@@ -27,7 +27,7 @@ constexpr const char* overlay_ip_rules = R"(
   }
 )";
 
-constexpr const char* overlay_bridge_rules = R"(
+constexpr const char* kOverlayBridgeRules = R"(
   set targets { type inet_service; flags dynamic; size 65536; }
 
   chain to_stack {
@@ -53,8 +53,8 @@ Tables overlay_tables(const sdk::LbFabric& fabric) {
   const std::optional<net::LinkInfo> tunnel = netlink.link(fabric.device);
   for (const net::LinkInfo& link : netlink.links()) {
     if (!tunnel || link.index != tunnel->master) continue;
-    return {{"ip", overlay_ip_rules},
-            {"bridge", filled(overlay_bridge_rules, {{"bridge_mac", link.mac}})}};
+    return {{"ip", kOverlayIpRules},
+            {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
   throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is no port of a bridge");
 }

@@ -12,10 +12,10 @@ std::string table_of(const std::string& family) {
 }
 
 std::string trimmed(const std::string& text) {
-  constexpr const char* filler = " \t{}";
-  const size_t first = text.find_first_not_of(filler);
+  constexpr const char* kFiller = " \t{}";
+  const size_t first = text.find_first_not_of(kFiller);
   if (first == std::string::npos) return "";
-  return text.substr(first, text.find_last_not_of(filler) - first + 1);
+  return text.substr(first, text.find_last_not_of(kFiller) - first + 1);
 }
 
 std::string element_commands(const std::string& verb, const Elements& elements,

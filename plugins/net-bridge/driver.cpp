@@ -43,12 +43,12 @@ using net::Netlink;
 using sdk::Failure;
 using sdk::json;
 
-constexpr int handle_version = 1;
-constexpr uint32_t mtu_min = 576;  // every IPv4 host accepts it
-constexpr uint32_t mtu_max = 65535;
-constexpr size_t interface_name_max = 15;  // bytes; IFNAMSIZ minus the NUL
+constexpr int kHandleVersion = 1;
+constexpr uint32_t kMtuMin = 576;  // every IPv4 host accepts it
+constexpr uint32_t kMtuMax = 65535;
+constexpr size_t kInterfaceNameMax = 15;  // bytes; IFNAMSIZ minus the NUL
 
-constexpr const char* config_schema = R"({
+constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -75,7 +75,7 @@ struct Config {
 std::string short_name(const char* prefix, const std::string& id) {
   uint64_t hash = 0xcbf29ce484222325u;
   for (const char c : id) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3u;
-  std::array<char, interface_name_max + 1> name{};
+  std::array<char, kInterfaceNameMax + 1> name{};
   std::snprintf(name.data(), name.size(), "%s%012llx", prefix,
                 static_cast<unsigned long long>(hash >> 16));
   return name.data();
@@ -130,7 +130,7 @@ bool flag_of(const json& object, const char* member, bool fallback) {
 }
 
 void check_interface_name(const std::string& name, const char* member) {
-  if (name.empty() || name.size() > interface_name_max ||
+  if (name.empty() || name.size() > kInterfaceNameMax ||
       name.find_first_of("/ \t\n\"") != std::string::npos) {
     throw Failure(SKEP_E_INVALID, std::string(member) + ": \"" + name +
                                       "\" is no name for an interface (1 to 15 bytes)");
@@ -138,7 +138,7 @@ void check_interface_name(const std::string& name, const char* member) {
 }
 
 uint32_t checked_mtu(int64_t mtu) {
-  if (mtu < mtu_min || mtu > mtu_max) {
+  if (mtu < kMtuMin || mtu > kMtuMax) {
     throw Failure(SKEP_E_INVALID, "mtu must be from 576 to 65535");
   }
   return static_cast<uint32_t>(mtu);
@@ -327,7 +327,7 @@ json BridgeDriver::make_network(const json& request) {
 // destructors, which terminates the process if memory runs out.
 json BridgeDriver::network_reply(const NetworkEntry& entry) {
   json handle = json::object();
-  handle["version"] = handle_version;
+  handle["version"] = kHandleVersion;
   handle["network"] = entry.id;
   handle["subnet"] = to_text(entry.subnet);
   handle["gateway"] = to_text(entry.gateway);
@@ -377,7 +377,7 @@ json BridgeDriver::endpoint_reply(const EndpointEntry& endpoint) {
   const std::string address =
       to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix);
   json handle = json::object();
-  handle["version"] = handle_version;
+  handle["version"] = kHandleVersion;
   handle["network"] = endpoint.network;
   handle["endpoint"] = endpoint.id;
   handle["address"] = address;
@@ -508,7 +508,7 @@ json BridgeDriver::restore(const json& request) {
   // The reply never reached the host. Any leftovers are cleaned up when the id is created again or
   // removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);
-  if (!handle.is_object() || handle.value("version", 0) != handle_version) {
+  if (!handle.is_object() || handle.value("version", 0) != kHandleVersion) {
     throw Failure(SKEP_E_PRECONDITION,
                   "the handle of " + id + " is of a version that this driver does not know");
   }
@@ -603,7 +603,7 @@ const skep_plugin* skep_plugin_query(void) {
       "0.1.0",
       "skep",
       "skep.base/1 skep.network/1",
-      skep::net_bridge::config_schema,
+      skep::net_bridge::kConfigSchema,
       skep::sdk::make_instance<skep::net_bridge::BridgeDriver>,
   };
   return &plugin;

@@ -30,8 +30,8 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
              "\" meta iifkind \"bridge\" drop\n";
   }
   // The links of skep's drivers: bridges, the tunnel of published ports, the veth of lb-ipvs.
-  chain += "iifgroup & " + std::to_string(net::group_family_mask) +
-           " == " + std::to_string(net::group_family) + " accept\n";
+  chain += "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
+           " == " + std::to_string(net::kGroupFamily) + " accept\n";
   // lb-ebpf bypasses this hook, except for oversized replies, which it passes through loopback.
   chain += "iif lo accept\n";
   for (const Firewall::Rule& rule : rules) {

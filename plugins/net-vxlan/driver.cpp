@@ -49,7 +49,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     } else if (settings.mtu == 0) {
       // Jumbo frames on this node say nothing about the others: they are used only when asked for.
       settings.mtu =
-          std::min(mtu_at(*node_, settings.tunnel.local), ethernet_mtu) - tunnel_overhead_bytes;
+          std::min(mtu_at(*node_, settings.tunnel.local), kEthernetMtu) - kTunnelOverheadBytes;
     }
     const bool existed = in_kernel(settings);
     // A sandbox whose file was unmounted lives on, and its VXLAN would block the tunnel's id.
@@ -202,7 +202,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
  private:
-  static constexpr uint32_t ethernet_mtu = 1500;
+  static constexpr uint32_t kEthernetMtu = 1500;
 
   struct Network {
     NetworkSettings settings;

@@ -11,21 +11,21 @@
 namespace skep::net_vxlan {
 namespace {
 
-constexpr const char* bridge_name = "br0";
+constexpr const char* kBridgeName = "br0";
 
 std::string port_name(const std::string& endpoint) {
   return sdk::interface_name("skv", endpoint);
 }
 
 net::LinkSpec bridge_spec(const NetworkSettings& network) {
-  return {bridge_name, network.mtu, mac_of(network.gateway),
+  return {kBridgeName, network.mtu, mac_of(network.gateway),
           network.subnet.text_of_host(network.gateway)};
 }
 
 net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name) {
   return {.name = name,
           .mtu = network.mtu,
-          .bridge = bridge_name,
+          .bridge = kBridgeName,
           .switches = {{IFLA_BRPORT_LEARNING, false}, {IFLA_BRPORT_UNICAST_FLOOD, false}}};
 }
 
@@ -75,7 +75,7 @@ void Sandbox::remove_links() {
 
 void Sandbox::build(net::Netlink& node, const NetworkSettings& network) {
   const std::scoped_lock lock(sets_);
-  const int bridge = netlink_.make_bridge(bridge_name, mac_of(network.gateway), "");
+  const int bridge = netlink_.make_bridge(kBridgeName, mac_of(network.gateway), "");
   net::correct_link(netlink_, bridge_spec(network));
   ensure_vxlan(node, netlink_,
                {network.device(), network.tunnel, network.mtu, {}, file_.descriptor()});
@@ -115,7 +115,7 @@ void Sandbox::keep_only(const std::vector<std::string>& endpoints) {
 void Sandbox::compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
                       net::Drift& drift) {
   const net::LinkSnapshot links(netlink_);
-  if (!links.compare(bridge_spec(network), std::string("bridge ") + bridge_name, drift)) return;
+  if (!links.compare(bridge_spec(network), std::string("bridge ") + kBridgeName, drift)) return;
   // By MAC. An address that is moving to or from this node has two.
   std::map<std::string, std::set<int>> ports;
   for (const net::VethPair& pair : pairs) {
@@ -123,7 +123,7 @@ void Sandbox::compare(const NetworkSettings& network, const std::vector<net::Vet
       ports[pair.interface.mac].insert(links.index_of(pair.port.name));
   }
   const std::scoped_lock lock(sets_);
-  compare_virtual_ips(links.index_of(bridge_name), drift);
+  compare_virtual_ips(links.index_of(kBridgeName), drift);
   const std::string device = network.device();
   const int vxlan = links.index_of(device);
   const EntryTables present = read_entries(netlink_, vxlan);
@@ -179,7 +179,7 @@ int64_t Sandbox::apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Pee
 
 int64_t Sandbox::apply_virtual_ips(const sdk::Apply<sdk::NamedAddress>& change) {
   const std::scoped_lock lock(sets_);
-  const int bridge = index_of(bridge_name);
+  const int bridge = index_of(kBridgeName);
   return virtual_ips_.apply(
       change, [&] { return single_addresses(netlink_, bridge); },
       [&](const sdk::NamedAddress& vip) { netlink_.add_address(bridge, vip.address); },

@@ -12,10 +12,10 @@ namespace {
 using sdk::Failure;
 using sdk::Ipv4Subnet;
 
-constexpr int handle_version = 1;
-constexpr const char* mtu_option = "com.docker.network.driver.mtu";
-constexpr int64_t mtu_min = 576;  // every IPv4 host accepts it
-constexpr int64_t mtu_max = 65535 - tunnel_overhead_bytes;
+constexpr int kHandleVersion = 1;
+constexpr const char* kMtuOption = "com.docker.network.driver.mtu";
+constexpr int64_t kMtuMin = 576;  // every IPv4 host accepts it
+constexpr int64_t kMtuMax = 65535 - kTunnelOverheadBytes;
 
 uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {
   const std::optional<uint32_t> address = Ipv4Subnet::number_of(text.substr(0, text.find('/')));
@@ -25,11 +25,11 @@ uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::s
 
 uint32_t asked_mtu(const sdk::CreateNetwork& request) {
   std::optional<int64_t> mtu = request.mtu;
-  if (const auto option = request.options.find(mtu_option); option != request.options.end()) {
+  if (const auto option = request.options.find(kMtuOption); option != request.options.end()) {
     const char* end = option->second.data() + option->second.size();
     if (std::from_chars(option->second.data(), end, mtu.emplace()).ptr != end) mtu = 0;
   }
-  if (mtu && (*mtu < mtu_min || *mtu > mtu_max)) {
+  if (mtu && (*mtu < kMtuMin || *mtu > kMtuMax)) {
     throw Failure(SKEP_E_INVALID, "\"mtu\" must be from 576 to 65485");
   }
   return static_cast<uint32_t>(mtu.value_or(0));
@@ -79,7 +79,7 @@ sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
 }
 
 sdk::json handle_of(const NetworkSettings& network) {
-  return {{"version", handle_version},
+  return {{"version", kHandleVersion},
           {"subnet", network.subnet.text()},
           {"gateway", Ipv4Subnet::text_of(network.gateway)},
           {"mtu", network.mtu},
@@ -89,14 +89,14 @@ sdk::json handle_of(const NetworkSettings& network) {
 }
 
 sdk::json handle_of(const sdk::ListedEndpoint& endpoint) {
-  return {{"version", handle_version},
+  return {{"version", kHandleVersion},
           {"network", endpoint.network},
           {"address", endpoint.address},
           {"mac", endpoint.mac}};
 }
 
 bool is_endpoint_handle(const sdk::json& handle) {
-  if (!handle.contains("version") || handle.at("version") != handle_version) {
+  if (!handle.contains("version") || handle.at("version") != kHandleVersion) {
     throw Failure(SKEP_E_PRECONDITION, "the handle is of a version that this driver doesn't know");
   }
   return handle.contains("network");

@@ -9,7 +9,7 @@
 namespace skep::net_vxlan {
 
 // Outer IPv4, UDP and VXLAN headers, and the inner Ethernet header.
-inline constexpr uint32_t tunnel_overhead_bytes = 50;
+inline constexpr uint32_t kTunnelOverheadBytes = 50;
 
 struct NetworkSettings {
   std::string id;

@@ -13,8 +13,8 @@ void TunnelGuard::protect(int64_t port) {
 }
 
 void TunnelGuard::write() {
-  const std::string not_from_bridge = "iifgroup & " + std::to_string(net::group_family_mask) +
-                                      " != " + std::to_string(net::group_family);
+  const std::string not_from_bridge = "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
+                                      " != " + std::to_string(net::kGroupFamily);
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // A table that was changed may have chains, policies and flags that survive a flush.

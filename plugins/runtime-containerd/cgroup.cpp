@@ -21,8 +21,8 @@ namespace fs = std::filesystem;
 namespace {
 
 const fs::path mount_point = "/sys/fs/cgroup";
-constexpr int frozen_tries = 100;
-constexpr std::chrono::milliseconds frozen_interval{10};
+constexpr int kFrozenTries = 100;
+constexpr std::chrono::milliseconds kFrozenInterval{10};
 
 std::optional<uint64_t> read_number(const fs::path& file) {
   std::ifstream in(file);
@@ -105,9 +105,9 @@ bool kill_processes(const fs::path& folder) {
 // process. In v1 even SIGKILL has no effect on that process until it is thawed.
 void end_frozen(const std::string& path) {
   const fs::path folder = below(mount_point / "freezer", path);
-  for (int tries = 0; tries < frozen_tries && !kill_processes(folder); ++tries) {
+  for (int tries = 0; tries < kFrozenTries && !kill_processes(folder); ++tries) {
     std::ofstream(folder / "freezer.state") << "THAWED";
-    std::this_thread::sleep_for(frozen_interval);
+    std::this_thread::sleep_for(kFrozenInterval);
   }
 }
 

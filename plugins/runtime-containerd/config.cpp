@@ -29,7 +29,7 @@ const char* const config_schema = R"({
 
 namespace {
 
-constexpr size_t socket_path_max = 107;  // bytes that fit into sockaddr_un
+constexpr size_t kSocketPathMax = 107;  // bytes that fit into sockaddr_un
 
 fs::path log_program_in(const fs::path& folder) {
   const fs::path beside = folder / "skep-log";
@@ -59,7 +59,7 @@ Config Config::parse(const sdk::json& request) {
   }
   if (config.address.starts_with("unix://")) config.address.erase(0, 7);
   if (!config.address.starts_with('/')) throw invalid("config.address: not an absolute path");
-  if (config.address.size() > socket_path_max) {
+  if (config.address.size() > kSocketPathMax) {
     throw invalid("config.address: longer than the 107 bytes a socket's path may have");
   }
   config.node = request.value("node", std::string());

@@ -37,10 +37,10 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr const char* spec_type_url = "types.containerd.io/opencontainers/runtime-spec/1/Spec";
-constexpr int64_t undo_ms = 10'000;  // part of create's time that is reserved for rollback
-constexpr auto remains_interval = 50ms;
-constexpr auto remains_patience = 15s;  // containerd's own cleanup allows 5 s per step
+constexpr const char* kSpecTypeUrl = "types.containerd.io/opencontainers/runtime-spec/1/Spec";
+constexpr int64_t kUndoMs = 10'000;  // part of create's time that is reserved for rollback
+constexpr auto kRemainsInterval = 50ms;
+constexpr auto kRemainsPatience = 15s;  // containerd's own cleanup allows 5 s per step
 
 // The directories behind a snapshot's mounts, top layer first.
 RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
@@ -120,7 +120,7 @@ std::optional<json> Containers::existing(const json& request) {
   auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
   const RpcStatus status = task.status();
   if (status.ok()) {
-    return json{{"handle", {{"version", 1}}}, {"image_id", old.labels().at(image_id_label)}};
+    return json{{"handle", {{"version", 1}}}, {"image_id", old.labels().at(kImageIdLabel)}};
   }
   if (status.code != RpcCode::not_found) throw_if_failed(status);
   remove({{"id", id}, {"force", true}});
@@ -174,7 +174,7 @@ void Containers::prepare_snapshot(Draft& draft) {
   request.set_snapshotter(config_.snapshotter);
   request.set_key(draft.id);
   request.set_parent(draft.image->chain_id);
-  (*request.mutable_labels())[node_label] = config_.node;
+  (*request.mutable_labels())[kNodeLabel] = config_.node;
   auto started = rpc_.begin<snapshots::PrepareSnapshotResponse>(
       "/containerd.services.snapshots.v1.Snapshots/Prepare", request, draft.under_lease);
   const RpcStatus status = started.status();
@@ -196,7 +196,7 @@ void Containers::populate_mounts(const Draft& draft) {
     filling.target = mount.at("target").get<std::string>();
     filling.layers = layers_of(draft.snapshot);
     filling.state = config_.data_dir / "populate";
-    filling.check = [] { sdk::end_if_unwanted(undo_ms); };
+    filling.check = [] { sdk::end_if_unwanted(kUndoMs); };
     populate(filling);
   }
 }
@@ -216,12 +216,12 @@ void Containers::create_record(Draft& draft) {
   record.mutable_runtime()->set_name(config_.runtime);
   record.set_snapshotter(config_.snapshotter);
   record.set_snapshot_key(draft.id);
-  record.mutable_spec()->set_type_url(spec_type_url);
+  record.mutable_spec()->set_type_url(kSpecTypeUrl);
   record.mutable_spec()->set_value(draft.spec.dump());
-  (*record.mutable_labels())[node_label] = config_.node;
-  (*record.mutable_labels())[image_id_label] = draft.image->id;
-  auto& extension = (*record.mutable_extensions())[request_extension];
-  extension.set_type_url(request_extension);
+  (*record.mutable_labels())[kNodeLabel] = config_.node;
+  (*record.mutable_labels())[kImageIdLabel] = draft.image->id;
+  auto& extension = (*record.mutable_extensions())[kRequestExtension];
+  extension.set_type_url(kRequestExtension);
   extension.set_value(draft.request.dump());
   rpc_.call<containers::CreateContainerResponse>(
       "/containerd.services.containers.v1.Containers/Create", request, draft.under_lease);
@@ -238,18 +238,18 @@ void Containers::create_task(Draft& draft) {
   request.set_stdout(uri);
   if (!request.terminal()) request.set_stderr(uri);
   CallOptions options = draft.under_lease;
-  options.timeout_ms = task_timeout_ms;
+  options.timeout_ms = kTaskTimeoutMs;
   const auto attempt = [&] {
     auto started = rpc_.begin<tasks::CreateTaskResponse>(
         "/containerd.services.tasks.v1.Tasks/Create", request, options);
     return started.status();
   };
   RpcStatus status = attempt();
-  const auto patient_until = std::chrono::steady_clock::now() + remains_patience;
+  const auto patient_until = std::chrono::steady_clock::now() + kRemainsPatience;
   while ((status.code == RpcCode::already_exists || says_remains(status.message)) &&
          std::chrono::steady_clock::now() < patient_until) {
     // containerd is still cleaning up after an interrupted create with the same id.
-    std::this_thread::sleep_for(remains_interval);
+    std::this_thread::sleep_for(kRemainsInterval);
     await_cleaning({draft.id});
     status = attempt();
   }

@@ -34,8 +34,8 @@ using sdk::json;
 
 namespace {
 
-constexpr int lost_exit_code = 255;
-constexpr int kill_timeout_ms = 15'000;  // from SIGKILL to exit; longer means a stuck kernel
+constexpr int kLostExitCode = 255;
+constexpr int kKillTimeoutMs = 15'000;  // from SIGKILL to exit; longer means a stuck kernel
 
 const char* state_name(types::Status status) {
   switch (status) {
@@ -152,7 +152,7 @@ json Containers::start(const json& request) {
   tasks::StartRequest start;
   start.set_container_id(id);
   CallOptions options;
-  options.timeout_ms = task_timeout_ms;
+  options.timeout_ms = kTaskTimeoutMs;
   auto started =
       rpc_.begin<tasks::StartResponse>("/containerd.services.tasks.v1.Tasks/Start", start, options);
   const RpcStatus status = started.status();
@@ -206,7 +206,7 @@ void Containers::wait(HeldPtr held) {
                 return held->fail(SKEP_E_NOTFOUND, no_such_container(id).what());
               }
               if (!found.ok()) return held->fail(found);
-              json end = ended(cgroup, lost_exit_code, google::protobuf::Timestamp());
+              json end = ended(cgroup, kLostExitCode, google::protobuf::Timestamp());
               end["lost"] = lost_reason(id);
               held->reply(end);
             });
@@ -221,7 +221,7 @@ void Containers::kill_then_await(HeldPtr held, const std::string& id) {
   request.set_all(true);
   rpc_.async<Empty>("/containerd.services.tasks.v1.Tasks/Kill", request, {},
                     [this, held, id](RpcStatus, Empty&) {
-                      await_end(held, id, kill_timeout_ms, [held] {
+                      await_end(held, id, kKillTimeoutMs, [held] {
                         held->fail(SKEP_E_DEADLINE, "the container did not end after SIGKILL");
                       });
                     });
@@ -241,7 +241,7 @@ void Containers::stop(HeldPtr held) {
   }
   std::string signal_text = request.value("signal", std::string());
   if (signal_text.empty()) {
-    const auto image_id = known.labels().find(image_id_label);
+    const auto image_id = known.labels().find(kImageIdLabel);
     if (image_id != known.labels().end()) {
       try {
         signal_text = images_.find(known.image())->run_config().value("StopSignal", std::string());
@@ -309,7 +309,7 @@ void Containers::delete_task(const std::string& id, bool force) {
   tasks::DeleteTaskRequest request;
   request.set_container_id(id);
   CallOptions options;
-  options.timeout_ms = task_timeout_ms;
+  options.timeout_ms = kTaskTimeoutMs;
   const auto try_delete = [&] {
     auto done = rpc_.begin<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/Delete",
                                                   request, options);
@@ -328,7 +328,7 @@ void Containers::delete_task(const std::string& id, bool force) {
     if (sent.code == RpcCode::unavailable) throw_if_failed(sent);
     tasks::WaitRequest wait;
     wait.set_container_id(id);
-    options.timeout_ms = kill_timeout_ms;
+    options.timeout_ms = kKillTimeoutMs;
     auto waited =
         rpc_.begin<tasks::WaitResponse>("/containerd.services.tasks.v1.Tasks/Wait", wait, options);
     const RpcStatus over = waited.status();
@@ -355,7 +355,7 @@ bool Containers::delete_own_snapshot(const std::string& id) {
   const RpcStatus status = found.status();
   if (status.code == RpcCode::not_found) return true;
   throw_if_failed(status);
-  const auto label = found.reply().info().labels().find(node_label);
+  const auto label = found.reply().info().labels().find(kNodeLabel);
   if (label == found.reply().info().labels().end() || label->second != config_.node) return false;
   delete_snapshot(id);
   return true;
@@ -416,7 +416,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const json spec = json::parse(record.spec().value(), nullptr, false);
   const json main = spec.is_object() ? spec.value("process", json::object()) : json::object();
   const json user = main.value("user", json::object());
-  const auto image_id = record.labels().find(image_id_label);
+  const auto image_id = record.labels().find(kImageIdLabel);
   json out = {{"id", record.id()},
               {"spec", request},
               {"image", record.image()},
@@ -433,7 +433,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const bool was_started = process == nullptr || process->status() != types::CREATED;
   if (was_started && !time.empty()) out["started_at"] = time;
   if (process == nullptr) {
-    out["exit_code"] = lost_exit_code;
+    out["exit_code"] = kLostExitCode;
     return out;
   }
   if (process->status() == types::STOPPED) {

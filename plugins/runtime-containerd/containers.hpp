@@ -31,7 +31,7 @@ namespace skep::containerd {
 
 using ProcessRecord = ::containerd::v1::types::Process;
 
-inline constexpr int task_timeout_ms = 120'000;  // shim and runc, on a machine that is overloaded
+inline constexpr int kTaskTimeoutMs = 120'000;  // shim and runc, on a machine that is overloaded
 
 // Each method implements the runtime.h operation of the same name. Blocking ones must run on host
 // threads.

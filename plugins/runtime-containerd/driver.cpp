@@ -30,7 +30,7 @@ using sdk::json;
 
 namespace {
 
-constexpr int check_interval_ms = 200;  // how late a cancellation may be noticed
+constexpr int kCheckIntervalMs = 200;  // how late a cancellation may be noticed
 
 // The state that exists once the driver is configured.
 struct Session {
@@ -58,7 +58,7 @@ struct Session {
   // Callbacks use the session directly. The driver's pointer to it is already null during
   // destruction.
   void check_held() {
-    rpc.after(check_interval_ms, [this] {
+    rpc.after(kCheckIntervalMs, [this] {
       check_held();  // reschedule first, in case this check throws
       held.check_all();
     });

@@ -27,9 +27,8 @@ using sdk::json;
 
 namespace {
 
-constexpr const char* process_type_url =
-    "types.containerd.io/opencontainers/runtime-spec/1/Process";
-constexpr size_t known_max = 4096;  // processes whose host never waited for them
+constexpr const char* kProcessTypeUrl = "types.containerd.io/opencontainers/runtime-spec/1/Process";
+constexpr size_t kKnownMax = 4096;  // processes whose host never waited for them
 
 template <class Request>
 Request for_process(const json& request) {
@@ -40,12 +39,12 @@ Request for_process(const json& request) {
 }
 
 // The members that create() uses. Others are ignored.
-constexpr std::array known_members{"id",          "exec_id", "argv",       "env",   "user",
+constexpr std::array kKnownMembers{"id",          "exec_id", "argv",       "env",   "user",
                                    "working_dir", "tty",     "privileged", "stdin", "stdout",
                                    "stderr",      "rows",    "cols"};
 
 bool asks_the_same_process(const json& one, const json& other) {
-  return std::ranges::all_of(known_members, [&](const char* member) {
+  return std::ranges::all_of(kKnownMembers, [&](const char* member) {
     return one.value(member, json()) == other.value(member, json());
   });
 }
@@ -67,7 +66,7 @@ std::optional<Execs::Known> Execs::known(const std::string& exec_id) {
 
 void Execs::remember(const std::string& exec_id, Known process) {
   const std::lock_guard lock(mutex_);
-  if (known_.size() >= known_max) known_.clear();
+  if (known_.size() >= kKnownMax) known_.clear();
   known_[exec_id] = std::move(process);
 }
 
@@ -122,7 +121,7 @@ json Execs::create(const json& request) {
     if (exec.stderr().empty() && !tty) exec.set_stderr("/dev/null");
   }
   exec.set_terminal(tty);
-  exec.mutable_spec()->set_type_url(process_type_url);
+  exec.mutable_spec()->set_type_url(kProcessTypeUrl);
   exec.mutable_spec()->set_value(exec_process(request, spec, user).dump());
   const auto make = [&] {
     auto made = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Exec", exec);

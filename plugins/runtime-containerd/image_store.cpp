@@ -18,9 +18,9 @@ namespace images = ::containerd::services::images::v1;
 
 namespace {
 
-constexpr size_t document_bytes_max = 8u << 20;  // of a manifest or config
-constexpr int index_depth_max = 4;               // an index may name an index
-constexpr size_t cache_entries_max = 4096;
+constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
+constexpr int kIndexDepthMax = 4;               // an index may name an index
+constexpr size_t kCacheEntriesMax = 4096;
 
 std::string own_architecture() {
   utsname about{};
@@ -78,7 +78,7 @@ std::string ImageStore::read_content(const std::string& digest) {
       [state](std::string_view bytes) {
         content::ReadContentResponse part;
         if (part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) &&
-            state->bytes.size() <= document_bytes_max) {
+            state->bytes.size() <= kDocumentBytesMax) {
           state->bytes += part.data();
         }
       },
@@ -95,7 +95,7 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
   sdk::json manifest;
   std::string digest = target_digest;
   for (int depth = 0; !manifest.contains("config"); ++depth) {
-    if (depth == index_depth_max) {
+    if (depth == kIndexDepthMax) {
       throw sdk::Failure(SKEP_E_INVALID, "the image " + target_digest + " has no manifest");
     }
     const std::string bytes = read_content(digest);
@@ -124,7 +124,7 @@ ImageFactsPtr ImageStore::facts(const std::string& target_digest) {
   // Two callers may read the same image at once; both get the same answer.
   ImageFactsPtr loaded = load(target_digest);
   const std::lock_guard lock(mutex_);
-  if (by_target_.size() >= cache_entries_max) by_target_.clear();
+  if (by_target_.size() >= kCacheEntriesMax) by_target_.clear();
   by_target_[target_digest] = loaded;
   return loaded;
 }

@@ -28,8 +28,8 @@ using sdk::json;
 
 namespace {
 
-constexpr int pull_timeout_ms = 30 * 60 * 1000;  // when the host sets no deadline
-constexpr int poll_interval_ms = 150;
+constexpr int kPullTimeoutMs = 30 * 60 * 1000;  // when the host sets no deadline
+constexpr int kPollIntervalMs = 150;
 
 bool mentions(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
@@ -99,7 +99,7 @@ void Images::poll(std::shared_ptr<Progress> progress) {
         }
         progress->open = std::move(open);
         if (progress->over || progress->held->finished()) return;
-        rpc_.after(poll_interval_ms, [this, progress] {
+        rpc_.after(kPollIntervalMs, [this, progress] {
           if (!progress->over && !progress->held->finished()) poll(progress);
         });
       });
@@ -125,7 +125,7 @@ void Images::pull_under(const std::string& lease, HeldPtr held, const std::strin
                         const cri::PullImageRequest& request) {
   CallOptions options;
   options.timeout_ms = static_cast<int>(
-      std::min<int64_t>(held->remaining_ms().value_or(pull_timeout_ms), pull_timeout_ms));
+      std::min<int64_t>(held->remaining_ms().value_or(kPullTimeoutMs), kPullTimeoutMs));
   options.lease = lease;
   auto progress = std::make_shared<Progress>();
   progress->held = held;

@@ -18,16 +18,16 @@ using google::protobuf::Empty;
 
 namespace {
 
-constexpr const char* container_label = "io.skep.container";
-constexpr const char* create_method = "/containerd.services.leases.v1.Leases/Create";
-constexpr const char* delete_method = "/containerd.services.leases.v1.Leases/Delete";
-constexpr int lifetime_s = 3600;  // longer than any create or pull may take
+constexpr const char* kContainerLabel = "io.skep.container";
+constexpr const char* kCreateMethod = "/containerd.services.leases.v1.Leases/Create";
+constexpr const char* kDeleteMethod = "/containerd.services.leases.v1.Leases/Delete";
+constexpr int kLifetimeS = 3600;  // longer than any create or pull may take
 
 leases::CreateRequest new_lease(const std::string& name, const std::string& node) {
   leases::CreateRequest lease;
   lease.set_id(name);
-  (*lease.mutable_labels())[node_label] = node;
-  (*lease.mutable_labels())["containerd.io/gc.expire"] = rfc3339(time(nullptr) + lifetime_s, 0);
+  (*lease.mutable_labels())[kNodeLabel] = node;
+  (*lease.mutable_labels())["containerd.io/gc.expire"] = rfc3339(time(nullptr) + kLifetimeS, 0);
   return lease;
 }
 
@@ -50,9 +50,9 @@ std::future<bool> Leases::take_for_container(const std::string& id) {
     held_.insert(name);
   }
   leases::CreateRequest lease = new_lease(name, config_.node);
-  (*lease.mutable_labels())[container_label] = id;
+  (*lease.mutable_labels())[kContainerLabel] = id;
   auto promise = std::make_shared<std::promise<bool>>();
-  rpc_.async<leases::CreateResponse>(create_method, lease, {},
+  rpc_.async<leases::CreateResponse>(kCreateMethod, lease, {},
                                      [promise](RpcStatus status, leases::CreateResponse&) {
                                        try {
                                          if (status.code != RpcCode::already_exists)
@@ -66,7 +66,7 @@ std::future<bool> Leases::take_for_container(const std::string& id) {
 }
 
 bool Leases::end_for_container(const std::string& id) {
-  auto deleted = rpc_.begin<Empty>(delete_method, deletion(name_for_container(id)));
+  auto deleted = rpc_.begin<Empty>(kDeleteMethod, deletion(name_for_container(id)));
   const RpcStatus status = deleted.status();
   if (status.code != RpcCode::not_found) throw_if_failed(status);
   return status.ok();
@@ -80,7 +80,7 @@ void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done
     held_.insert(name);
   }
   rpc_.async<leases::CreateResponse>(
-      create_method, new_lease(name, config_.node), {},
+      kCreateMethod, new_lease(name, config_.node), {},
       [this, name, done = std::move(done)](RpcStatus status, leases::CreateResponse&) {
         if (!status.ok()) leave(name);
         done(std::move(status), name);
@@ -88,12 +88,12 @@ void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done
 }
 
 void Leases::end(const std::string& name) {
-  rpc_.async<Empty>(delete_method, deletion(name), {},
+  rpc_.async<Empty>(kDeleteMethod, deletion(name), {},
                     [this, name](RpcStatus, Empty&) { leave(name); });
 }
 
 void Leases::end_and_wait(const std::string& name) {
-  auto deleted = rpc_.begin<Empty>(delete_method, deletion(name));
+  auto deleted = rpc_.begin<Empty>(kDeleteMethod, deletion(name));
   const RpcStatus status = deleted.status();
   leave(name);
   if (status.code != RpcCode::not_found) throw_if_failed(status);
@@ -114,7 +114,7 @@ Leases::Remains Leases::remains() {
   for (const leases::Lease& lease : reply.leases()) {
     if (held_.contains(lease.id())) continue;
     remains.leases.push_back(lease.id());
-    const auto container = lease.labels().find(container_label);
+    const auto container = lease.labels().find(kContainerLabel);
     if (container != lease.labels().end()) remains.containers.push_back(container->second);
   }
   return remains;
@@ -131,7 +131,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
     }
     if (unheld.empty()) return;
     for (size_t i = 0; i + 1 < unheld.size(); ++i) {
-      started.push_back(rpc_.begin<Empty>(delete_method, deletion(unheld[i])));
+      started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(unheld[i])));
     }
   }
   for (Started<Empty>& one : started) {
@@ -141,7 +141,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
   // By default containerd collects after a hundred changes, which a quiet node may never reach.
   leases::DeleteRequest last = deletion(unheld.back());
   last.set_sync(true);
-  rpc_.async<Empty>(delete_method, last, {}, [](RpcStatus, Empty&) {});
+  rpc_.async<Empty>(kDeleteMethod, last, {}, [](RpcStatus, Empty&) {});
 }
 
 }  // namespace skep::containerd

@@ -27,11 +27,11 @@ namespace version = ::containerd::services::version::v1;
 
 namespace {
 
-constexpr int pause_min_ms = 100;
-constexpr int pause_max_ms = 2'000;
-constexpr int proof_interval_ms = 30;
-constexpr int proof_attempts_max = 200;  // 6 s, then the attempt counts as broken
-constexpr size_t remembered_deleted_max = 1024;
+constexpr int kPauseMinMs = 100;
+constexpr int kPauseMaxMs = 2'000;
+constexpr int kProofIntervalMs = 30;
+constexpr int kProofAttemptsMax = 200;  // 6 s, then the attempt counts as broken
+constexpr size_t kRememberedDeletedMax = 1024;
 
 template <class Event>
 Event parse(const std::string& bytes) {
@@ -96,7 +96,7 @@ void Monitor::subscribe() {
 
 void Monitor::publish_proof(int attempt) {
   const uint64_t generation = generation_;
-  if (attempt == proof_attempts_max) {
+  if (attempt == kProofAttemptsMax) {
     subscription_->cancel();
     return;
   }
@@ -106,7 +106,7 @@ void Monitor::publish_proof(int attempt) {
   rpc_.async<google::protobuf::Empty>(
       "/containerd.services.events.v1.Events/Publish", request, {},
       [this, generation, attempt](RpcStatus, google::protobuf::Empty&) {
-        rpc_.after(proof_interval_ms, [this, generation, attempt] {
+        rpc_.after(kProofIntervalMs, [this, generation, attempt] {
           if (generation == generation_ && !standing_) publish_proof(attempt + 1);
         });
       });
@@ -154,8 +154,8 @@ void Monitor::on_broken(const std::string& reason) {
   ++generation_;
   standing_ = false;
   set_health(false, "containerd at " + config_.address + " does not answer: " + reason);
-  const int doubled = pause_min_ms << std::min(failures_++, 5);
-  const int pause_ms = std::min(doubled, pause_max_ms);
+  const int doubled = kPauseMinMs << std::min(failures_++, 5);
+  const int pause_ms = std::min(doubled, kPauseMaxMs);
   const int jitter_ms = static_cast<int>(random_() % static_cast<unsigned>(pause_ms / 2 + 1));
   rpc_.after(pause_ms / 2 + jitter_ms, [this] { connect(); });
 }
@@ -228,7 +228,7 @@ bool Monitor::advance(const std::string& id, Stage stage, const std::string& tim
     stages_[id] = stage;
     if (stage == Stage::deleted) {
       deleted_.push_back(id);
-      if (deleted_.size() > remembered_deleted_max) {
+      if (deleted_.size() > kRememberedDeletedMax) {
         stages_.erase(deleted_.front());
         deleted_.pop_front();
       }

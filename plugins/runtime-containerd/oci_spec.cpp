@@ -22,12 +22,12 @@ using sdk::json;
 
 namespace {
 
-constexpr int64_t cpu_period_us = 100'000;
-constexpr uint64_t open_files_max = 1'048'576;
-constexpr const char* default_path =
+constexpr int64_t kCpuPeriodUs = 100'000;
+constexpr uint64_t kOpenFilesMax = 1'048'576;
+constexpr const char* kDefaultPath =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-constexpr const char* all_capabilities[] = {"CHOWN",
+constexpr const char* kAllCapabilities[] = {"CHOWN",
                                             "DAC_OVERRIDE",
                                             "DAC_READ_SEARCH",
                                             "FOWNER",
@@ -68,7 +68,7 @@ constexpr const char* all_capabilities[] = {"CHOWN",
                                             "PERFMON",
                                             "BPF",
                                             "CHECKPOINT_RESTORE"};
-constexpr const char* default_capabilities[] = {
+constexpr const char* kDefaultCapabilities[] = {
     "CHOWN",   "DAC_OVERRIDE", "FSETID",           "FOWNER",
     "MKNOD",   "NET_RAW",      "SETGID",           "SETUID",
     "SETFCAP", "SETPCAP",      "NET_BIND_SERVICE", "SYS_CHROOT",
@@ -82,7 +82,7 @@ std::string capability_name(std::string text) {
 
 std::set<std::string> known_capabilities() {
   std::set<std::string> known;
-  for (const char* name : all_capabilities) known.insert(capability_name(name));
+  for (const char* name : kAllCapabilities) known.insert(capability_name(name));
   return known;
 }
 
@@ -90,7 +90,7 @@ std::set<std::string> capabilities(const json& request) {
   const std::set<std::string> known = known_capabilities();
   if (request.value("privileged", false)) return known;
   std::set<std::string> chosen;
-  for (const char* name : default_capabilities) chosen.insert(capability_name(name));
+  for (const char* name : kDefaultCapabilities) chosen.insert(capability_name(name));
   const auto check = [&](const std::string& name) {
     if (name == "ALL" || known.contains(name)) return name;
     throw Failure(SKEP_E_INVALID, "unknown capability: " + name);
@@ -160,8 +160,8 @@ std::vector<std::string> arguments(const json& request, const json& image) {
 // raise limits.
 uint64_t open_files_limit() {
   rlimit own{};
-  if (getrlimit(RLIMIT_NOFILE, &own) != 0) return open_files_max;
-  return std::min<uint64_t>(open_files_max, own.rlim_max);
+  if (getrlimit(RLIMIT_NOFILE, &own) != 0) return kOpenFilesMax;
+  return std::min<uint64_t>(kOpenFilesMax, own.rlim_max);
 }
 
 json user_member(const User& user) {
@@ -194,7 +194,7 @@ json limits(const json& request) {
 
 json process_member(const json& request, const json& image, const User& user) {
   const bool tty = request.value("tty", false);
-  std::vector<std::string> env = {default_path};
+  std::vector<std::string> env = {kDefaultPath};
   if (const std::string host = request.value("hostname", std::string()); !host.empty()) {
     env.push_back("HOSTNAME=" + host);
   }
@@ -314,8 +314,8 @@ json resources(const json& request) {
   json out = {{"devices", device_rules(request.value("privileged", false))}};
   const json wanted = request.value("resources", json::object());
   if (const int64_t cpus = wanted.value("nano_cpus", int64_t{0}); cpus > 0) {
-    const int64_t quota_us = std::max<int64_t>(cpus / (1'000'000'000 / cpu_period_us), 1000);
-    out["cpu"] = {{"period", cpu_period_us}, {"quota", quota_us}};
+    const int64_t quota_us = std::max<int64_t>(cpus / (1'000'000'000 / kCpuPeriodUs), 1000);
+    out["cpu"] = {{"period", kCpuPeriodUs}, {"quota", quota_us}};
   }
   if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
     out["memory"] = {{"limit", bytes}};

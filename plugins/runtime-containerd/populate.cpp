@@ -25,7 +25,7 @@ namespace fs = std::filesystem;
 using sdk::Failure;
 using Begun = FillingRecords::Filling;
 
-constexpr std::chrono::milliseconds check_interval{50};
+constexpr std::chrono::milliseconds kCheckInterval{50};
 
 // Populates one volume, on its own thread.
 class Work {
@@ -143,7 +143,7 @@ void populate(const Filling& filling) {
   std::packaged_task<void()> work([&] { Work(filling, folder.number(), records, stop).run(); });
   std::future<void> outcome = work.get_future();
   std::thread thread(std::move(work));
-  while (outcome.wait_for(check_interval) != std::future_status::ready) {
+  while (outcome.wait_for(kCheckInterval) != std::future_status::ready) {
     if (unwanted) continue;
     try {
       filling.check();

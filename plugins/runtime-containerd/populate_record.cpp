@@ -16,24 +16,24 @@
 namespace skep::containerd {
 namespace {
 
-constexpr std::string_view gathering_suffix = ".gathering";
-constexpr std::string_view moving_suffix = ".moving";
-constexpr std::string_view unwritten_suffix = ".new";  // nothing was written to the volume yet
-constexpr std::string_view name_prefix = ".skep-";
-constexpr size_t name_random_bytes = 16;
-constexpr const char* lock_file = "locks";
-constexpr int lock_interval_ms = 20;
+constexpr std::string_view kGatheringSuffix = ".gathering";
+constexpr std::string_view kMovingSuffix = ".moving";
+constexpr std::string_view kUnwrittenSuffix = ".new";  // nothing was written to the volume yet
+constexpr std::string_view kNamePrefix = ".skep-";
+constexpr size_t kNameRandomBytes = 16;
+constexpr const char* kLockFile = "locks";
+constexpr int kLockIntervalMs = 20;
 
 std::string file_of(const FillingRecords::Filling& filling) {
-  return filling.name + std::string(filling.moving ? moving_suffix : gathering_suffix);
+  return filling.name + std::string(filling.moving ? kMovingSuffix : kGatheringSuffix);
 }
 
 std::string unguessable_name() {
-  std::array<unsigned char, name_random_bytes> bytes{};
+  std::array<unsigned char, kNameRandomBytes> bytes{};
   if (getrandom(bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size())) {
     throw filling_failed("getrandom");
   }
-  std::string name(name_prefix);
+  std::string name(kNamePrefix);
   for (const unsigned char byte : bytes) {
     name += "0123456789abcdef"[byte >> 4];
     name += "0123456789abcdef"[byte & 15];
@@ -72,15 +72,15 @@ FillingRecords::FillingRecords(const std::filesystem::path& folder)
 }
 
 bool FillingRecords::is_filling_name(const std::string& name) {
-  return name.starts_with(name_prefix) && name.size() == name_prefix.size() + 2 * name_random_bytes;
+  return name.starts_with(kNamePrefix) && name.size() == kNamePrefix.size() + 2 * kNameRandomBytes;
 }
 
 std::optional<FillingRecords::Filling> FillingRecords::find(const std::string& volume) const {
   for (const std::string& name : names_in(folder_.number())) {
-    const bool moving = name.ends_with(moving_suffix);
-    if (!moving && !name.ends_with(gathering_suffix)) continue;
+    const bool moving = name.ends_with(kMovingSuffix);
+    if (!moving && !name.ends_with(kGatheringSuffix)) continue;
     if (read_record(folder_.number(), name) != volume) continue;
-    return Filling{name.substr(0, name.size() - (moving ? moving_suffix : gathering_suffix).size()),
+    return Filling{name.substr(0, name.size() - (moving ? kMovingSuffix : kGatheringSuffix).size()),
                    moving};
   }
   return std::nullopt;
@@ -88,7 +88,7 @@ std::optional<FillingRecords::Filling> FillingRecords::find(const std::string& v
 
 FillingRecords::Filling FillingRecords::begin(const std::string& volume) const {
   const Filling filling{unguessable_name(), false};
-  const std::string unwritten = filling.name + std::string(unwritten_suffix);
+  const std::string unwritten = filling.name + std::string(kUnwrittenSuffix);
   {
     const File file(
         openat(folder_.number(), unwritten.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
@@ -125,8 +125,8 @@ void FillingRecords::flush() const {
 File FillingRecords::lock(int volume, const Stop& stop) const {
   struct stat of {};
   if (fstat(volume, &of) != 0) throw filling_failed("lock");
-  File file(openat(folder_.number(), lock_file, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  if (!file) throw filling_failed(lock_file);
+  File file(openat(folder_.number(), kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  if (!file) throw filling_failed(kLockFile);
   struct flock wanted {};
   wanted.l_type = F_WRLCK;
   wanted.l_whence = SEEK_SET;
@@ -134,9 +134,9 @@ File FillingRecords::lock(int volume, const Stop& stop) const {
                                       uint64_t{std::numeric_limits<int32_t>::max()});
   wanted.l_len = 1;
   while (fcntl(file.number(), F_OFD_SETLK, &wanted) != 0) {
-    if (errno != EAGAIN && errno != EACCES && errno != EINTR) throw filling_failed(lock_file);
+    if (errno != EAGAIN && errno != EACCES && errno != EINTR) throw filling_failed(kLockFile);
     pollfd ended = {stop.descriptor(), POLLIN, 0};
-    poll(&ended, 1, lock_interval_ms);
+    poll(&ended, 1, kLockIntervalMs);
     stop.check();
   }
   return file;

@@ -25,8 +25,8 @@ namespace {
 namespace fs = std::filesystem;
 using sdk::Failure;
 
-constexpr size_t error_text_max = 4096;     // bytes of a program's output kept
-constexpr int first_moved_descriptor = 20;  // above the descriptor numbers that a program gets
+constexpr size_t kErrorTextMax = 4096;     // bytes of a program's output kept
+constexpr int kFirstMovedDescriptor = 20;  // above the descriptor numbers that a program gets
 
 // Opens `target` under `root` without letting links escape. Returns -1 and sets errno if it is
 // missing.
@@ -78,7 +78,7 @@ std::string hear_out(int said, pid_t child, const Stop& stop) {
     }
     const ssize_t size = read(said, bytes, sizeof bytes);
     if (size == 0) return text;
-    if (size > 0 && text.size() < error_text_max) text.append(bytes, static_cast<size_t>(size));
+    if (size > 0 && text.size() < kErrorTextMax) text.append(bytes, static_cast<size_t>(size));
   }
 }
 
@@ -97,7 +97,7 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
   auto told = std::make_unique<File>(ends[1]);
   pid_t child = -1;
   {
-    const File moved(fcntl(told->number(), F_DUPFD_CLOEXEC, first_moved_descriptor));
+    const File moved(fcntl(told->number(), F_DUPFD_CLOEXEC, kFirstMovedDescriptor));
     if (!moved) throw filling_failed("pipe");
     child = vfork();
     if (child == 0) become(arguments.data(), environment, moved.number(), lock.number());
@@ -122,12 +122,12 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
 }
 
 void copy_bytes(const fs::path& from, const fs::path& to, const Stop& stop) {
-  constexpr size_t step_bytes = 1 << 20;  // between two checks of `stop`
+  constexpr size_t kStepBytes = 1 << 20;  // between two checks of `stop`
   const File source(open(from.c_str(), O_RDONLY | O_CLOEXEC));
   const File copy(open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
   if (!source || !copy) throw filling_failed(to.filename());
   ssize_t sent = 0;
-  while ((sent = sendfile(copy.number(), source.number(), nullptr, step_bytes)) > 0) stop.check();
+  while ((sent = sendfile(copy.number(), source.number(), nullptr, kStepBytes)) > 0) stop.check();
   // FUSE reports a failed upload when a descriptor is closed.
   if (sent < 0 || close(dup(copy.number())) != 0) throw filling_failed(to.filename());
 }

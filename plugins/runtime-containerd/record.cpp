@@ -16,7 +16,7 @@ using sdk::json;
 namespace {
 
 // The members that create() uses. Others are ignored.
-constexpr std::array record_members{"id",
+constexpr std::array kRecordMembers{"id",
                                     "image",
                                     "command",
                                     "args",
@@ -64,19 +64,19 @@ std::string id_of(const json& request, const char* member) {
 }
 
 bool asks_the_same(const json& one, const json& other) {
-  return std::ranges::all_of(record_members, [&](const char* member) {
+  return std::ranges::all_of(kRecordMembers, [&](const char* member) {
     return one.value(member, json()) == other.value(member, json());
   });
 }
 
 json request_of(const ContainerRecord& record) {
-  const auto found = record.extensions().find(request_extension);
+  const auto found = record.extensions().find(kRequestExtension);
   if (found == record.extensions().end()) return json::object();
   json request = json::parse(found->second.value(), nullptr, false);
   return request.is_object() ? request : json::object();
 }
 bool is_ours(const ContainerRecord& record, const std::string& node) {
-  const auto label = record.labels().find(node_label);
+  const auto label = record.labels().find(kNodeLabel);
   return label != record.labels().end() && label->second == node;
 }
 

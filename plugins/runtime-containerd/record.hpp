@@ -15,9 +15,9 @@ namespace skep::containerd {
 
 using ContainerRecord = ::containerd::services::containers::v1::Container;
 
-inline constexpr const char* node_label = "io.skep.node";
-inline constexpr const char* image_id_label = "io.skep.image-id";
-inline constexpr const char* request_extension = "io.skep/spec";
+inline constexpr const char* kNodeLabel = "io.skep.node";
+inline constexpr const char* kImageIdLabel = "io.skep.image-id";
+inline constexpr const char* kRequestExtension = "io.skep/spec";
 
 // A required string member. Throws Failure(SKEP_E_INVALID), naming it.
 std::string text_of(const sdk::json& request, const char* member);

@@ -25,8 +25,8 @@ namespace skep::containerd {
 
 namespace {
 
-constexpr int reconnect_min_ms = 50;
-constexpr int reconnect_max_ms = 2'000;
+constexpr int kReconnectMinMs = 50;
+constexpr int kReconnectMaxMs = 2'000;
 
 grpc::ByteBuffer to_buffer(const Message& message) {
   const std::string bytes = message.SerializeAsString();
@@ -276,9 +276,9 @@ Rpc::Rpc(const std::string& address, std::string containerd_namespace, Log log)
   impl_->space = std::move(containerd_namespace);
   impl_->log = std::move(log);
   grpc::ChannelArguments arguments;
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, reconnect_max_ms);
-  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, reconnect_min_ms);
-  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, reconnect_max_ms);
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kReconnectMaxMs);
+  arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMinMs);
+  arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kReconnectMaxMs);
   // A connection of our own: another driver's channel to the same socket has its own back-off.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetMaxReceiveMessageSize(-1);

@@ -27,9 +27,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr auto stray_look_interval = 50ms;
-constexpr auto cleaning_time = 5s;  // containerd's timeout for each cleanup step
-constexpr auto patience = 3 * cleaning_time;
+constexpr auto kStrayLookInterval = 50ms;
+constexpr auto kCleaningTime = 5s;  // containerd's timeout for each cleanup step
+constexpr auto kPatience = 3 * kCleaningTime;
 
 struct Shim {
   pid_t pid = 0;
@@ -129,14 +129,14 @@ bool look_once(const Config& config, const std::set<std::string>& ids,
 
 void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
-  const auto deadline = std::chrono::steady_clock::now() + patience;
+  const auto deadline = std::chrono::steady_clock::now() + kPatience;
   if (ids.empty()) return;
   while (look_once(config, ids, has_task, std::chrono::steady_clock::now() > deadline)) {
     if (std::chrono::steady_clock::now() > deadline) break;
-    std::this_thread::sleep_for(stray_look_interval);
+    std::this_thread::sleep_for(kStrayLookInterval);
   }
   // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
-  const auto cleaned = std::chrono::steady_clock::now() + cleaning_time;
+  const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;
   for (const std::string& id : ids) {
     std::error_code ignored;  // it is an empty file, and the next shim of that id takes it over
     const fs::path socket = socket_of(id, config);
@@ -144,7 +144,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
     const fs::path bundle = bundle_of(id, config);
     if (!fs::exists(bundle, ignored) || has_task(id)) continue;
     while (fs::exists(bundle, ignored) && std::chrono::steady_clock::now() < cleaned) {
-      std::this_thread::sleep_for(stray_look_interval);
+      std::this_thread::sleep_for(kStrayLookInterval);
     }
     if (fs::exists(bundle, ignored) && !has_task(id)) remove_bundle(bundle);
   }

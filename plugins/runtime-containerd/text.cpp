@@ -20,7 +20,7 @@ namespace skep::containerd {
 
 namespace {
 
-constexpr std::array<std::pair<std::string_view, int>, 34> signal_names{{
+constexpr std::array<std::pair<std::string_view, int>, 34> kSignalNames{{
     {"HUP", SIGHUP},       {"INT", SIGINT},   {"QUIT", SIGQUIT},     {"ILL", SIGILL},
     {"TRAP", SIGTRAP},     {"ABRT", SIGABRT}, {"BUS", SIGBUS},       {"FPE", SIGFPE},
     {"KILL", SIGKILL},     {"USR1", SIGUSR1}, {"SEGV", SIGSEGV},     {"USR2", SIGUSR2},
@@ -31,9 +31,9 @@ constexpr std::array<std::pair<std::string_view, int>, 34> signal_names{{
     {"PWR", SIGPWR},       {"SYS", SIGSYS},   {"STKFLT", SIGSTKFLT}, {"IOT", SIGIOT},
     {"CLD", SIGCLD},       {"POLL", SIGPOLL},
 }};
-constexpr uint32_t signal_max = 64;
+constexpr uint32_t kSignalMax = 64;
 // The first realtime signal as containers know it; the C library's SIGRTMIN leaves out two.
-constexpr uint32_t first_realtime_signal = 34;
+constexpr uint32_t kFirstRealtimeSignal = 34;
 
 bool parse_number(std::string_view text, uint32_t& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -48,8 +48,8 @@ bool parse_realtime(std::string_view name, uint32_t& number) {
   if (name.size() > 5) {
     if (name[5] != (from_min ? '+' : '-') || !parse_number(name.substr(6), offset)) return false;
   }
-  if (offset > signal_max - first_realtime_signal) return false;
-  number = from_min ? first_realtime_signal + offset : signal_max - offset;
+  if (offset > kSignalMax - kFirstRealtimeSignal) return false;
+  number = from_min ? kFirstRealtimeSignal + offset : kSignalMax - offset;
   return true;
 }
 
@@ -86,12 +86,12 @@ bool is_set(const google::protobuf::Timestamp& time) {
 
 uint32_t parse_signal(std::string_view text) {
   uint32_t number = 0;
-  if (parse_number(text, number) && number >= 1 && number <= signal_max) return number;
+  if (parse_number(text, number) && number >= 1 && number <= kSignalMax) return number;
   std::string upper;
   for (const char c : text) upper += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
   std::string_view name = upper;
   if (name.starts_with("SIG")) name.remove_prefix(3);
-  for (const auto& [known, value] : signal_names) {
+  for (const auto& [known, value] : kSignalNames) {
     if (known == name) return static_cast<uint32_t>(value);
   }
   if (parse_realtime(name, number)) return number;
@@ -132,7 +132,7 @@ std::string repository_of(std::string_view reference) {
 }
 
 std::string useful_part(std::string_view text) {
-  static constexpr std::string_view prefixes[] = {
+  static constexpr std::string_view kPrefixes[] = {
       "failed to create shim task: ",
       "failed to start shim: ",
       "OCI runtime create failed: ",
@@ -144,7 +144,7 @@ std::string useful_part(std::string_view text) {
       "starting container process caused: ",
       "cannot start a stopped process: ",
   };
-  for (const std::string_view prefix : prefixes) {
+  for (const std::string_view prefix : kPrefixes) {
     if (const size_t at = text.find(prefix); at != std::string_view::npos) {
       text.remove_prefix(at + prefix.size());
     }
@@ -172,14 +172,14 @@ bool says_remains(std::string_view text) {
 }
 
 std::string url_encoded(std::string_view text) {
-  static constexpr char hex[] = "0123456789ABCDEF";
+  static constexpr char kHex[] = "0123456789ABCDEF";
   std::string out;
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     if (std::isalnum(byte) != 0 || contains("-_.~/", std::string_view(&c, 1))) {
       out += c;
     } else {
-      out += {'%', hex[byte >> 4], hex[byte & 15]};
+      out += {'%', kHex[byte >> 4], kHex[byte & 15]};
     }
   }
   return out;
@@ -195,14 +195,14 @@ std::string filter_quoted(std::string_view text) {
 }
 
 std::string sha256_digest(std::string_view bytes) {
-  static constexpr char hex[] = "0123456789abcdef";
+  static constexpr char kHex[] = "0123456789abcdef";
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
   unsigned int length = 0;
   if (EVP_Digest(bytes.data(), bytes.size(), digest.data(), &length, EVP_sha256(), nullptr) != 1) {
     throw sdk::Failure(SKEP_E_INTERNAL, "SHA-256 is not available");
   }
   std::string text = "sha256:";
-  for (unsigned int i = 0; i < length; ++i) text += {hex[digest[i] >> 4], hex[digest[i] & 15]};
+  for (unsigned int i = 0; i < length; ++i) text += {kHex[digest[i] >> 4], kHex[digest[i] & 15]};
   return text;
 }
 

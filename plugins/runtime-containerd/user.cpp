@@ -23,7 +23,7 @@ namespace skep::containerd {
 
 namespace {
 
-constexpr size_t file_bytes_max = 1u << 20;  // of /etc/passwd; more is not read
+constexpr size_t kFileBytesMax = 1u << 20;  // of /etc/passwd; more is not read
 
 class Descriptor {
  public:
@@ -57,7 +57,7 @@ std::string read_all(int fd) {
   std::string text;
   std::string chunk(16 << 10, '\0');
   ssize_t got = 0;
-  while (text.size() < file_bytes_max && (got = read(fd, chunk.data(), chunk.size())) > 0) {
+  while (text.size() < kFileBytesMax && (got = read(fd, chunk.data(), chunk.size())) > 0) {
     text.append(chunk, 0, static_cast<size_t>(got));
   }
   return text;

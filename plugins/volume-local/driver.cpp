@@ -30,7 +30,7 @@ namespace fs = std::filesystem;
 using sdk::Failure;
 using sdk::json;
 
-constexpr const char* config_schema = R"({
+constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -39,7 +39,7 @@ constexpr const char* config_schema = R"({
   }
 })";
 
-constexpr const char* options_schema = R"({
+constexpr const char* kOptionsSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -232,5 +232,5 @@ class LocalVolumes final : public sdk::VolumeDriver {
 }  // namespace skep::volume_local
 
 SKEP_PLUGIN(skep::volume_local::LocalVolumes, "volume-local", "0.1.0", .vendor = "skep",
-            .config_schema = skep::volume_local::config_schema,
-            .options_schema = skep::volume_local::options_schema);
+            .config_schema = skep::volume_local::kConfigSchema,
+            .options_schema = skep::volume_local::kOptionsSchema);

@@ -20,9 +20,9 @@ namespace fs = std::filesystem;
 using sdk::Failure;
 using sdk::json;
 
-constexpr int record_version = 1;
-constexpr const char* unfinished_prefix = ".new-";
-constexpr const char* old_prefix = ".old-";
+constexpr int kRecordVersion = 1;
+constexpr const char* kUnfinishedPrefix = ".new-";
+constexpr const char* kOldPrefix = ".old-";
 constexpr mode_t kFormerRootMode = 0701;  // of a root that skep 0.3 or older created
 
 [[noreturn]] void fail(const std::string& path) {
@@ -49,7 +49,7 @@ void make_folder(const std::string& path, mode_t mode) {
 }
 
 void write_record(const std::string& path, const Record& record) {
-  json document = {{"version", record_version}, {"options", record.options}};
+  json document = {{"version", kRecordVersion}, {"options", record.options}};
   if (record.capacity_bytes) document["capacity_bytes"] = *record.capacity_bytes;
   if (record.project != 0) document["project"] = record.project;
   std::ofstream file(path);
@@ -72,7 +72,7 @@ void Folders::make_private() const {
   bool shared = (status.st_mode & S_ISVTX) != 0;
   for (const fs::directory_entry& entry : fs::directory_iterator(root_)) {
     const std::string name = entry.path().filename();
-    shared |= !has(name) && !name.starts_with(unfinished_prefix) && !name.starts_with(old_prefix) &&
+    shared |= !has(name) && !name.starts_with(kUnfinishedPrefix) && !name.starts_with(kOldPrefix) &&
               name != "lost+found";
   }
   if (shared && mode != kFormerRootMode) {
@@ -107,7 +107,7 @@ std::optional<Record> Folders::read(const std::string& volume) const {
   const json document = json::parse(text.str(), nullptr, false);
   try {
     const sdk::Members members(document);
-    if (members.integer("version") != record_version) {
+    if (members.integer("version") != kRecordVersion) {
       throw Failure(SKEP_E_INTERNAL, path + " was written by another version of the driver");
     }
     return Record{members.text_map("options"), members.maybe_integer("capacity_bytes"),
@@ -120,7 +120,7 @@ std::optional<Record> Folders::read(const std::string& volume) const {
 void Folders::make(
     const std::string& volume, Record record,
     const std::function<void(const std::string& data, Record& record)>& prepare) const {
-  const std::string unfinished = root_ + "/" + unfinished_prefix + volume;
+  const std::string unfinished = root_ + "/" + kUnfinishedPrefix + volume;
   fs::remove_all(unfinished);  // at most empty folders and a record
   bool made = false;
   try {
@@ -161,10 +161,10 @@ std::vector<std::string> Folders::unfinished() const {
   }
   std::vector<std::string> paths;
   for (const std::string& name : names) {
-    if (name.starts_with(old_prefix)) paths.push_back(root_ + "/" + name);
+    if (name.starts_with(kOldPrefix)) paths.push_back(root_ + "/" + name);
     // Rename it, because the same name may be created again during the deletion.
-    if (name.starts_with(unfinished_prefix)) {
-      paths.push_back(put_aside(root_ + "/" + name, name.substr(strlen(unfinished_prefix))));
+    if (name.starts_with(kUnfinishedPrefix)) {
+      paths.push_back(put_aside(root_ + "/" + name, name.substr(strlen(kUnfinishedPrefix))));
     }
   }
   return paths;
@@ -173,7 +173,7 @@ std::vector<std::string> Folders::unfinished() const {
 // Picks an unused name: a volume may be recreated and removed again before its old data is deleted.
 std::string Folders::put_aside(const std::string& path, const std::string& name) const {
   for (uint64_t number = 1;; ++number) {
-    std::string aside = root_ + "/" + old_prefix + std::to_string(number) + "-" + name;
+    std::string aside = root_ + "/" + kOldPrefix + std::to_string(number) + "-" + name;
     if (renameat2(AT_FDCWD, path.c_str(), AT_FDCWD, aside.c_str(), RENAME_NOREPLACE) == 0) {
       return aside;
     }

@@ -14,7 +14,7 @@ namespace {
 
 using sdk::Failure;
 
-constexpr size_t data_bytes_max = 4095;  // the kernel's limit: a page minus the NUL
+constexpr size_t kDataBytesMax = 4095;  // the kernel's limit: a page minus the NUL
 
 struct Word {
   std::string_view name;
@@ -22,7 +22,7 @@ struct Word {
   unsigned long clear;
 };
 
-constexpr std::array<Word, 28> flag_words = {{
+constexpr std::array<Word, 28> kFlagWords = {{
     {"defaults", 0, 0},
     {"ro", MS_RDONLY, 0},
     {"rw", 0, MS_RDONLY},
@@ -53,7 +53,7 @@ constexpr std::array<Word, 28> flag_words = {{
     {"rbind", MS_BIND | MS_REC, 0},
 }};
 
-constexpr std::array<Word, 8> propagation_words = {{
+constexpr std::array<Word, 8> kPropagationWords = {{
     {"private", MS_PRIVATE, 0},
     {"rprivate", MS_PRIVATE | MS_REC, 0},
     {"shared", MS_SHARED, 0},
@@ -79,9 +79,9 @@ void read_words(const std::string& text, MountPlan& plan) {
       throw Failure(SKEP_E_INVALID,
                     "\"options.o\": a volume is not mounted yet, so no \"remount\"");
     }
-    if (const Word* flag = find(flag_words, word)) {
+    if (const Word* flag = find(kFlagWords, word)) {
       plan.flags = (plan.flags | flag->set) & ~flag->clear;
-    } else if (const Word* propagation = find(propagation_words, word)) {
+    } else if (const Word* propagation = find(kPropagationWords, word)) {
       plan.propagation = propagation->set;
     } else if (!word.empty()) {
       plan.data += (plan.data.empty() ? "" : ",") + word;
@@ -123,7 +123,7 @@ MountPlan plan_of(const sdk::TextMap& options) {
   if (plan.bind() && !plan.data.empty()) {
     throw Failure(SKEP_E_INVALID, "\"options.o\": a bind has no option \"" + plan.data + "\"");
   }
-  if (plan.data.size() > data_bytes_max) {
+  if (plan.data.size() > kDataBytesMax) {
     throw Failure(SKEP_E_INVALID, "\"options.o\" is longer than the kernel takes");
   }
   return plan;
@@ -155,7 +155,7 @@ bool MountPlan::remote() const {
 }
 
 std::optional<int64_t> bytes_of(const std::string& text) {
-  constexpr std::string_view units = "kmgtp";
+  constexpr std::string_view kUnits = "kmgtp";
   size_t at = 0;
   int64_t value = 0;
   for (; at < text.size() && text[at] >= '0' && text[at] <= '9'; ++at) {
@@ -165,15 +165,15 @@ std::optional<int64_t> bytes_of(const std::string& text) {
   if (at == 0 || value == 0) return std::nullopt;
   std::string rest = text.substr(at);
   for (char& c : rest) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
-  const size_t power = rest.empty() ? units.npos : units.find(rest[0]);
-  if (power != units.npos) {
+  const size_t power = rest.empty() ? kUnits.npos : kUnits.find(rest[0]);
+  if (power != kUnits.npos) {
     rest.erase(0, 1);
     for (size_t i = 0; i <= power; ++i) {
       if (value > std::numeric_limits<int64_t>::max() / 1024) return std::nullopt;
       value *= 1024;
     }
   }
-  if (rest == "ib" && power == units.npos) return std::nullopt;
+  if (rest == "ib" && power == kUnits.npos) return std::nullopt;
   if (!rest.empty() && rest != "b" && rest != "ib") return std::nullopt;
   return value;
 }

@@ -20,9 +20,9 @@ namespace {
 
 using sdk::Failure;
 
-constexpr uint32_t first_project = 0x736b0000;  // far from manually assigned ids
-constexpr uint32_t projects_max = 0x10000;
-constexpr int64_t block_bytes = 1024;  // the unit of limits
+constexpr uint32_t kFirstProject = 0x736b0000;  // far from manually assigned ids
+constexpr uint32_t kProjectsMax = 0x10000;
+constexpr int64_t kBlockBytes = 1024;  // the unit of limits
 
 class Folder {
  public:
@@ -84,9 +84,9 @@ std::string ProjectQuota::why_not() const {
 uint32_t ProjectQuota::limit(const std::string& folder, int64_t bytes) {
   const Folder root(root_);
   const Folder target(folder);
-  const int64_t blocks = bytes / block_bytes + (bytes % block_bytes != 0 ? 1 : 0);
+  const int64_t blocks = bytes / kBlockBytes + (bytes % kBlockBytes != 0 ? 1 : 0);
   const std::scoped_lock lock(choosing_);
-  for (uint32_t project = first_project; project < first_project + projects_max; ++project) {
+  for (uint32_t project = kFirstProject; project < kFirstProject + kProjectsMax; ++project) {
     if (!is_free(root, project)) continue;
     set_limit(root, project, blocks);
     fsxattr attributes = {};

@@ -12,10 +12,10 @@ using sdk::Failure;
 using sdk::json;
 using std::chrono::milliseconds;
 
-constexpr milliseconds probe_timeout{2'000};  // two must fit into a probe's 5 s
-constexpr milliseconds turn_max{2'000};       // more than a FUSE mount takes on a busy machine
-constexpr milliseconds turn_gap{100};
-constexpr milliseconds turn_check_period{50};
+constexpr milliseconds kProbeTimeout{2'000};  // two must fit into a probe's 5 s
+constexpr milliseconds kTurnMax{2'000};       // more than a FUSE mount takes on a busy machine
+constexpr milliseconds kTurnGap{100};
+constexpr milliseconds kTurnCheckPeriod{50};
 
 std::string unanswered(const Request& request, milliseconds timeout) {
   return "no answer to " + request.method() + " within " + std::to_string(timeout.count()) + " ms";
@@ -56,9 +56,9 @@ void Client::activate(milliseconds timeout) {
 
 sdk::Health Client::probe() {
   try {
-    activate(probe_timeout);
+    activate(kProbeTimeout);
     // The method is optional, so a refusal means the default scope.
-    const Answer answer = query("VolumeDriver.Capabilities", json::object(), probe_timeout);
+    const Answer answer = query("VolumeDriver.Capabilities", json::object(), kProbeTimeout);
     global_ = answer.text("/Capabilities/Scope") == "global";
     return {};
   } catch (const Failure& failure) {
@@ -85,7 +85,7 @@ void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock turn(turn_, std::defer_lock);
   if (sent.method() == "VolumeDriver.Mount" || sent.method() == "VolumeDriver.Unmount") {
-    while (!turn.try_lock_for(turn_check_period)) sdk::end_if_unwanted();
+    while (!turn.try_lock_for(kTurnCheckPeriod)) sdk::end_if_unwanted();
     std::this_thread::sleep_until(next_turn_);
   }
   {
@@ -93,8 +93,8 @@ void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
     open_[volume] = std::move(request);
   }
   if (!turn) return;
-  sent.wait(turn_max);
-  next_turn_ = std::chrono::steady_clock::now() + turn_gap;
+  sent.wait(kTurnMax);
+  next_turn_ = std::chrono::steady_clock::now() + kTurnGap;
 }
 
 Answer Client::change(const std::string& verb, const std::string& volume, json arguments) {

@@ -20,7 +20,7 @@ namespace {
 using sdk::Failure;
 using sdk::json;
 
-constexpr const char* config_schema = R"({
+constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
@@ -36,15 +36,16 @@ constexpr const char* config_schema = R"({
   }
 })";
 
-constexpr int64_t timeout_ms_default = 30'000;
-constexpr int64_t timeout_ms_max = 120'000;  // no call of the host lasts longer
+constexpr int64_t kTimeoutMsDefault = 30'000;
+constexpr int64_t kTimeoutMsMax = 120'000;  // no call of the host lasts longer
 // A plugin that refuses more often has probably mounted the volume for another of its clients.
-constexpr int refused_unmounts_max = 8;
+constexpr int kRefusedUnmountsMax = 8;
 
 std::string with_volume_name(std::string text, const std::string& volume) {
-  constexpr std::string_view placeholder = "{volume}";
-  for (size_t at = 0; (at = text.find(placeholder, at)) != std::string::npos; at += volume.size()) {
-    text.replace(at, placeholder.size(), volume);
+  constexpr std::string_view kPlaceholder = "{volume}";
+  for (size_t at = 0; (at = text.find(kPlaceholder, at)) != std::string::npos;
+       at += volume.size()) {
+    text.replace(at, kPlaceholder.size(), volume);
   }
   return text;
 }
@@ -57,7 +58,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     std::vector<std::string> directories = {"/run/docker/plugins"};
     if (config.has("directories")) directories = config.texts("directories");
     const std::chrono::milliseconds timeout(std::min(
-        config.integer_within("timeout_ms", timeout_ms_default, 1, INT64_MAX), timeout_ms_max));
+        config.integer_within("timeout_ms", kTimeoutMsDefault, 1, INT64_MAX), kTimeoutMsMax));
     defaults_ = config.text_map("options");
     if (config.has("allowed_options")) allowed_ = config.texts("allowed_options");
     mount_id_ = "skep-" + place.node;
@@ -253,7 +254,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     } else if (left && !answer.ok()) {
       if (!client_->look_up(record.volume)) {
         detach_mount(*left);  // the plugin has forgotten it and will never do this
-      } else if (++record.refused_unmounts < refused_unmounts_max) {
+      } else if (++record.refused_unmounts < kRefusedUnmountsMax) {
         records_->put(record);
         throw Failure(SKEP_E_BUSY, answer.refusal);
       } else {
@@ -277,4 +278,4 @@ class DockerVolumes final : public sdk::VolumeDriver {
 }  // namespace skep::volume_rexray
 
 SKEP_PLUGIN(skep::volume_rexray::DockerVolumes, "volume-rexray", "0.1.0", .vendor = "skep",
-            .config_schema = skep::volume_rexray::config_schema);
+            .config_schema = skep::volume_rexray::kConfigSchema);

@@ -7,12 +7,12 @@
 namespace skep::volume_rexray {
 namespace {
 
-constexpr size_t answer_bytes_max = 8 << 20;  // a list of some ten thousand volumes
-constexpr size_t refusal_bytes_max = 500;     // ends up in a task's status
-constexpr size_t garbage_bytes_max = 60;      // enough to recognise it
-constexpr long lifetime_ms = 600'000;         // then an unanswered request is given up
-constexpr int cancel_check_ms = 50;
-constexpr int64_t deadline_spare_ms = 200;  // to report a time-out before the host does
+constexpr size_t kAnswerBytesMax = 8 << 20;  // a list of some ten thousand volumes
+constexpr size_t kRefusalBytesMax = 500;     // ends up in a task's status
+constexpr size_t kGarbageBytesMax = 60;      // enough to recognise it
+constexpr long kLifetimeMs = 600'000;        // then an unanswered request is given up
+constexpr int kCancelCheckMs = 50;
+constexpr int64_t kDeadlineSpareMs = 200;  // to report a time-out before the host does
 
 // The plugin's text goes to terminals, so it is cut and has no control characters.
 std::string printable(std::string text, size_t size_max) {
@@ -64,7 +64,7 @@ Request::Request(const Endpoint& endpoint, std::string method, std::string body)
   curl_easy_setopt(easy, CURLOPT_POSTFIELDS, body_.c_str());
   curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, &Request::receive);
   curl_easy_setopt(easy, CURLOPT_WRITEDATA, this);
-  curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, lifetime_ms);
+  curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, kLifetimeMs);
   curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
   if (curl_multi_add_handle(multi_.get(), easy) != CURLM_OK) throw std::bad_alloc();
 }
@@ -75,7 +75,7 @@ Request::~Request() {
 
 size_t Request::receive(char* bytes, size_t, size_t size, void* self) noexcept {
   std::string& received = static_cast<Request*>(self)->received_;
-  if (received.size() + size > answer_bytes_max) return 0;
+  if (received.size() + size > kAnswerBytesMax) return 0;
   received.append(bytes, size);
   return size;
 }
@@ -92,8 +92,8 @@ bool Request::wait(std::chrono::milliseconds timeout) {
       return true;
     }
     if (std::chrono::steady_clock::now() >= limit) return false;
-    sdk::end_if_unwanted(deadline_spare_ms);
-    curl_multi_poll(multi_.get(), nullptr, 0, cancel_check_ms, nullptr);
+    sdk::end_if_unwanted(kDeadlineSpareMs);
+    curl_multi_poll(multi_.get(), nullptr, 0, kCancelCheckMs, nullptr);
   }
 }
 
@@ -115,9 +115,9 @@ Answer Request::answer() const {
   if (answer.ok() && !answer.document.is_object()) {
     throw sdk::Failure(SKEP_E_UNAVAILABLE, "the answer to " + method_ +
                                                " is not a JSON object: \"" +
-                                               printable(received_, garbage_bytes_max) + "\"");
+                                               printable(received_, kGarbageBytesMax) + "\"");
   }
-  if (!answer.ok()) answer.refusal = method_ + ": " + printable(answer.refusal, refusal_bytes_max);
+  if (!answer.ok()) answer.refusal = method_ + ": " + printable(answer.refusal, kRefusalBytesMax);
   return answer;
 }
 

@@ -31,7 +31,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr size_t crumb_size = 4096;
+constexpr size_t kCrumbSize = 4096;
 
 std::string finding_text(const Run& run, const Error& error) {
   std::string text;
@@ -181,28 +181,28 @@ Result<std::vector<std::string>> mounts_below(const std::string& folder) {
 
 Crumb::Crumb() {
   void* const page =
-      mmap(nullptr, crumb_size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+      mmap(nullptr, kCrumbSize, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   page_ = page == MAP_FAILED ? nullptr : static_cast<char*>(page);
 }
 
 Crumb::~Crumb() {
-  if (page_ != nullptr) munmap(page_, crumb_size);
+  if (page_ != nullptr) munmap(page_, kCrumbSize);
 }
 
 void Crumb::write(std::string_view text) {
   if (page_ == nullptr) return;
-  const size_t size = std::min(text.size(), crumb_size - 1);
+  const size_t size = std::min(text.size(), kCrumbSize - 1);
   std::memcpy(page_, text.data(), size);
   page_[size] = 0;
 }
 
 std::string Crumb::read() const {
-  return page_ == nullptr ? std::string() : std::string(page_, strnlen(page_, crumb_size));
+  return page_ == nullptr ? std::string() : std::string(page_, strnlen(page_, kCrumbSize));
 }
 
 namespace {
 
-constexpr int leavings_limit_s = 60;
+constexpr int kLeavingsLimitS = 60;
 
 // Runs the case in a child. Returns its result, or how the child died.
 Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch);
@@ -213,7 +213,7 @@ void take_leavings_away(const Plugin& plugin, const Case& about, const std::stri
   Case leavings;
   leavings.name = about.name + ".leavings";
   leavings.kind = about.kind;
-  leavings.limit_s = leavings_limit_s;
+  leavings.limit_s = kLeavingsLimitS;
   leavings.run = [kind = about.kind](Run& run) { return kind->take_leavings_away(run); };
   const Ended taken = in_child(plugin, leavings, scratch);
   if (taken.verdict == Verdict::failed) {
@@ -250,7 +250,7 @@ Ended in_child(const Plugin& plugin, const Case& about, const std::string& scrat
   const pid_t child = fork();
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) _exit(exit_cannot_run);
+    if (getppid() != parent) _exit(kExitCannotRun);
     // Restore the default handlers so that a crash is seen as a crash, whatever the caller
     // installed.
     for (const int fatal : {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGTERM}) {

@@ -87,7 +87,7 @@ int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostr
   const Result<Asked> asked = parse(words);
   if (!asked) {
     err << asked.error().message << "; see --help\n";
-    return exit_cannot_run;
+    return kExitCannotRun;
   }
   if (asked->help) {
     out << kit_usage("skep-plugin-test");
@@ -97,7 +97,7 @@ int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostr
     const Result<std::vector<std::string>> lines = list_cases(asked->options);
     if (!lines) {
       err << lines.error().message << "\n";
-      return exit_cannot_run;
+      return kExitCannotRun;
     }
     for (const std::string& line : *lines) out << line << "\n";
     return 0;
@@ -105,7 +105,7 @@ int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostr
   const Result<KitReport> report = run_kit(asked->options, out);
   if (!report) {
     err << report.error().message << "\n";
-    return exit_cannot_run;
+    return kExitCannotRun;
   }
   return report->exit_code();
 }

@@ -16,13 +16,13 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t patience_after_deadline_ms = 2'000;
-constexpr int64_t patience_without_deadline_ms = 30'000;
-constexpr auto ready_patience = std::chrono::seconds(10);
-constexpr auto probe_pause = std::chrono::milliseconds(20);
+constexpr int64_t kPatienceAfterDeadlineMs = 2'000;
+constexpr int64_t kPatienceWithoutDeadlineMs = 30'000;
+constexpr auto kReadyPatience = std::chrono::seconds(10);
+constexpr auto kProbePause = std::chrono::milliseconds(20);
 
 // The host's wording when a driver gives no reason.
-constexpr std::string_view no_reason = " and no reason";
+constexpr std::string_view kNoReason = " and no reason";
 
 }  // namespace
 
@@ -81,7 +81,7 @@ Outcome Driver::restore_done(const std::vector<std::string>& ids) {
 }
 
 Status Driver::until_ready() {
-  const auto until = Clock::now() + ready_patience;
+  const auto until = Clock::now() + kReadyPatience;
   for (;;) {
     const Outcome probed = call(base("probe"), json::object());
     const std::string state = probed.text("state");
@@ -91,7 +91,7 @@ Status Driver::until_ready() {
       return fail(ErrorKind::unavailable,
                   fmt::format("the driver is not ready: probe came to {}", described(probed)));
     }
-    std::this_thread::sleep_for(probe_pause);
+    std::this_thread::sleep_for(kProbePause);
   }
 }
 
@@ -188,7 +188,7 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
   SKEP_ASSERT(engine_ != nullptr, "a loaded driver");
   const int64_t deadline = options.deadline_ms.value_or(operation.deadline_ms);
   const int64_t patience =
-      deadline < 0 ? patience_without_deadline_ms : deadline + patience_after_deadline_ms;
+      deadline < 0 ? kPatienceWithoutDeadlineMs : deadline + kPatienceAfterDeadlineMs;
   const std::chrono::milliseconds most = at_most(plugin_, options.patience_ms.value_or(patience));
 
   Entry entry;
@@ -196,7 +196,7 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
   entry.request = request;
   entry.begun = Clock::now();
   entry.patience = entry.begun + most;
-  entry.deadline_ms = deadline < 0 ? host::no_deadline : monotonic_ms() + deadline;
+  entry.deadline_ms = deadline < 0 ? host::kNoDeadline : monotonic_ms() + deadline;
   const int64_t absolute = entry.deadline_ms;
   const uint64_t number = ledger_->open(std::move(entry));
   if (plugin_.crumb) {
@@ -325,7 +325,7 @@ void Driver::watch(const Outcome& outcome) {
     if (const auto wrong = check_reply(*outcome.operation, outcome.reply_text)) seen(9, *wrong);
     return;
   }
-  if (outcome.error.empty() || outcome.error.ends_with(no_reason)) {
+  if (outcome.error.empty() || outcome.error.ends_with(kNoReason)) {
     seen(18, "failed without a sentence");
   }
 }

@@ -14,12 +14,12 @@
 namespace skep::conformance {
 namespace {
 
-constexpr size_t workers_max = 32;
-constexpr std::chrono::milliseconds end_patience = std::chrono::seconds(10);
-constexpr size_t text_kept = 200;  // of a driver's text in an observation, bytes
+constexpr size_t kWorkersMax = 32;
+constexpr std::chrono::milliseconds kEndPatience = std::chrono::seconds(10);
+constexpr size_t kTextKept = 200;  // of a driver's text in an observation, bytes
 
 // The host reports a driver's violations in the driver's own log, with this prefix.
-constexpr std::string_view misbehaving = "plugin misbehaving: ";
+constexpr std::string_view kMisbehaving = "plugin misbehaving: ";
 
 int rule_of_misbehaviour(std::string_view line) {
   const auto says = [line](std::string_view words) {
@@ -65,7 +65,7 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
   const auto found = entries.find(number);
   if (found == entries.end()) {
     note(11, fmt::format("an operation that was never begun was completed with \"{}\"",
-                         shortened(reply.empty() ? error : reply, text_kept)));
+                         shortened(reply.empty() ? error : reply, kTextKept)));
     return;
   }
   Entry& entry = found->second;
@@ -73,14 +73,14 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
     // A helper may still reply while it is being killed. That isn't a second completion.
     if (entry.status == SKEP_E_PLUGIN_LOST) return;
     note(11, fmt::format("{} with {} was completed {} with {} \"{}\"", entry.operation->name,
-                         shortened(entry.request, text_kept),
+                         shortened(entry.request, kTextKept),
                          closed_ ? "after the instance's end" : "a second time",
-                         status_name(status), shortened(reply.empty() ? error : reply, text_kept)));
+                         status_name(status), shortened(reply.empty() ? error : reply, kTextKept)));
     return;
   }
   if (closed_) {
     note(11, fmt::format("{} with {} was completed after the instance's end", entry.operation->name,
-                         shortened(entry.request, text_kept)));
+                         shortened(entry.request, kTextKept)));
   }
   entry.ended = true;
   entry.end = Clock::now();
@@ -95,7 +95,7 @@ void Ledger::emitted(uint64_t number, std::string_view item) {
   const auto found = entries.find(number);
   if (found == entries.end() || found->second.ended || closed_) {
     note(15, fmt::format("an item came for an operation that has ended: {}",
-                         shortened(item, text_kept)));
+                         shortened(item, kTextKept)));
     return;
   }
   found->second.items.emplace_back(item);
@@ -104,15 +104,15 @@ void Ledger::emitted(uint64_t number, std::string_view item) {
 
 void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
   const std::lock_guard lock(mutex_);
-  if (message.starts_with(misbehaving)) {
-    note(rule_of_misbehaviour(message), std::string(message.substr(misbehaving.size())));
+  if (message.starts_with(kMisbehaving)) {
+    note(rule_of_misbehaviour(message), std::string(message.substr(kMisbehaving.size())));
     return;
   }
   if (number != 0) {
     const auto found = entries.find(number);
     if (found == entries.end()) {
       note(44, fmt::format("a log line names an operation that was never begun: {}",
-                           shortened(message, text_kept)));
+                           shortened(message, kTextKept)));
     }
   }
   lines.push_back({number, level, std::string(message)});
@@ -170,7 +170,7 @@ class Ear : public host::Listener {
   int64_t deadline_ms(uint64_t number) override {
     return ledger_.with([number](Ledger& book) {
       const auto found = book.entries.find(number);
-      return found == book.entries.end() ? host::no_deadline : found->second.deadline_ms;
+      return found == book.entries.end() ? host::kNoDeadline : found->second.deadline_ms;
     });
   }
   void logged(uint64_t number, int32_t level, std::string_view message) override {
@@ -194,7 +194,7 @@ class InProcess : public Engine {
       : ledger_(ledger),
         patience_(patience),
         instance_(std::move(instance)),
-        pool_(std::make_unique<host::WorkerPool>(workers_max)) {
+        pool_(std::make_unique<host::WorkerPool>(kWorkersMax)) {
     const skep_plugin& descriptor = instance_->descriptor();
     for (const host::Interface& interface : host::interfaces()) {
       for (const host::Operation& operation : interface.operations) {
@@ -263,7 +263,7 @@ Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptio
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
                   host::Instance::load(std::move(file), plugin.identity, *ear, options.shape));
   const auto patience =
-      plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : end_patience;
+      plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : kEndPatience;
   return std::make_unique<InProcess>(std::move(instance), ledger, patience);
 }
 

@@ -29,7 +29,7 @@ struct Entry {
   std::string request;
   Clock::time_point begun;
   Clock::time_point patience;
-  int64_t deadline_ms = host::no_deadline;  // CLOCK_MONOTONIC
+  int64_t deadline_ms = host::kNoDeadline;  // CLOCK_MONOTONIC
   bool cancelled = false;
   bool ended = false;
   Clock::time_point end;

@@ -27,7 +27,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr size_t observations_shown = 3;  // per watch
+constexpr size_t kObservationsShown = 3;  // per watch
 
 struct Selection {
   Plugin plugin;
@@ -208,7 +208,7 @@ CaseResult watched(const Case& one, const std::vector<std::pair<std::string, Obs
     const std::string id = std::to_string(observation.rule);
     if (one.rules.front().id != id) continue;
     ++count;
-    if (told.size() < observations_shown && told.insert(observation.text).second) {
+    if (told.size() < kObservationsShown && told.insert(observation.text).second) {
       result.text += fmt::format("{}came:      {} (during {})", result.text.empty() ? "" : "\n",
                                  observation.text, name);
     }

@@ -63,12 +63,12 @@ struct KitReport {
 };
 
 // Exit code when the kit can't run at all.
-inline constexpr int exit_cannot_run = 2;
+inline constexpr int kExitCannotRun = 2;
 
 // Runs the selected cases and blocks until they finish. Writes one line per finished case, and the
 // findings, to `progress`. Requires a single-threaded process (it forks). Returns an error if the
 // kit can't run (no such file, a bad profile, no case matches); the exit code is then
-// exit_cannot_run.
+// kExitCannotRun.
 Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress);
 
 // The cases that run_kit would run, one per line: name, rules, description.

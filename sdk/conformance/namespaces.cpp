@@ -24,7 +24,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr const char* own = "/proc/thread-self/ns/net";
+constexpr const char* kOwnNamespace = "/proc/thread-self/ns/net";
 
 Error errno_error(const std::string& what) {
   const ErrorKind kind = errno == EPERM ? ErrorKind::denied : ErrorKind::internal;
@@ -70,7 +70,7 @@ Status make_netns(const std::string& path) {
   close(file);
   return in_thread([&]() -> Status {
     if (unshare(CLONE_NEWNET) != 0) return fail(errno_error("a network namespace"));
-    if (mount(own, path.c_str(), nullptr, MS_BIND, nullptr) != 0) {
+    if (mount(kOwnNamespace, path.c_str(), nullptr, MS_BIND, nullptr) != 0) {
       return fail(errno_error("binding a network namespace to " + path));
     }
     return {};

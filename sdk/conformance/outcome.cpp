@@ -21,7 +21,7 @@ json Outcome::member(std::string_view name) const {
 }
 
 std::string status_name(skep_status status) {
-  static constexpr std::array<std::pair<skep_status, std::string_view>, 15> names{{
+  static constexpr std::array<std::pair<skep_status, std::string_view>, 15> kNames{{
       {SKEP_OK, "OK"},
       {SKEP_PENDING, "PENDING"},
       {SKEP_E_INVALID, "INVALID"},
@@ -38,7 +38,7 @@ std::string status_name(skep_status status) {
       {SKEP_E_INTERNAL, "INTERNAL"},
       {SKEP_E_PLUGIN_LOST, "PLUGIN_LOST"},
   }};
-  for (const auto& [code, name] : names) {
+  for (const auto& [code, name] : kNames) {
     if (code == status) return std::string(name);
   }
   return fmt::format("a status that is not in the list ({})", status);

@@ -16,8 +16,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr auto load_patience = std::chrono::seconds(20);
-constexpr std::chrono::milliseconds process_end_patience = std::chrono::seconds(10);
+constexpr auto kLoadPatience = std::chrono::seconds(20);
+constexpr std::chrono::milliseconds kProcessEndPatience = std::chrono::seconds(10);
 
 class HelperProcess : public Engine, private host::HelperEvents {
  public:
@@ -39,7 +39,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
     wanted.limits.address_space_bytes = options.address_space_bytes;
     SKEP_TRY_ASSIGN(helper_, host::Helper::spawn(file, plugin.identity, wanted, *this));
     const bool told =
-        turn_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + load_patience);
+        turn_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadPatience);
     if (refusal_) return fail(*refusal_);
     if (gone_) {
       return fail(ErrorKind::plugin_lost,
@@ -73,7 +73,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
   void kill() override {
     if (gone_) return;
     helper_->kill();
-    turn_until([this] { return gone_; }, Clock::now() + process_end_patience);
+    turn_until([this] { return gone_; }, Clock::now() + kProcessEndPatience);
   }
 
  private:
@@ -119,7 +119,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
   }
 
   Ledger& ledger_;
-  std::chrono::milliseconds patience_ = process_end_patience;
+  std::chrono::milliseconds patience_ = kProcessEndPatience;
   std::unique_ptr<host::Helper> helper_;
   std::optional<Error> refusal_;
   std::string how_;

@@ -11,7 +11,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr std::array table{
+constexpr std::array kTable{
     Rule{"1", "a driver exports exactly one symbol, skep_plugin_query"},
     Rule{"2", "the note in the file and the descriptor in memory tell the same"},
     Rule{"3",
@@ -57,12 +57,12 @@ constexpr std::array table{
 }  // namespace
 
 std::span<const Rule> rules() {
-  return table;
+  return kTable;
 }
 
 const Rule& rule(int number) {
-  const auto found = std::ranges::find(table, std::to_string(number), &Rule::id);
-  SKEP_ASSERT(found != table.end(), "a case names a rule of the table");
+  const auto found = std::ranges::find(kTable, std::to_string(number), &Rule::id);
+  SKEP_ASSERT(found != kTable.end(), "a case names a rule of the table");
   return *found;
 }
 

@@ -12,10 +12,10 @@ namespace skep::conformance {
 namespace {
 
 std::string random_word() {
-  constexpr std::string_view letters = "abcdefghijklmnopqrstuvwxyz0123456789";
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz0123456789";
   std::random_device chance;
   std::string word;
-  for (int i = 0; i < 8; ++i) word += letters[chance() % letters.size()];
+  for (int i = 0; i < 8; ++i) word += kLetters[chance() % kLetters.size()];
   return word;
 }
 

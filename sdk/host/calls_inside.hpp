@@ -23,7 +23,7 @@ namespace skep::host {
 class CallsInside {
  public:
   void enter(uint64_t number) {
-    for (size_t step = 0; step < steps; ++step) {
+    for (size_t step = 0; step < kSteps; ++step) {
       uint64_t empty = 0;
       if (slot(number, step).compare_exchange_strong(empty, number, std::memory_order_acq_rel)) {
         return;
@@ -36,46 +36,47 @@ class CallsInside {
 
   // Marks the call as completed. Does nothing if it isn't inside.
   void completed(uint64_t number) {
-    for (size_t step = 0; step < steps; ++step) {
+    for (size_t step = 0; step < kSteps; ++step) {
       uint64_t expected = number;
       std::atomic<uint64_t>& place = slot(number, step);
       if (place.load(std::memory_order_acquire) == number &&
-          place.compare_exchange_strong(expected, number | done, std::memory_order_acq_rel)) {
+          place.compare_exchange_strong(expected, number | kDone, std::memory_order_acq_rel)) {
         return;
       }
     }
     if (crowded_.load(std::memory_order_acquire) == 0) return;
     const std::lock_guard lock(mutex_);
     const auto found = std::find(crowd_.begin(), crowd_.end(), number);
-    if (found != crowd_.end()) *found |= done;
+    if (found != crowd_.end()) *found |= kDone;
   }
 
   // Returns whether the call was completed. Requires that it is inside.
   bool leave(uint64_t number) {
-    for (size_t step = 0; step < steps; ++step) {
+    for (size_t step = 0; step < kSteps; ++step) {
       std::atomic<uint64_t>& place = slot(number, step);
-      if ((place.load(std::memory_order_acquire) & ~done) != number) continue;
-      return (place.exchange(0, std::memory_order_acq_rel) & done) != 0;
+      if ((place.load(std::memory_order_acquire) & ~kDone) != number) continue;
+      return (place.exchange(0, std::memory_order_acq_rel) & kDone) != 0;
     }
     const std::lock_guard lock(mutex_);
-    const auto found = std::find_if(crowd_.begin(), crowd_.end(),
-                                    [number](uint64_t entry) { return (entry & ~done) == number; });
-    const bool was_done = found != crowd_.end() && (*found & done) != 0;
+    const auto found = std::find_if(crowd_.begin(), crowd_.end(), [number](uint64_t entry) {
+      return (entry & ~kDone) == number;
+    });
+    const bool was_done = found != crowd_.end() && (*found & kDone) != 0;
     if (found != crowd_.end()) crowd_.erase(found);
     crowded_.store(crowd_.size(), std::memory_order_release);
     return was_done;
   }
 
  private:
-  static constexpr uint64_t done = uint64_t{1} << 63;
-  static constexpr size_t slots = 64;
-  static constexpr size_t steps = 4;
+  static constexpr uint64_t kDone = uint64_t{1} << 63;
+  static constexpr size_t kSlots = 64;
+  static constexpr size_t kSteps = 4;
 
   std::atomic<uint64_t>& slot(uint64_t number, size_t step) {
-    return slots_[(number + step) % slots];
+    return slots_[(number + step) % kSlots];
   }
 
-  std::array<std::atomic<uint64_t>, slots> slots_{};
+  std::array<std::atomic<uint64_t>, kSlots> slots_{};
   std::atomic<size_t> crowded_{0};  // entries of crowd_
   std::mutex mutex_;
   std::vector<uint64_t> crowd_;

@@ -16,19 +16,19 @@
 namespace skep::host {
 namespace {
 
-constexpr int64_t usual_ms = 30'000;
-constexpr int64_t probe_ms = 5'000;
-constexpr int64_t shutdown_ms = 10'000;
-constexpr int64_t container_ms = 60'000;  // create unpacks an image; remove deletes a tree
-constexpr int64_t image_remove_ms = 120'000;
-constexpr int64_t network_ms = 10'000;
-constexpr int64_t attach_ms = 10'000;
-constexpr int64_t apply_ms = 10'000;  // the first one may load eBPF programs or kernel modules
-constexpr int64_t volume_ms = 120'000;
-constexpr int64_t publish_ms = 60'000;
+constexpr int64_t kUsualMs = 30'000;
+constexpr int64_t kProbeMs = 5'000;
+constexpr int64_t kShutdownMs = 10'000;
+constexpr int64_t kContainerMs = 60'000;  // create unpacks an image; remove deletes a tree
+constexpr int64_t kImageRemoveMs = 120'000;
+constexpr int64_t kNetworkMs = 10'000;
+constexpr int64_t kAttachMs = 10'000;
+constexpr int64_t kApplyMs = 10'000;  // the first one may load eBPF programs or kernel modules
+constexpr int64_t kVolumeMs = 120'000;
+constexpr int64_t kPublishMs = 60'000;
 
-constexpr bool required = true;
-constexpr bool optional = false;
+constexpr bool kRequired = true;
+constexpr bool kOptional = false;
 
 #define SLOT(id, type, field, key, effect, need, deadline)                 \
   Operation {                                                              \
@@ -36,139 +36,139 @@ constexpr bool optional = false;
   }
 
 #define BASE(field, ...) SLOT(SKEP_BASE_1, skep_base_1, field, __VA_ARGS__)
-constexpr std::array base_operations{
-    BASE(capabilities, "", reads, required, usual_ms),
-    BASE(configure, "", changes, required, usual_ms),
-    BASE(probe, "", reads, required, probe_ms),
-    BASE(restore, "id", changes, required, usual_ms),
-    BASE(restore_done, "", changes, required, usual_ms),
-    BASE(drain, "", changes, required, usual_ms),
-    BASE(shutdown, "", changes, required, shutdown_ms),
-    BASE(dump, "", reads, required, usual_ms),
-    BASE(reconfigure, "", changes, optional, usual_ms),
+constexpr std::array kBaseOperations{
+    BASE(capabilities, "", reads, kRequired, kUsualMs),
+    BASE(configure, "", changes, kRequired, kUsualMs),
+    BASE(probe, "", reads, kRequired, kProbeMs),
+    BASE(restore, "id", changes, kRequired, kUsualMs),
+    BASE(restore_done, "", changes, kRequired, kUsualMs),
+    BASE(drain, "", changes, kRequired, kUsualMs),
+    BASE(shutdown, "", changes, kRequired, kShutdownMs),
+    BASE(dump, "", reads, kRequired, kUsualMs),
+    BASE(reconfigure, "", changes, kOptional, kUsualMs),
 };
 
 #define RUNTIME(field, ...) SLOT(SKEP_RUNTIME_1, skep_runtime_1, field, __VA_ARGS__)
-constexpr std::array runtime_operations{
-    RUNTIME(fingerprint, "", streams, required, no_deadline),
-    RUNTIME(create, "id", changes, required, container_ms),
-    RUNTIME(start, "id", changes, required, usual_ms),
-    RUNTIME(wait, "id", waits, required, no_deadline),
+constexpr std::array kRuntimeOperations{
+    RUNTIME(fingerprint, "", streams, kRequired, kNoDeadline),
+    RUNTIME(create, "id", changes, kRequired, kContainerMs),
+    RUNTIME(start, "id", changes, kRequired, kUsualMs),
+    RUNTIME(wait, "id", waits, kRequired, kNoDeadline),
     // The caller adds the grace period.
-    RUNTIME(stop, "id", changes, required, usual_ms),
-    RUNTIME(signal, "", changes, required, usual_ms),
-    RUNTIME(remove, "id", changes, required, container_ms),
-    RUNTIME(inspect, "id", reads, required, usual_ms),
-    RUNTIME(list, "", reads, required, usual_ms),
-    RUNTIME(events, "", streams, required, no_deadline),
-    RUNTIME(stats, "", reads, required, usual_ms),
+    RUNTIME(stop, "id", changes, kRequired, kUsualMs),
+    RUNTIME(signal, "", changes, kRequired, kUsualMs),
+    RUNTIME(remove, "id", changes, kRequired, kContainerMs),
+    RUNTIME(inspect, "id", reads, kRequired, kUsualMs),
+    RUNTIME(list, "", reads, kRequired, kUsualMs),
+    RUNTIME(events, "", streams, kRequired, kNoDeadline),
+    RUNTIME(stats, "", reads, kRequired, kUsualMs),
 };
 
 #define EXEC(field, ...) SLOT(SKEP_RUNTIME_EXEC_1, skep_runtime_exec_1, field, __VA_ARGS__)
-constexpr std::array exec_operations{
-    EXEC(create, "exec_id", changes, required, usual_ms),
-    EXEC(start, "exec_id", changes, required, usual_ms),
-    EXEC(resize, "exec_id", changes, required, usual_ms),
-    EXEC(wait, "exec_id", waits, required, no_deadline),
-    EXEC(close_stdin, "exec_id", changes, required, usual_ms),
-    EXEC(signal, "", changes, required, usual_ms),
+constexpr std::array kExecOperations{
+    EXEC(create, "exec_id", changes, kRequired, kUsualMs),
+    EXEC(start, "exec_id", changes, kRequired, kUsualMs),
+    EXEC(resize, "exec_id", changes, kRequired, kUsualMs),
+    EXEC(wait, "exec_id", waits, kRequired, kNoDeadline),
+    EXEC(close_stdin, "exec_id", changes, kRequired, kUsualMs),
+    EXEC(signal, "", changes, kRequired, kUsualMs),
 };
 
 #define IMAGES(field, ...) SLOT(SKEP_RUNTIME_IMAGES_1, skep_runtime_images_1, field, __VA_ARGS__)
-constexpr std::array images_operations{
-    IMAGES(pull, "image", streams, required, no_deadline),
-    IMAGES(inspect, "image", reads, required, usual_ms),
-    IMAGES(list, "", reads, required, usual_ms),
-    IMAGES(remove, "image", changes, required, image_remove_ms),
+constexpr std::array kImagesOperations{
+    IMAGES(pull, "image", streams, kRequired, kNoDeadline),
+    IMAGES(inspect, "image", reads, kRequired, kUsualMs),
+    IMAGES(list, "", reads, kRequired, kUsualMs),
+    IMAGES(remove, "image", changes, kRequired, kImageRemoveMs),
 };
 
 #define NETWORK(field, ...) SLOT(SKEP_NETWORK_1, skep_network_1, field, __VA_ARGS__)
-constexpr std::array network_operations{
-    NETWORK(create, "network", changes, required, network_ms),
-    NETWORK(remove, "network", changes, required, network_ms),
-    NETWORK(endpoint_create, "endpoint", changes, required, network_ms),
-    NETWORK(endpoint_remove, "endpoint", changes, required, network_ms),
-    NETWORK(join, "endpoint", changes, required, network_ms),
-    NETWORK(leave, "endpoint", changes, required, network_ms),
-    NETWORK(check, "network", reads, required, network_ms),
-    NETWORK(list, "", reads, required, network_ms),
-    NETWORK(peers_apply, "network", changes, optional, network_ms),
-    NETWORK(nodes_apply, "", changes, optional, network_ms),
-    NETWORK(vips_apply, "network", changes, optional, network_ms),
-    NETWORK(fabric, "network", reads, optional, network_ms),
+constexpr std::array kNetworkOperations{
+    NETWORK(create, "network", changes, kRequired, kNetworkMs),
+    NETWORK(remove, "network", changes, kRequired, kNetworkMs),
+    NETWORK(endpoint_create, "endpoint", changes, kRequired, kNetworkMs),
+    NETWORK(endpoint_remove, "endpoint", changes, kRequired, kNetworkMs),
+    NETWORK(join, "endpoint", changes, kRequired, kNetworkMs),
+    NETWORK(leave, "endpoint", changes, kRequired, kNetworkMs),
+    NETWORK(check, "network", reads, kRequired, kNetworkMs),
+    NETWORK(list, "", reads, kRequired, kNetworkMs),
+    NETWORK(peers_apply, "network", changes, kOptional, kNetworkMs),
+    NETWORK(nodes_apply, "", changes, kOptional, kNetworkMs),
+    NETWORK(vips_apply, "network", changes, kOptional, kNetworkMs),
+    NETWORK(fabric, "network", reads, kOptional, kNetworkMs),
 };
 
 #define LB(field, ...) SLOT(SKEP_LB_1, skep_lb_1, field, __VA_ARGS__)
-constexpr std::array lb_operations{
-    LB(endpoint_attach, "scope", changes, required, attach_ms),
-    LB(endpoint_detach, "scope", changes, required, attach_ms),
-    LB(apply, "scope", changes, required, apply_ms),
-    LB(cut, "scope", changes, required, usual_ms),
-    LB(connections, "scope", reads, required, usual_ms),
-    LB(dump, "scope", reads, required, usual_ms),
-    LB(check, "scope", reads, required, usual_ms),
-    LB(stats, "scope", reads, required, usual_ms),
-    LB(release, "scope", changes, required, usual_ms),
-    LB(fabric_set, "scope", changes, optional, attach_ms),
+constexpr std::array kLbOperations{
+    LB(endpoint_attach, "scope", changes, kRequired, kAttachMs),
+    LB(endpoint_detach, "scope", changes, kRequired, kAttachMs),
+    LB(apply, "scope", changes, kRequired, kApplyMs),
+    LB(cut, "scope", changes, kRequired, kUsualMs),
+    LB(connections, "scope", reads, kRequired, kUsualMs),
+    LB(dump, "scope", reads, kRequired, kUsualMs),
+    LB(check, "scope", reads, kRequired, kUsualMs),
+    LB(stats, "scope", reads, kRequired, kUsualMs),
+    LB(release, "scope", changes, kRequired, kUsualMs),
+    LB(fabric_set, "scope", changes, kOptional, kAttachMs),
 };
 
 #define VOLUME(field, ...) SLOT(SKEP_VOLUME_1, skep_volume_1, field, __VA_ARGS__)
-constexpr std::array volume_operations{
-    VOLUME(create, "volume", changes, required, volume_ms),
-    VOLUME(remove, "volume", changes, required, volume_ms),
-    VOLUME(get, "volume", reads, required, usual_ms),
-    VOLUME(list, "", reads, required, usual_ms),
-    VOLUME(validate, "", reads, required, usual_ms),
-    VOLUME(publish, "volume", changes, required, publish_ms),
-    VOLUME(unpublish, "volume", changes, required, publish_ms),
-    VOLUME(usage, "volume", reads, required, usual_ms),
-    VOLUME(mounts, "", reads, required, usual_ms),
-    VOLUME(stage, "volume", changes, optional, usual_ms),
-    VOLUME(unstage, "volume", changes, optional, usual_ms),
-    VOLUME(node_info, "", reads, optional, usual_ms),
-    VOLUME(attach, "volume", changes, optional, volume_ms),
-    VOLUME(detach, "volume", changes, optional, volume_ms),
-    VOLUME(expand, "volume", changes, optional, volume_ms),
-    VOLUME(capacity, "", reads, optional, usual_ms),
+constexpr std::array kVolumeOperations{
+    VOLUME(create, "volume", changes, kRequired, kVolumeMs),
+    VOLUME(remove, "volume", changes, kRequired, kVolumeMs),
+    VOLUME(get, "volume", reads, kRequired, kUsualMs),
+    VOLUME(list, "", reads, kRequired, kUsualMs),
+    VOLUME(validate, "", reads, kRequired, kUsualMs),
+    VOLUME(publish, "volume", changes, kRequired, kPublishMs),
+    VOLUME(unpublish, "volume", changes, kRequired, kPublishMs),
+    VOLUME(usage, "volume", reads, kRequired, kUsualMs),
+    VOLUME(mounts, "", reads, kRequired, kUsualMs),
+    VOLUME(stage, "volume", changes, kOptional, kUsualMs),
+    VOLUME(unstage, "volume", changes, kOptional, kUsualMs),
+    VOLUME(node_info, "", reads, kOptional, kUsualMs),
+    VOLUME(attach, "volume", changes, kOptional, kVolumeMs),
+    VOLUME(detach, "volume", changes, kOptional, kVolumeMs),
+    VOLUME(expand, "volume", changes, kOptional, kVolumeMs),
+    VOLUME(capacity, "", reads, kOptional, kUsualMs),
 };
 
 // Checks that every slot is listed once, in order. `Table` consists of struct_size, a reserved
 // word, and the slots.
 template <class Table, size_t Size>
 constexpr bool complete(const std::array<Operation, Size>& operations) {
-  constexpr size_t head = 2 * sizeof(uint32_t);
-  if (sizeof(Table) != head + Size * sizeof(skep_call)) return false;
+  constexpr size_t kHead = 2 * sizeof(uint32_t);
+  if (sizeof(Table) != kHead + Size * sizeof(skep_call)) return false;
   for (size_t index = 0; index < Size; ++index) {
-    if (operations[index].offset != head + index * sizeof(skep_call)) return false;
+    if (operations[index].offset != kHead + index * sizeof(skep_call)) return false;
   }
   return true;
 }
-static_assert(complete<skep_base_1>(base_operations));
-static_assert(complete<skep_runtime_1>(runtime_operations));
-static_assert(complete<skep_runtime_exec_1>(exec_operations));
-static_assert(complete<skep_runtime_images_1>(images_operations));
-static_assert(complete<skep_network_1>(network_operations));
-static_assert(complete<skep_lb_1>(lb_operations));
-static_assert(complete<skep_volume_1>(volume_operations));
+static_assert(complete<skep_base_1>(kBaseOperations));
+static_assert(complete<skep_runtime_1>(kRuntimeOperations));
+static_assert(complete<skep_runtime_exec_1>(kExecOperations));
+static_assert(complete<skep_runtime_images_1>(kImagesOperations));
+static_assert(complete<skep_network_1>(kNetworkOperations));
+static_assert(complete<skep_lb_1>(kLbOperations));
+static_assert(complete<skep_volume_1>(kVolumeOperations));
 
-constexpr std::array all_interfaces{
-    Interface{SKEP_BASE_1, "base", required, base_operations},
-    Interface{SKEP_RUNTIME_1, "runtime", required, runtime_operations},
-    Interface{SKEP_RUNTIME_EXEC_1, "runtime", optional, exec_operations},
-    Interface{SKEP_RUNTIME_IMAGES_1, "runtime", optional, images_operations},
-    Interface{SKEP_NETWORK_1, "network", required, network_operations},
-    Interface{SKEP_LB_1, "lb", required, lb_operations},
-    Interface{SKEP_VOLUME_1, "volume", required, volume_operations},
+constexpr std::array kAllInterfaces{
+    Interface{SKEP_BASE_1, "base", kRequired, kBaseOperations},
+    Interface{SKEP_RUNTIME_1, "runtime", kRequired, kRuntimeOperations},
+    Interface{SKEP_RUNTIME_EXEC_1, "runtime", kOptional, kExecOperations},
+    Interface{SKEP_RUNTIME_IMAGES_1, "runtime", kOptional, kImagesOperations},
+    Interface{SKEP_NETWORK_1, "network", kRequired, kNetworkOperations},
+    Interface{SKEP_LB_1, "lb", kRequired, kLbOperations},
+    Interface{SKEP_VOLUME_1, "volume", kRequired, kVolumeOperations},
 };
 
 }  // namespace
 
 std::span<const Interface> interfaces() {
-  return all_interfaces;
+  return kAllInterfaces;
 }
 
 const Interface* find_interface(std::string_view id) {
-  for (const Interface& interface : all_interfaces) {
+  for (const Interface& interface : kAllInterfaces) {
     if (interface.id == id) return &interface;
   }
   return nullptr;

@@ -27,11 +27,11 @@ enum class Effect : uint8_t {
   streams,  // emits items until cancelled or ended; may overlap everything
 };
 
-inline constexpr int64_t no_deadline = -1;
+inline constexpr int64_t kNoDeadline = -1;
 
 // The deadline of skep.runtime/1 create when a mount has populate set. It allows for copying a
 // large image's content within one slow disk.
-inline constexpr int64_t filling_create_ms = 15 * 60'000;
+inline constexpr int64_t kFillingCreateMs = 15 * 60'000;
 
 struct Operation {
   std::string_view interface;  // "skep.volume/1"; NUL-terminated
@@ -42,7 +42,7 @@ struct Operation {
   std::string_view key;
   Effect effect = Effect::reads;
   bool required = true;          // a driver of the kind must have it
-  int64_t deadline_ms = 30'000;  // the host's default; no_deadline for none
+  int64_t deadline_ms = 30'000;  // the host's default; kNoDeadline for none
 
   bool operator==(const Operation& other) const {
     return interface == other.interface && offset == other.offset;

@@ -33,11 +33,11 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t turn_max = size_t{1} << 20;          // bytes read from a socket in one turn
-constexpr size_t printed_turn_max = 64u << 10;        // bytes read from a pipe in one turn
-constexpr size_t last_words_max = size_t{128} << 20;  // bytes read from a dead process
-constexpr uint32_t taken_every = 64;                  // items per acknowledgement
-constexpr int64_t closed_patience_ns = 200'000'000;   // from socket EOF to process exit
+constexpr size_t kTurnMax = size_t{1} << 20;         // bytes read from a socket in one turn
+constexpr size_t kPrintedTurnMax = 64u << 10;        // bytes read from a pipe in one turn
+constexpr size_t kLastWordsMax = size_t{128} << 20;  // bytes read from a dead process
+constexpr uint32_t kTakenEvery = 64;                 // items per acknowledgement
+constexpr int64_t kClosedPatienceNs = 200'000'000;   // from socket EOF to process exit
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));
@@ -230,7 +230,7 @@ void Helper::Parts::handle(const Frame& frame) {
     sound = handle_item(frame);
   } else if (head.kind == FrameKind::log) {
     sound = head.code >= SKEP_LOG_DEBUG && head.code <= SKEP_LOG_ERROR;
-    if (sound) events.logged(head.number, head.code, readable(frame.rest, log_line_max));
+    if (sound) events.logged(head.number, head.code, readable(frame.rest, kLogLineMax));
   } else if (head.kind == FrameKind::metric) {
     sound = is_utf8(frame.rest);
     if (sound) events.metric(frame.rest, head.value, head.code != 0);
@@ -280,14 +280,14 @@ bool Helper::Parts::handle_item(const Frame& frame) {
     return true;
   }
   if (!is_utf8(frame.rest)) return false;
-  const bool tell = ++found->second == taken_every;
+  const bool tell = ++found->second == kTakenEvery;
   if (tell) found->second = 0;
   events.emitted(number, frame.rest);
   if (!tell) return true;
   FrameHead head;
   head.kind = FrameKind::taken;
   head.number = number;
-  head.value = taken_every;
+  head.value = kTakenEvery;
   send(head);
   return true;
 }
@@ -302,7 +302,7 @@ void Helper::Parts::give_up(std::string why) {
 void Helper::Parts::await_end() {
   socket.reset();
   itimerspec when{};
-  when.it_value.tv_nsec = closed_patience_ns;
+  when.it_value.tv_nsec = kClosedPatienceNs;
   timerfd_settime(alarm.get(), 0, &when, nullptr);
 }
 
@@ -316,10 +316,10 @@ void Helper::Parts::turn() {
     switch (static_cast<Mark>(event.data.u32)) {
       case Mark::socket:
         if ((event.events & EPOLLOUT) != 0) write_more();
-        if ((event.events & ~uint32_t{EPOLLOUT}) != 0 && !read_socket(turn_max)) await_end();
+        if ((event.events & ~uint32_t{EPOLLOUT}) != 0 && !read_socket(kTurnMax)) await_end();
         break;
       case Mark::printed:
-        read_printed(printed_turn_max);
+        read_printed(kPrintedTurnMax);
         break;
       case Mark::process:
         ended = true;
@@ -342,8 +342,8 @@ void Helper::Parts::finish() {
     return;
   }
   // Read the remaining output, up to a limit: a child of the dead process may keep writing.
-  if (socket) read_socket(last_words_max);
-  if (printed) read_printed(last_words_max);
+  if (socket) read_socket(kLastWordsMax);
+  if (printed) read_printed(kLastWordsMax);
   lines.end();
   done = true;
   socket.reset();

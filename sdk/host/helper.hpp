@@ -87,7 +87,7 @@ class Helper {
   // Starts an operation; before ready() it is queued. The caller chooses `number` (1 to 2^63 - 1)
   // and never reuses it. `key` (at most SKEP_ID_MAX bytes) orders calls with effect `changes` in
   // the helper; a call with an empty key may overlap everything. `deadline_ms` is CLOCK_MONOTONIC,
-  // or no_deadline. It is passed to the driver, but the owner enforces it. The call ends with
+  // or kNoDeadline. It is passed to the driver, but the owner enforces it. The call ends with
   // completed(), or with a lost() that covers all calls; both apply only to numbers in flight. A
   // request over SKEP_REQUEST_MAX fails with SKEP_E_INVALID. Never blocks: data that the socket
   // doesn't accept is buffered.

@@ -83,19 +83,19 @@ class MetricNames {
     const auto good = [](char c) {
       return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '.';
     };
-    if (name.empty() || name.size() > name_max || !std::all_of(name.begin(), name.end(), good)) {
+    if (name.empty() || name.size() > kNameMax || !std::all_of(name.begin(), name.end(), good)) {
       return false;
     }
     const std::lock_guard lock(mutex_);
     if (names_.contains(name)) return true;
-    if (names_.size() >= names_max) return false;
+    if (names_.size() >= kNamesMax) return false;
     names_.emplace(name);
     return true;
   }
 
  private:
-  static constexpr size_t name_max = 64;   // bytes, as in the ABI
-  static constexpr size_t names_max = 64;  // per driver, as in the ABI
+  static constexpr size_t kNameMax = 64;   // bytes, as in the ABI
+  static constexpr size_t kNamesMax = 64;  // per driver, as in the ABI
 
   std::mutex mutex_;
   std::set<std::string, std::less<>> names_;
@@ -154,7 +154,7 @@ void log(const skep_host* host, skep_op* op, int32_t level, skep_str message) {
   HostSide& here = side(host);
   const int32_t known = std::clamp(level, SKEP_LOG_DEBUG, SKEP_LOG_ERROR);
   if (known < here.listener.log_level()) return;
-  here.listener.logged(number_of(op), known, readable(text(message), log_line_max));
+  here.listener.logged(number_of(op), known, readable(text(message), kLogLineMax));
 }
 
 int32_t log_level(const skep_host* host) {
@@ -181,7 +181,7 @@ void complete(const skep_host* host, skep_op* op, skep_status status, skep_str r
   HostSide& here = side(host);
   const uint64_t number = number_of(op);
   here.inside.completed(number);
-  const std::string fault = fault_of("gave a reply", text(reply), reply_max);
+  const std::string fault = fault_of("gave a reply", text(reply), kReplyMax);
   if (!fault.empty()) return end_badly(here, number, fault);
   if (status == SKEP_OK) return here.listener.completed(number, status, text(reply), {});
   if (status > SKEP_OK || status <= SKEP_E_PLUGIN_LOST) {
@@ -198,7 +198,7 @@ void complete(const skep_host* host, skep_op* op, skep_status status, skep_str r
 
 int32_t emit(const skep_host* host, skep_op* op, skep_str item) {
   HostSide& here = side(host);
-  const std::string fault = fault_of("gave an item", text(item), item_max);
+  const std::string fault = fault_of("gave an item", text(item), kItemMax);
   if (fault.empty()) return here.listener.emitted(number_of(op), text(item)) ? 1 : 0;
   here.misbehaving(number_of(op), fault);
   return 0;
@@ -270,9 +270,9 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
                                         "\" in its descriptor; its author makes them agree");
   };
   // The fields after `create` were appended over time. An older driver may lack them.
-  constexpr size_t size_min = offsetof(skep_plugin, create) + sizeof(descriptor.create);
-  if (descriptor.struct_size < size_min) {
-    return differs("size", "at least " + std::to_string(size_min),
+  constexpr size_t kSizeMin = offsetof(skep_plugin, create) + sizeof(descriptor.create);
+  if (descriptor.struct_size < kSizeMin) {
+    return differs("size", "at least " + std::to_string(kSizeMin),
                    std::to_string(descriptor.struct_size));
   }
   if (word(descriptor.id) != identity.id) return differs("id", identity.id, word(descriptor.id));
@@ -325,8 +325,8 @@ Result<const skep_plugin*> query(CheckedFile file) {
 }
 
 bool is_whole(const skep_instance* instance) {
-  constexpr size_t size_min = offsetof(skep_instance, destroy) + sizeof(instance->destroy);
-  return instance != nullptr && instance->struct_size >= size_min &&
+  constexpr size_t kSizeMin = offsetof(skep_instance, destroy) + sizeof(instance->destroy);
+  return instance != nullptr && instance->struct_size >= kSizeMin &&
          instance->get_interface != nullptr && instance->destroy != nullptr;
 }
 

@@ -23,9 +23,9 @@
 namespace skep::host {
 
 // Limits on a driver's output, in bytes. They are enforced here, once for both modes.
-inline constexpr size_t reply_max = size_t{64} << 20;  // an image list of a large node is ~10 MiB
-inline constexpr size_t item_max = size_t{1} << 20;
-inline constexpr size_t log_line_max = size_t{8} << 10;
+inline constexpr size_t kReplyMax = size_t{64} << 20;  // an image list of a large node is ~10 MiB
+inline constexpr size_t kItemMax = size_t{1} << 20;
+inline constexpr size_t kLogLineMax = size_t{8} << 10;
 
 // Receives a driver's callbacks, on any thread and even after the instance was destroyed. A
 // Listener must therefore live as long as the process.
@@ -34,13 +34,13 @@ class Listener {
   virtual ~Listener() = default;
   // Operation `number` has completed. The number might not be in flight. `status` is SKEP_OK or one
   // of SKEP_E_*. `reply` is the reply document for SKEP_OK, otherwise the optional JSON detail. It
-  // is UTF-8 and at most reply_max bytes, but not validated as JSON. Strings are borrowed.
+  // is UTF-8 and at most kReplyMax bytes, but not validated as JSON. Strings are borrowed.
   virtual void completed(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) = 0;
   // One item of a stream; true asks the driver to pause.
   virtual bool emitted(uint64_t number, std::string_view item) = 0;
   virtual bool cancelled(uint64_t number) = 0;
-  virtual int64_t deadline_ms(uint64_t number) = 0;  // CLOCK_MONOTONIC; no_deadline for none
+  virtual int64_t deadline_ms(uint64_t number) = 0;  // CLOCK_MONOTONIC; kNoDeadline for none
   // A log line. `number` is 0 if it belongs to no operation. `level` is SKEP_LOG_*; lines below
   // log_level() are filtered out. The driver's contract violations are reported here too.
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;

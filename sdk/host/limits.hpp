@@ -11,8 +11,8 @@
 namespace skep::host {
 
 // Mostly thread stacks, 4 MiB each. A helper needs 10 MiB to start.
-inline constexpr int64_t address_space_min = int64_t{32} << 20;  // bytes
-inline constexpr int64_t open_files_min = 16;
+inline constexpr int64_t kAddressSpaceMin = int64_t{32} << 20;  // bytes
+inline constexpr int64_t kOpenFilesMin = 16;
 
 struct HelperLimits {
   int64_t address_space_bytes = int64_t{512} << 20;  // RLIMIT_AS; 0: none

@@ -29,14 +29,14 @@
 namespace skep::host {
 namespace {
 
-constexpr uint16_t program_headers_max = 256;          // real libraries have about ten
-constexpr uint64_t note_segment_max = 1u << 20;        // bytes; real ones are under 1 KiB
-constexpr uint64_t file_size_max = uint64_t{1} << 30;  // bytes of a plugin file
+constexpr uint16_t kProgramHeadersMax = 256;          // real libraries have about ten
+constexpr uint64_t kNoteSegmentMax = 1u << 20;        // bytes; real ones are under 1 KiB
+constexpr uint64_t kFileSizeMax = uint64_t{1} << 30;  // bytes of a plugin file
 
 #if defined(__x86_64__)
-constexpr uint16_t own_machine = EM_X86_64;
+constexpr uint16_t kOwnMachine = EM_X86_64;
 #elif defined(__aarch64__)
-constexpr uint16_t own_machine = EM_AARCH64;
+constexpr uint16_t kOwnMachine = EM_AARCH64;
 #else
 #error "name this machine's ELF number here"
 #endif
@@ -152,14 +152,14 @@ Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::strin
         fmt::format("not_elf: {} is not a shared object; give the path of a .so file", path));
   }
   if (header.e_ident[EI_CLASS] != ELFCLASS64 || header.e_ident[EI_DATA] != ELFDATA2LSB ||
-      header.e_machine != own_machine) {
+      header.e_machine != kOwnMachine) {
     return fail(ErrorKind::invalid,
                 fmt::format("wrong_machine: {} is for ELF machine {}, this host is {}; install the "
                             "build for this machine",
-                            path, header.e_machine, own_machine));
+                            path, header.e_machine, kOwnMachine));
   }
   if (header.e_type != ET_DYN || header.e_phentsize != sizeof(Elf64_Phdr) ||
-      header.e_phnum > program_headers_max) {
+      header.e_phnum > kProgramHeadersMax) {
     return fail(ErrorKind::invalid,
                 fmt::format("not_elf: {} is an ELF file but no shared object; give the path of a "
                             ".so file",
@@ -267,7 +267,7 @@ Result<CheckedFile> CheckedFile::open(const std::string& path,
   CheckedFile file(path, descriptor);
   struct stat status {};
   if (fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode) ||
-      static_cast<uint64_t>(status.st_size) > file_size_max) {
+      static_cast<uint64_t>(status.st_size) > kFileSizeMax) {
     return fail(
         ErrorKind::invalid,
         fmt::format("not_a_file: {} is no regular file; give the path of a .so file", path));
@@ -333,7 +333,7 @@ Result<PluginIdentity> read_note(const CheckedFile& file) {
 Result<PluginIdentity> read_note(int descriptor, const std::string& path) {
   SKEP_TRY_ASSIGN(const std::vector<Elf64_Phdr> headers, program_headers(descriptor, path));
   for (const Elf64_Phdr& header : headers) {
-    if (header.p_type != PT_NOTE || header.p_filesz > note_segment_max) continue;
+    if (header.p_type != PT_NOTE || header.p_filesz > kNoteSegmentMax) continue;
     std::string segment(header.p_filesz, '\0');
     if (!read_at(descriptor, segment.data(), segment.size(), header.p_offset)) {
       return fail(ErrorKind::invalid,

@@ -23,7 +23,7 @@ namespace skep::host {
 
 // The code words for refusing a driver, here and in the daemon. They never change, because programs
 // match on them. docs/drivers/trust.md has a remedy for each.
-inline constexpr std::array<std::string_view, 16> refusal_words = {
+inline constexpr std::array<std::string_view, 16> kRefusalWords = {
     "not_a_file",   "bad_owner",       "bad_mode",       "bad_hash",
     "not_elf",      "wrong_machine",   "no_note",        "abi_major",
     "host_too_old", "missing_library", "missing_symbol", "note_differs",

@@ -10,7 +10,7 @@
 namespace skep::host {
 namespace {
 
-constexpr uint32_t lines_per_second_max = 1000;
+constexpr uint32_t kLinesPerSecondMax = 1000;
 
 }  // namespace
 
@@ -19,7 +19,7 @@ void PrintedLines::take(std::string_view piece) {
     const size_t end = piece.find('\n');
     const std::string_view part = piece.substr(0, end);
     // A longer line is truncated: the remainder would be useless without its beginning.
-    begun_.append(part.substr(0, log_line_max - std::min(begun_.size(), log_line_max)));
+    begun_.append(part.substr(0, kLogLineMax - std::min(begun_.size(), kLogLineMax)));
     if (end == std::string_view::npos) return;
     print(std::exchange(begun_, {}));
     piece.remove_prefix(end + 1);
@@ -38,10 +38,10 @@ void PrintedLines::print(std::string_view line) {
     second_begin_ = now;
     in_second_ = 0;
   }
-  if (++in_second_ > lines_per_second_max) {
+  if (++in_second_ > kLinesPerSecondMax) {
     ++dropped_;
   } else {
-    events_.printed(readable(line, log_line_max));
+    events_.printed(readable(line, kLogLineMax));
   }
 }
 
@@ -49,7 +49,7 @@ void PrintedLines::tell_dropped() {
   if (dropped_ == 0) return;
   events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
                   " further lines were dropped: it printed more than " +
-                  std::to_string(lines_per_second_max) + " in a second)");
+                  std::to_string(kLinesPerSecondMax) + " in a second)");
 }
 
 }  // namespace skep::host

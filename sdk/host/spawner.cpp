@@ -24,8 +24,8 @@
 namespace skep::host {
 namespace {
 
-constexpr int first_unused = 5;     // the child closes this and higher descriptors
-constexpr int out_of_the_way = 10;  // above the child's descriptor numbers
+constexpr int kFirstUnused = 5;   // the child closes this and higher descriptors
+constexpr int kOutOfTheWay = 10;  // above the child's descriptor numbers
 
 tl::unexpected<Error> failed(const ChildPlan& plan, int number) {
   return fail(number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
@@ -58,7 +58,7 @@ class SpawnPlan {
   void give(int own, int theirs) { posix_spawn_file_actions_adddup2(&actions_, own, theirs); }
   int run(pid_t& pid, const ChildPlan& plan) {
     posix_spawn_file_actions_addopen(&actions_, 0, "/dev/null", O_RDONLY, 0);
-    posix_spawn_file_actions_addclosefrom_np(&actions_, first_unused);
+    posix_spawn_file_actions_addclosefrom_np(&actions_, kFirstUnused);
     std::string program = plan.program;
     std::string name = plan.name;
     std::array<char*, 3> arguments = {program.data(), name.data(), nullptr};
@@ -144,7 +144,7 @@ Result<Child> spawn_child_here(const ChildPlan& plan) {
   std::array<int, 3> copies{};
   int number = 0;
   for (size_t index = 0; index < own.size(); ++index) {
-    copies.at(index) = fcntl(own.at(index), F_DUPFD_CLOEXEC, out_of_the_way);
+    copies.at(index) = fcntl(own.at(index), F_DUPFD_CLOEXEC, kOutOfTheWay);
     if (copies.at(index) < 0) number = errno;
   }
   Child child;

@@ -36,11 +36,11 @@ size_t character(std::string_view text) {
 
 // How many of the first bytes are ASCII, in steps of eight.
 size_t ascii_run(std::string_view text) {
-  constexpr uint64_t high_bits = 0x8080808080808080;
+  constexpr uint64_t kHighBits = 0x8080808080808080;
   size_t run = 0;
   for (uint64_t word = 0; text.size() - run >= sizeof word; run += sizeof word) {
     std::memcpy(&word, text.data() + run, sizeof word);
-    if ((word & high_bits) != 0) break;
+    if ((word & kHighBits) != 0) break;
   }
   return run;
 }

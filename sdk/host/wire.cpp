@@ -12,37 +12,37 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t buffer_usual = size_t{64} << 10;
-constexpr size_t buffer_kept = size_t{1} << 20;  // a larger buffer is freed once it is empty
+constexpr size_t kBufferUsual = size_t{64} << 10;
+constexpr size_t kBufferKept = size_t{1} << 20;  // a larger buffer is freed once it is empty
 // A request over the ABI's limit must get through, so that it can be rejected with an error
 // message.
-constexpr size_t call_max = size_t{64} << 20;
-constexpr size_t schemas_max = size_t{4} << 20;
-constexpr size_t small_max = size_t{64} << 10;
+constexpr size_t kCallMax = size_t{64} << 20;
+constexpr size_t kSchemasMax = size_t{4} << 20;
+constexpr size_t kSmallMax = size_t{64} << 10;
 
 size_t body_max(FrameKind kind) {
   switch (kind) {
     case FrameKind::hello:
-      return small_max;
+      return kSmallMax;
     case FrameKind::call:
-      return call_max;
+      return kCallMax;
     case FrameKind::cancel:
     case FrameKind::taken:
     case FrameKind::log_level:
     case FrameKind::end:
       return 0;
     case FrameKind::ready:
-      return schemas_max;
+      return kSchemasMax;
     case FrameKind::refused:
-      return small_max;
+      return kSmallMax;
     case FrameKind::reply:
-      return reply_max + SKEP_ERROR_MAX;
+      return kReplyMax + SKEP_ERROR_MAX;
     case FrameKind::item:
-      return item_max;
+      return kItemMax;
     case FrameKind::log:
-      return small_max;
+      return kSmallMax;
     case FrameKind::metric:
-      return small_max;
+      return kSmallMax;
   }
   return 0;
 }
@@ -107,8 +107,8 @@ bool is_sound(const FrameHead& head, Side sender) {
 
 FrameReader::FrameReader(Side sender)
     : sender_(sender),
-      buffer_(std::make_unique_for_overwrite<char[]>(buffer_usual)),
-      capacity_(buffer_usual) {}
+      buffer_(std::make_unique_for_overwrite<char[]>(kBufferUsual)),
+      capacity_(kBufferUsual) {}
 
 size_t FrameReader::wanted() const {
   FrameHead head;
@@ -120,9 +120,9 @@ size_t FrameReader::wanted() const {
 std::span<char> FrameReader::room() {
   if (begin_ == end_) {
     begin_ = end_ = 0;
-    if (capacity_ > buffer_kept) {
-      buffer_ = std::make_unique_for_overwrite<char[]>(buffer_usual);
-      capacity_ = buffer_usual;
+    if (capacity_ > kBufferKept) {
+      buffer_ = std::make_unique_for_overwrite<char[]>(kBufferUsual);
+      capacity_ = kBufferUsual;
     }
   }
   // next() has validated the head, so its size is bounded.
@@ -206,7 +206,7 @@ bool Hello::operator==(const Hello& other) const {
 
 std::string to_body(const Hello& hello) {
   Packer packer;
-  packer.number(wire_version);
+  packer.number(kWireVersion);
   packer.text(hello.name);
   packer.text(hello.path);
   packer.text(hello.cgroup);
@@ -229,7 +229,7 @@ std::string to_body(const Hello& hello) {
 
 bool from_body(std::string_view body, Hello& hello) {
   Unpacker unpacker(body);
-  if (unpacker.number() != wire_version) return false;
+  if (unpacker.number() != kWireVersion) return false;
   hello.name = unpacker.text();
   hello.path = unpacker.text();
   hello.cgroup = unpacker.text();

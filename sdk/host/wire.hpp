@@ -34,7 +34,7 @@
 
 namespace skep::host {
 
-inline constexpr uint32_t wire_version = 1;
+inline constexpr uint32_t kWireVersion = 1;
 
 enum class FrameKind : uint16_t {
   hello = 1,

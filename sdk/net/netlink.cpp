@@ -36,7 +36,7 @@ nl_sock* open_socket() {
 LinkGroup link_group(const std::string& maker) {
   uint32_t hash = 0x811c9dc5u;  // FNV-1a
   for (const char c : maker) hash = (hash ^ static_cast<unsigned char>(c)) * 0x01000193u;
-  return {group_family | ((hash ^ (hash >> 24)) & ~group_family_mask)};
+  return {kGroupFamily | ((hash ^ (hash >> 24)) & ~kGroupFamilyMask)};
 }
 
 LinkInfo Netlink::describe(rtnl_link* link) const {
@@ -50,7 +50,7 @@ LinkInfo Netlink::describe(rtnl_link* link) const {
   info.mtu = rtnl_link_get_mtu(link);
   const uint32_t group = rtnl_link_get_group(link);
   info.ours = own_.number != 0 && group == own_.number;
-  info.others = !info.ours && (group & group_family_mask) == group_family;
+  info.others = !info.ours && (group & kGroupFamilyMask) == kGroupFamily;
   if (const char* alias = rtnl_link_get_ifalias(link)) info.alias = alias;
   return info;
 }

@@ -41,8 +41,8 @@ struct LinkGroup {
 };
 LinkGroup link_group(const std::string& maker);
 // The prefix of all owners' groups ("s"). The remaining bits identify the owner.
-inline constexpr uint32_t group_family = 0x73000000;
-inline constexpr uint32_t group_family_mask = 0xff000000;
+inline constexpr uint32_t kGroupFamily = 0x73000000;
+inline constexpr uint32_t kGroupFamilyMask = 0xff000000;
 
 // Both ends of a pair. The far end is created inside the namespace `netns`.
 struct VethRequest {

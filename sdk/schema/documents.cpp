@@ -16,7 +16,7 @@ namespace {
 
 using ordered_json = nlohmann::ordered_json;
 
-constexpr std::array parts_of_operation = {Part::request, Part::reply, Part::item, Part::detail};
+constexpr std::array kPartsOfOperation = {Part::request, Part::reply, Part::item, Part::detail};
 
 using Key = std::pair<std::string, std::string>;  // operation, part
 
@@ -38,7 +38,7 @@ Status take(Interface& into, const ordered_json& file, const std::string& operat
 Status read_file(Interface& into, const ordered_json& file) {
   for (const auto& [name, operation] : file.at("operations").items()) {
     into.operations.push_back(name);
-    for (const Part part : parts_of_operation) {
+    for (const Part part : kPartsOfOperation) {
       const std::string member(name_of(part));
       if (!operation.contains(member)) continue;
       SKEP_TRY(take(into, file, name, member, operation.at(member)));

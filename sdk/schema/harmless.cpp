@@ -19,7 +19,7 @@ using nlohmann::json;
 // false.
 template <class Look>
 bool walk(const json& value, const Look& look, size_t depth = 0) {
-  if (depth > depth_max || !look(value)) return false;
+  if (depth > kDepthMax || !look(value)) return false;
   if (!value.is_structured()) return true;
   for (const json& member : value) {
     if (!walk(member, look, depth + 1)) return false;
@@ -35,25 +35,25 @@ class InPlace {
   // How many schemas are applied to a value that is checked against `schema`. Fails if that is
   // unbounded.
   Result<size_t> steps(const json& schema, size_t led_on = 0) {
-    if (led_on > depth_max) {
+    if (led_on > kDepthMax) {
       return fail(ErrorKind::invalid, "one value would be led on more than " +
-                                          std::to_string(depth_max) + " times, to no end");
+                                          std::to_string(kDepthMax) + " times, to no end");
     }
     const auto known = steps_.find(&schema);
     if (known != steps_.end()) {
-      if (known->second == under_way) {
+      if (known->second == kUnderWay) {
         return fail(ErrorKind::invalid, "it refers to itself without going on to a member");
       }
       return known->second;
     }
-    steps_[&schema] = under_way;
+    steps_[&schema] = kUnderWay;
     size_t count = 1;
     for (const json* next : applied_with(schema)) {
       SKEP_TRY_ASSIGN(const size_t more, steps(*next, led_on + 1));
       count += more;
-      if (count > schema_steps_max) {
+      if (count > kSchemaStepsMax) {
         return fail(ErrorKind::invalid, "one value would have to meet more than " +
-                                            std::to_string(schema_steps_max) + " schemas");
+                                            std::to_string(kSchemaStepsMax) + " schemas");
       }
     }
     steps_[&schema] = count;
@@ -61,7 +61,7 @@ class InPlace {
   }
 
  private:
-  static constexpr size_t under_way = 0;
+  static constexpr size_t kUnderWay = 0;
 
   std::vector<const json*> applied_with(const json& schema) const {
     std::vector<const json*> all;
@@ -169,7 +169,7 @@ Status look_at_patterns(const json& schema, Patterns& patterns) {
 Result<Patterns> check_harmless(const json& schema) {
   if (!walk(schema, [](const json&) { return true; })) {
     return fail(ErrorKind::invalid,
-                "it is nested more than " + std::to_string(depth_max) + " levels deep");
+                "it is nested more than " + std::to_string(kDepthMax) + " levels deep");
   }
   InPlace in_place(schema);
   Patterns patterns;
@@ -188,17 +188,17 @@ Status check_document(const json& document, const Patterns& patterns) {
   bool too_long = false;
   const bool whole = walk(document, [&](const json& value) {
     too_long = patterns.any_unbounded && value.is_string() &&
-               value.get_ref<const std::string&>().size() > matched_text_max;
+               value.get_ref<const std::string&>().size() > kMatchedTextMax;
     return !too_long;
   });
   if (whole) return {};
   if (too_long) {
     return fail(ErrorKind::invalid, "a text of the document is longer than the " +
-                                        std::to_string(matched_text_max) +
+                                        std::to_string(kMatchedTextMax) +
                                         " bytes that its schema's patterns are matched with");
   }
   return fail(ErrorKind::invalid,
-              "the document is nested more than " + std::to_string(depth_max) + " levels deep");
+              "the document is nested more than " + std::to_string(kDepthMax) + " levels deep");
 }
 
 }  // namespace skep::schema

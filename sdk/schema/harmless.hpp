@@ -14,13 +14,13 @@
 
 namespace skep::schema {
 
-inline constexpr size_t depth_max = 64;           // nesting of objects and arrays
-inline constexpr size_t schema_steps_max = 1000;  // per value, following references
+inline constexpr size_t kDepthMax = 64;          // nesting of objects and arrays
+inline constexpr size_t kSchemaStepsMax = 1000;  // per value, following references
 // The longest string, in bytes, in a document whose schema has a pattern with unbounded repetition.
-inline constexpr size_t matched_text_max = 4096;
+inline constexpr size_t kMatchedTextMax = 4096;
 
 struct Patterns {
-  bool any_unbounded = false;  // matched_text_max holds for the documents
+  bool any_unbounded = false;  // kMatchedTextMax holds for the documents
 };
 
 // Returns ErrorKind::invalid with the reason if the schema is unsafe.

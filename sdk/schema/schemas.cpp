@@ -15,10 +15,10 @@ namespace {
 // Reads the value of "interface", which is on its own line near the top. Tests enforce that for
 // every file.
 std::string_view interface_in(std::string_view text) {
-  constexpr std::string_view member = "\"interface\": \"";
-  const size_t at = text.find(member);
+  constexpr std::string_view kMember = "\"interface\": \"";
+  const size_t at = text.find(kMember);
   if (at == std::string_view::npos) return {};
-  const size_t begin = at + member.size();
+  const size_t begin = at + kMember.size();
   return text.substr(begin, text.find('"', begin) - begin);
 }
 

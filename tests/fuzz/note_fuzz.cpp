@@ -23,7 +23,7 @@ using namespace skep::host;
 void check_refusal(const skep::Error& error) {
   const std::string_view sentence = error.message;
   const std::string_view word = sentence.substr(0, sentence.find(": "));
-  SKEP_ASSERT(std::find(refusal_words.begin(), refusal_words.end(), word) != refusal_words.end(),
+  SKEP_ASSERT(std::find(kRefusalWords.begin(), kRefusalWords.end(), word) != kRefusalWords.end(),
               "a refusal begins with its code word");
   SKEP_ASSERT(sentence.find("; ") != std::string_view::npos, "a refusal ends with a remedy");
   SKEP_ASSERT(sentence.find('\n') == std::string_view::npos, "a refusal is one line");

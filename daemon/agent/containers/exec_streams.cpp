@@ -154,18 +154,18 @@ std::shared_ptr<DetachedStreams> reopen_output(const asio::any_io_executor& loop
 }
 
 asio::awaitable<std::optional<ExecStreams::Chunk>> FifoExecStreams::read() {
-  constexpr auto ready = Stream::wait_read;
+  constexpr auto kReady = Stream::wait_read;
   const auto quiet = asio::as_tuple(asio::use_awaitable);
   while (true) {
     std::optional<Chunk> chunk = read_now(out_, /*is_stderr=*/false);
     if (!chunk) chunk = read_now(err_, /*is_stderr=*/true);
     if (chunk) co_return chunk;
     if (out_.is_open() && err_.is_open()) {
-      co_await (out_.async_wait(ready, quiet) || err_.async_wait(ready, quiet));
+      co_await (out_.async_wait(kReady, quiet) || err_.async_wait(kReady, quiet));
     } else if (out_.is_open()) {
-      co_await out_.async_wait(ready, quiet);
+      co_await out_.async_wait(kReady, quiet);
     } else if (err_.is_open()) {
-      co_await err_.async_wait(ready, quiet);
+      co_await err_.async_wait(kReady, quiet);
     } else {
       break;
     }

@@ -325,13 +325,13 @@ asio::awaitable<void> yield_to_loop() {
   co_await asio::post(co_await asio::this_coro::executor, asio::use_awaitable);
 }
 
-constexpr auto nothing = [] {};
+constexpr auto kNothing = [] {};
 
 // Reads only up to the current end of the log, since a container may write faster than lines are
 // consumed. Passes lines to `take`, which returns false to stop, and calls `between` after each
 // chunk.
-template <class Take, class Between = decltype(nothing)>
-asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = nothing) {
+template <class Take, class Between = decltype(kNothing)>
+asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = kNothing) {
   std::deque<LogLine> lines;
   if (!reader.is_open() && !reader.open_next()) co_return true;
   const uint64_t end = reader.bytes_read() + reader.bytes_ahead();

@@ -101,9 +101,9 @@ bool valid_tag(std::string_view tag) {
 }
 
 bool valid_digest(std::string_view digest) {
-  constexpr std::string_view algorithm = "sha256:";
-  return digest.starts_with(algorithm) && digest.size() == algorithm.size() + kIdDigits &&
-         all_hex(digest.substr(algorithm.size()));
+  constexpr std::string_view kAlgorithm = "sha256:";
+  return digest.starts_with(kAlgorithm) && digest.size() == kAlgorithm.size() + kIdDigits &&
+         all_hex(digest.substr(kAlgorithm.size()));
 }
 
 tl::unexpected<Error> refused() {

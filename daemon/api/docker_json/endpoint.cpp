@@ -9,7 +9,7 @@ namespace skep::docker_json {
 
 template <>
 struct Words<model::EndpointMode> {
-  static constexpr std::pair<model::EndpointMode, std::string_view> words[] = {
+  static constexpr std::pair<model::EndpointMode, std::string_view> kWords[] = {
       {model::EndpointMode::vip, "vip"},
       {model::EndpointMode::dnsrr, "dnsrr"},
   };
@@ -17,8 +17,8 @@ struct Words<model::EndpointMode> {
 
 template <>
 struct Words<model::PortProtocol> {
-  static constexpr bool any_case = true;
-  static constexpr std::pair<model::PortProtocol, std::string_view> words[] = {
+  static constexpr bool kAnyCase = true;
+  static constexpr std::pair<model::PortProtocol, std::string_view> kWords[] = {
       {model::PortProtocol::tcp, "tcp"},
       {model::PortProtocol::udp, "udp"},
   };

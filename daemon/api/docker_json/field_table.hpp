@@ -73,7 +73,7 @@ template <class T>
 struct Table;
 
 // The names of an enum's values: specialised with `static constexpr std::pair<E, string_view>
-// words[]`, plus `any_case = true` where Docker ignores case.
+// kWords[]`, plus `kAnyCase = true` where Docker ignores case.
 template <class E>
 struct Words;
 
@@ -86,7 +86,7 @@ concept HasTable = requires {
 };
 template <class V>
 concept HasWords = requires {
-  Words<V>::words;
+  Words<V>::kWords;
 };
 
 // True for null, false, 0, "", [], {} and objects containing only those. Go clients send these for
@@ -262,8 +262,8 @@ struct Codec<E> {
     SKEP_TRY(Codec<std::string>::parse(json, text, path));
     if (text.empty()) return {};
     std::string expected;
-    for (const auto& [value, word] : Words<E>::words) {
-      if (word == text || (requires { Words<E>::any_case; } && same_word(word, text))) {
+    for (const auto& [value, word] : Words<E>::kWords) {
+      if (word == text || (requires { Words<E>::kAnyCase; } && same_word(word, text))) {
         out = value;
         return {};
       }
@@ -272,7 +272,7 @@ struct Codec<E> {
     return wrong_value(path, "unknown value '" + text + "', expected one of " + expected);
   }
   static Json print(E value) {
-    for (const auto& [candidate, word] : Words<E>::words) {
+    for (const auto& [candidate, word] : Words<E>::kWords) {
       if (candidate == value) return std::string(word);
     }
     return "";

@@ -10,7 +10,7 @@ namespace skep::docker_json {
 
 template <>
 struct Words<model::NodeState> {
-  static constexpr std::pair<model::NodeState, std::string_view> words[] = {
+  static constexpr std::pair<model::NodeState, std::string_view> kWords[] = {
       {model::NodeState::unknown, "unknown"},
       {model::NodeState::down, "down"},
       {model::NodeState::ready, "ready"},
@@ -152,15 +152,15 @@ std::span<const Field<model::NodeSpec>> Table<model::NodeSpec>::fields() {
 
 std::span<const Field<NodeView>> Table<NodeView>::fields() {
   using T = NodeView;
-  constexpr auto meta = [](auto& n) -> auto& {
+  constexpr auto kMeta = [](auto& n) -> auto& {
     return n.node.meta;
   };
   // clang-format off
   static const Field<T> rows[] = {
       field<T, [](auto& n) -> auto& { return n.node.id; }>("ID"),
-      version_row<T, meta>(),
-      created_row<T, meta>(),
-      updated_row<T, meta>(),
+      version_row<T, kMeta>(),
+      created_row<T, kMeta>(),
+      updated_row<T, kMeta>(),
       field<T, [](auto& n) -> auto& { return n.node.spec; }>("Spec"),
       group<T, &description_rows>("Description"),
       group<T, &status_rows>("Status"),

@@ -10,7 +10,7 @@ namespace skep::docker_json {
 
 template <>
 struct Words<model::UpdateFailureAction> {
-  static constexpr std::pair<model::UpdateFailureAction, std::string_view> words[] = {
+  static constexpr std::pair<model::UpdateFailureAction, std::string_view> kWords[] = {
       {model::UpdateFailureAction::pause, "pause"},
       {model::UpdateFailureAction::proceed, "continue"},
       {model::UpdateFailureAction::rollback, "rollback"},
@@ -19,7 +19,7 @@ struct Words<model::UpdateFailureAction> {
 
 template <>
 struct Words<model::UpdateOrder> {
-  static constexpr std::pair<model::UpdateOrder, std::string_view> words[] = {
+  static constexpr std::pair<model::UpdateOrder, std::string_view> kWords[] = {
       {model::UpdateOrder::stop_first, "stop-first"},
       {model::UpdateOrder::start_first, "start-first"},
   };
@@ -27,7 +27,7 @@ struct Words<model::UpdateOrder> {
 
 template <>
 struct Words<model::UpdateState> {
-  static constexpr auto& words = model::kUpdateStateNames;
+  static constexpr auto& kWords = model::kUpdateStateNames;
 };
 
 namespace {

@@ -107,15 +107,15 @@ std::span<const Field<Spec>> Table<Spec>::fields() {
 
 std::span<const Field<SwarmView>> Table<SwarmView>::fields() {
   using T = SwarmView;
-  constexpr auto meta = [](auto& s) -> auto& {
+  constexpr auto kMeta = [](auto& s) -> auto& {
     return s.cluster.meta;
   };
   // clang-format off
   static const Field<T> rows[] = {
       field<T, [](auto& s) -> auto& { return s.cluster.id; }>("ID"),
-      version_row<T, meta>(),
-      created_row<T, meta>(),
-      updated_row<T, meta>(),
+      version_row<T, kMeta>(),
+      created_row<T, kMeta>(),
+      updated_row<T, kMeta>(),
       field<T, [](auto& s) -> auto& { return s.cluster.spec; }>("Spec"),
       field<T, &T::trust>("TLSInfo"),
       shown<T>("RootRotationInProgress",

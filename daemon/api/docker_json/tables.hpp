@@ -94,8 +94,8 @@ struct Codec<model::ServiceSpec> {
 
 template <>
 struct Words<model::NodeAvailability> {
-  static constexpr bool any_case = true;
-  static constexpr std::pair<model::NodeAvailability, std::string_view> words[] = {
+  static constexpr bool kAnyCase = true;
+  static constexpr std::pair<model::NodeAvailability, std::string_view> kWords[] = {
       {model::NodeAvailability::active, "active"},
       {model::NodeAvailability::pause, "pause"},
       {model::NodeAvailability::drain, "drain"},
@@ -104,8 +104,8 @@ struct Words<model::NodeAvailability> {
 
 template <>
 struct Words<model::NodeRole> {
-  static constexpr bool any_case = true;
-  static constexpr std::pair<model::NodeRole, std::string_view> words[] = {
+  static constexpr bool kAnyCase = true;
+  static constexpr std::pair<model::NodeRole, std::string_view> kWords[] = {
       {model::NodeRole::worker, "worker"},
       {model::NodeRole::manager, "manager"},
   };

@@ -87,15 +87,15 @@ std::span<const Field<model::ContainerStatus>> Table<model::ContainerStatus>::fi
 
 std::span<const Field<TaskView>> Table<TaskView>::fields() {
   using T = TaskView;
-  constexpr auto meta = [](auto& t) -> auto& {
+  constexpr auto kMeta = [](auto& t) -> auto& {
     return t.task.meta;
   };
   // clang-format off
   static const Field<T> rows[] = {
       field<T, [](auto& t) -> auto& { return t.task.id; }>("ID"),
-      version_row<T, meta>(),
-      created_row<T, meta>(),
-      updated_row<T, meta>(),
+      version_row<T, kMeta>(),
+      created_row<T, kMeta>(),
+      updated_row<T, kMeta>(),
       shown<T>("Labels", [](const T&) -> Json { return Json::object(); }),
       field<T, &T::spec>("Spec"),
       field<T, [](auto& t) -> auto& { return t.task.service; }>("ServiceID"),

@@ -10,7 +10,7 @@ namespace skep::docker_json {
 
 template <>
 struct Words<model::RestartCondition> {
-  static constexpr std::pair<model::RestartCondition, std::string_view> words[] = {
+  static constexpr std::pair<model::RestartCondition, std::string_view> kWords[] = {
       {model::RestartCondition::none, "none"},
       {model::RestartCondition::on_failure, "on-failure"},
       {model::RestartCondition::any, "any"},
@@ -19,7 +19,7 @@ struct Words<model::RestartCondition> {
 
 template <>
 struct Words<model::SeccompMode> {
-  static constexpr std::pair<model::SeccompMode, std::string_view> words[] = {
+  static constexpr std::pair<model::SeccompMode, std::string_view> kWords[] = {
       {model::SeccompMode::builtin, "default"},
       {model::SeccompMode::unconfined, "unconfined"},
       {model::SeccompMode::custom, "custom"},
@@ -28,7 +28,7 @@ struct Words<model::SeccompMode> {
 
 template <>
 struct Words<model::AppArmorMode> {
-  static constexpr std::pair<model::AppArmorMode, std::string_view> words[] = {
+  static constexpr std::pair<model::AppArmorMode, std::string_view> kWords[] = {
       {model::AppArmorMode::builtin, "default"},
       {model::AppArmorMode::disabled, "disabled"},
   };
@@ -191,33 +191,33 @@ std::span<const Field<model::LogDriver>> Table<model::LogDriver>::fields() {
 
 std::span<const Field<model::ContainerSpec>> Table<model::ContainerSpec>::fields() {
   using T = model::ContainerSpec;
-  constexpr Show set = Show::if_not_empty;
+  constexpr Show kSet = Show::if_not_empty;
   static const Field<T> rows[] = {
       field<T, &T::image>("Image"),
-      field<T, &T::labels>("Labels", set),
-      field<T, &T::command>("Command", set),
-      field<T, &T::args>("Args", set),
-      field<T, &T::hostname>("Hostname", set),
-      field<T, &T::env>("Env", set),
-      field<T, &T::working_dir>("Dir", set),
-      field<T, &T::user>("User", set),
-      field<T, &T::groups>("Groups", set),
-      field<T, &T::privileges>("Privileges", set),
+      field<T, &T::labels>("Labels", kSet),
+      field<T, &T::command>("Command", kSet),
+      field<T, &T::args>("Args", kSet),
+      field<T, &T::hostname>("Hostname", kSet),
+      field<T, &T::env>("Env", kSet),
+      field<T, &T::working_dir>("Dir", kSet),
+      field<T, &T::user>("User", kSet),
+      field<T, &T::groups>("Groups", kSet),
+      field<T, &T::privileges>("Privileges", kSet),
       field<T, &T::init>("Init", Show::if_not_null),
-      field<T, &T::stop_signal>("StopSignal", set),
-      field<T, &T::tty>("TTY", set),
-      field<T, &T::stdin_open>("OpenStdin", set),
-      field<T, &T::read_only>("ReadOnly", set),
+      field<T, &T::stop_signal>("StopSignal", kSet),
+      field<T, &T::tty>("TTY", kSet),
+      field<T, &T::stdin_open>("OpenStdin", kSet),
+      field<T, &T::read_only>("ReadOnly", kSet),
       field<T, &T::stop_grace_period>("StopGracePeriod", Show::if_not_null),
-      field<T, &T::hosts>("Hosts", set),
+      field<T, &T::hosts>("Hosts", kSet),
       field<T, &T::dns>("DNSConfig", Show::if_not_null),
-      field<T, &T::isolation>("Isolation", set),
-      field<T, &T::sysctls>("Sysctls", set),
-      field<T, &T::capability_add>("CapabilityAdd", set),
-      field<T, &T::capability_drop>("CapabilityDrop", set),
-      field<T, &T::ulimits>("Ulimits", set),
-      field<T, &T::mounts>("Mounts", set),
-      field<T, &T::oom_score_adj>("OomScoreAdj", set),
+      field<T, &T::isolation>("Isolation", kSet),
+      field<T, &T::sysctls>("Sysctls", kSet),
+      field<T, &T::capability_add>("CapabilityAdd", kSet),
+      field<T, &T::capability_drop>("CapabilityDrop", kSet),
+      field<T, &T::ulimits>("Ulimits", kSet),
+      field<T, &T::mounts>("Mounts", kSet),
+      field<T, &T::oom_score_adj>("OomScoreAdj", kSet),
   };
   return rows;
 }

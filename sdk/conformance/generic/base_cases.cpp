@@ -10,18 +10,18 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t probe_cheap_ms = 2'000;
-constexpr int probes = 20;
+constexpr int64_t kProbeCheapMs = 2'000;
+constexpr int kProbes = 20;
 
 Status probe_is_cheap(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
-  for (int i = 0; i < probes; ++i) {
+  for (int i = 0; i < kProbes; ++i) {
     const Outcome probed = driver->call(base("probe"), json::object());
     SKEP_TRY(run.ok(probed));
     SKEP_TRY(run.that(probed.text("state") == "ready", "state ready again and again",
                       described(probed), probed));
-    SKEP_TRY(run.that(probed.took_ms < probe_cheap_ms,
-                      fmt::format("an answer within {} ms", probe_cheap_ms),
+    SKEP_TRY(run.that(probed.took_ms < kProbeCheapMs,
+                      fmt::format("an answer within {} ms", kProbeCheapMs),
                       fmt::format("it took {} ms", probed.took_ms), probed));
   }
   return {};

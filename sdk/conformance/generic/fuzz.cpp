@@ -9,9 +9,9 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int levels = 20'000;
-constexpr std::array all{Mutation::not_json, Mutation::deep,           Mutation::large,
-                         Mutation::bad_utf8, Mutation::unknown_member, Mutation::wrong_member};
+constexpr int kLevels = 20'000;
+constexpr std::array kAll{Mutation::not_json, Mutation::deep,           Mutation::large,
+                          Mutation::bad_utf8, Mutation::unknown_member, Mutation::wrong_member};
 
 bool ends_by_itself(const host::Operation& operation) {
   return operation.effect == host::Effect::reads || operation.effect == host::Effect::changes;
@@ -118,7 +118,7 @@ Status wrong_member(Run& run, Driver& driver, const host::Operation& operation, 
 }  // namespace
 
 std::span<const Mutation> mutations() {
-  return all;
+  return kAll;
 }
 
 std::string_view name_of(Mutation mutation) {
@@ -163,10 +163,10 @@ Status fuzz(Run& run, Driver& driver, const host::Operation& operation, const js
     case Mutation::not_json:
       return not_json(run, driver, operation, good);
     case Mutation::deep:
-      SKEP_TRY(refused_or_ignored(run, driver, operation, std::string(levels, '[')));
+      SKEP_TRY(refused_or_ignored(run, driver, operation, std::string(kLevels, '[')));
       return refused_or_ignored(
           run, driver, operation,
-          with_member(good, std::string(levels, '[') + std::string(levels, ']')));
+          with_member(good, std::string(kLevels, '[') + std::string(kLevels, ']')));
     case Mutation::large: {
       const size_t room = SKEP_REQUEST_MAX - good.dump().size() - 64;
       return refused_or_ignored(run, driver, operation,

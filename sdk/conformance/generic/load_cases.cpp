@@ -18,10 +18,10 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int instances = 1000;
-constexpr int instances_to_warm_up = 100;
-constexpr int configured = 50;
-constexpr int configured_to_warm_up = 10;
+constexpr int kInstances = 1000;
+constexpr int kInstancesToWarmUp = 100;
+constexpr int kConfigured = 50;
+constexpr int kConfiguredToWarmUp = 10;
 #if defined(__has_feature)
 #define SKEP_HAS_FEATURE(name) __has_feature(name)
 #else
@@ -30,9 +30,9 @@ constexpr int configured_to_warm_up = 10;
 // A sanitizer keeps freed memory and its metadata for a while.
 #if defined(__SANITIZE_ADDRESS__) || SKEP_HAS_FEATURE(address_sanitizer) || \
     SKEP_HAS_FEATURE(thread_sanitizer)
-constexpr int64_t memory_max_bytes = 5 << 19;
+constexpr int64_t kMemoryMaxBytes = 5 << 19;
 #else
-constexpr int64_t memory_max_bytes = 1 << 20;
+constexpr int64_t kMemoryMaxBytes = 1 << 20;
 #endif
 
 // The process-wide state that other code relies on, as name -> value.
@@ -127,13 +127,13 @@ Status instances_leave_nothing(Run& run) {
   SKEP_TRY_ASSIGN(const skep_plugin* const plugin, open_raw(run.plugin()));
   auto* const host = new RawHost(run.plugin());  // a driver may call it late
   Use before;
-  for (int i = 0; i < instances + instances_to_warm_up; ++i) {
-    if (i == instances_to_warm_up) before = Use{};
+  for (int i = 0; i < kInstances + kInstancesToWarmUp; ++i) {
+    if (i == kInstancesToWarmUp) before = Use{};
     const skep_instance* const instance = plugin->create(host->table());
     SKEP_TRY(run.that(instance != nullptr, "an instance", fmt::format("NULL as number {}", i)));
     instance->destroy(instance->self);
   }
-  return grew(run, before, Use{}, instances, memory_max_bytes);
+  return grew(run, before, Use{}, kInstances, kMemoryMaxBytes);
 }
 
 Status configured_instances_leave_nothing(Run& run) {
@@ -151,8 +151,8 @@ Status configured_instances_leave_nothing(Run& run) {
   folders.drop();
   auto* const host = new RawHost(run.plugin());
   Use before;
-  for (int i = 0; i < configured + configured_to_warm_up; ++i) {
-    if (i == configured_to_warm_up) before = Use{};
+  for (int i = 0; i < kConfigured + kConfiguredToWarmUp; ++i) {
+    if (i == kConfiguredToWarmUp) before = Use{};
     const skep_instance* const instance = plugin->create(host->table());
     SKEP_TRY(run.that(instance != nullptr, "an instance", fmt::format("NULL as number {}", i)));
     const RawHost::End end = call_raw(*host, *instance, base("configure"), request.dump());
@@ -160,7 +160,7 @@ Status configured_instances_leave_nothing(Run& run) {
                       fmt::format("{} {}", status_name(end.status), end.error)));
     instance->destroy(instance->self);
   }
-  return grew(run, before, Use{}, configured, 4 * memory_max_bytes);
+  return grew(run, before, Use{}, kConfigured, 4 * kMemoryMaxBytes);
 }
 
 }  // namespace

@@ -11,7 +11,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr std::chrono::milliseconds patience_max = std::chrono::seconds(10);
+constexpr std::chrono::milliseconds kPatienceMax = std::chrono::seconds(10);
 
 std::string_view text(skep_str string) {
   return string.ptr == nullptr ? std::string_view() : std::string_view(string.ptr, string.len);
@@ -36,8 +36,8 @@ Result<const skep_plugin*> open_raw(const Plugin& plugin) {
 
 RawHost::RawHost(const Plugin& plugin)
     : patience_(plugin.patience_ms > 0
-                    ? std::min(patience_max, std::chrono::milliseconds(plugin.patience_ms))
-                    : patience_max) {
+                    ? std::min(kPatienceMax, std::chrono::milliseconds(plugin.patience_ms))
+                    : kPatienceMax) {
   table_.struct_size = sizeof table_;
   table_.abi_major = SKEP_ABI_MAJOR;
   table_.abi_minor = SKEP_ABI_MINOR;

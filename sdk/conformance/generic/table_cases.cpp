@@ -11,10 +11,9 @@ namespace skep::conformance {
 namespace {
 
 // The host table as 1.0 had it; each later minor appends.
-constexpr uint32_t host_table_1_0 =
-    offsetof(skep_host, deadline_ms) + sizeof(skep_host::deadline_ms);
-constexpr uint32_t padding = 256;
-constexpr uint32_t newer_minor = SKEP_ABI_MINOR + 7;
+constexpr uint32_t kHostTable10 = offsetof(skep_host, deadline_ms) + sizeof(skep_host::deadline_ms);
+constexpr uint32_t kPadding = 256;
+constexpr uint32_t kNewerMinor = SKEP_ABI_MINOR + 7;
 
 bool names(const Run& run, std::string_view id) {
   return std::ranges::find(run.plugin().identity.interfaces, id) !=
@@ -53,13 +52,13 @@ Status works_with(Run& run, const host::HostShape& shape) {
 
 Status older_hosts(Run& run) {
   for (uint32_t minor = run.plugin().identity.host_minor_needed; minor <= SKEP_ABI_MINOR; ++minor) {
-    SKEP_TRY(works_with(run, {minor, minor == 0 ? host_table_1_0 : uint32_t{sizeof(skep_host)}}));
+    SKEP_TRY(works_with(run, {minor, minor == 0 ? kHostTable10 : uint32_t{sizeof(skep_host)}}));
   }
   return {};
 }
 
 Status newer_host(Run& run) {
-  return works_with(run, {newer_minor, uint32_t{sizeof(skep_host)} + padding});
+  return works_with(run, {kNewerMinor, uint32_t{sizeof(skep_host)} + kPadding});
 }
 
 }  // namespace

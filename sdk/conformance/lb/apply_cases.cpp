@@ -9,25 +9,25 @@
 namespace skep::conformance {
 namespace {
 
-constexpr Rule apply_rule{
+constexpr Rule kApplyRule{
     "lb.h apply",
     "apply moves a scope from base_generation to generation; base 0 is the full state and "
     "replaces, "
     "another base than the present generation is PRECONDITION, and a generation that is not newer "
     "changes nothing and succeeds"};
-constexpr Rule partial_rule{
+constexpr Rule kPartialRule{
     "lb.h apply, failures",
     "entries that failed are named in the detail of INTERNAL; the others are in force, the "
     "generation is not"};
-constexpr Rule order_rule{"lb.h apply, order",
+constexpr Rule kOrderRule{"lb.h apply, order",
                           "add comes before remove, so that readers never see a hole"};
-constexpr Rule pages_rule{"lb.h apply, pages",
+constexpr Rule kPagesRule{"lb.h apply, pages",
                           "nothing is removed, and the generation is not in force, before the last "
                           "page of a full state; another generation drops the pages"};
-constexpr Rule time_rule{"lb.h apply, time", "2 s for 1 000 services"};
+constexpr Rule kTimeRule{"lb.h apply, time", "2 s for 1 000 services"};
 
-constexpr int many = 1'000;
-constexpr int64_t many_ms = 2'000;
+constexpr int kMany = 1'000;
+constexpr int64_t kManyMs = 2'000;
 
 json services(int from, int to, int backends = 2) {
   json list = json::array();
@@ -157,12 +157,12 @@ Status partial_failure(Run& run) {
 // While one state replaces another on the same addresses, every address must always have a service.
 // A reader polls throughout.
 Status no_hole(Run& run) {
-  constexpr int count = 200;
+  constexpr int kCount = 200;
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
-  SKEP_TRY(run.ok(balancer.apply(0, 1, services(0, count))));
+  SKEP_TRY(run.ok(balancer.apply(0, 1, services(0, kCount))));
   json other = json::array();
   json gone = json::array();
-  for (int i = 0; i < count; ++i) {
+  for (int i = 0; i < kCount; ++i) {
     json service = lb_service(i, 1);
     service["service"] = fmt::format("next-{}", i);
     other.push_back(std::move(service));
@@ -179,8 +179,8 @@ Status no_hole(Run& run) {
     const Outcome dumped = balancer.dump();
     SKEP_TRY(run.ok(dumped));
     const json seen = dumped.member("services");
-    SKEP_TRY(run.that(seen.size() >= count,
-                      fmt::format("at least {} services at any moment", count),
+    SKEP_TRY(run.that(seen.size() >= kCount,
+                      fmt::format("at least {} services at any moment", kCount),
                       fmt::format("{} in the middle of an apply", seen.size())));
   }
   SKEP_TRY(told(run, driver.wait(change), 2));
@@ -189,10 +189,10 @@ Status no_hole(Run& run) {
 
 Status a_thousand(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
-  const json all = services(0, many, 3);
+  const json all = services(0, kMany, 3);
   const auto in_time = [&](const Outcome& outcome) -> Status {
     SKEP_TRY(run.ok(outcome));
-    return run.that(outcome.took_ms <= many_ms, fmt::format("an answer within {} ms", many_ms),
+    return run.that(outcome.took_ms <= kManyMs, fmt::format("an answer within {} ms", kManyMs),
                     fmt::format("it took {} ms", outcome.took_ms));
   };
   SKEP_TRY(in_time(balancer.apply(0, 1, all)));
@@ -223,27 +223,27 @@ std::vector<Case> lb_apply_cases() {
   return {
       {"lb.apply.changes",
        "a full state and changes to it are in force",
-       {apply_rule},
+       {kApplyRule},
        full_then_changes},
-      {"lb.apply.full", "a full state replaces what was there", {apply_rule}, full_replaces},
-      {"lb.apply.pages", "a full state may come in pages", {pages_rule}, full_in_pages},
+      {"lb.apply.full", "a full state replaces what was there", {kApplyRule}, full_replaces},
+      {"lb.apply.pages", "a full state may come in pages", {kPagesRule}, full_in_pages},
       {"lb.apply.not-newer",
        "a generation that is not newer changes nothing",
-       {apply_rule, rule(34)},
+       {kApplyRule, rule(34)},
        not_newer_is_ignored},
       {"lb.apply.other-base",
        "a change to another generation is refused",
-       {apply_rule},
+       {kApplyRule},
        other_base_is_refused},
       {"lb.apply.partial",
        "what failed is named and the rest is in force",
-       {partial_rule},
+       {kPartialRule},
        partial_failure},
-      {"lb.apply.no-hole", "add comes before remove", {order_rule}, no_hole},
-      {"lb.apply.thousand", "a thousand services in their time", {time_rule}, a_thousand},
+      {"lb.apply.no-hole", "add comes before remove", {kOrderRule}, no_hole},
+      {"lb.apply.thousand", "a thousand services in their time", {kTimeRule}, a_thousand},
       {"lb.apply.members",
        "what the capabilities promise is in force",
-       {apply_rule},
+       {kApplyRule},
        draining_and_weights},
   };
 }

@@ -14,7 +14,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int scopes_max = 40;  // objects per case
+constexpr int kScopesMax = 40;  // objects per case
 
 class LbKind : public Kind {
  public:
@@ -24,7 +24,7 @@ class LbKind : public Kind {
   bool told_again() const override { return true; }
 
   Result<Object> object(Run& run, int number) const override {
-    SKEP_ASSERT(number < scopes_max, "existing() looks at that many");
+    SKEP_ASSERT(number < kScopesMax, "existing() looks at that many");
     Object made;
     made.id = fmt::format("kit-{}-{}", run.unique(), number);
     made.memory["services"] =
@@ -68,7 +68,7 @@ class LbKind : public Kind {
   // A scope exists when something was applied to it.
   Result<std::vector<std::string>> existing(Run& run, Driver& driver) const override {
     std::vector<std::string> ids;
-    for (int i = 0; i < scopes_max; ++i) {
+    for (int i = 0; i < kScopesMax; ++i) {
       const std::string id = fmt::format("kit-{}-{}", run.unique(), i);
       const Outcome dumped = driver.call(lb("dump"), {{"scope", id}});
       if (dumped.status == SKEP_E_NOTFOUND) continue;

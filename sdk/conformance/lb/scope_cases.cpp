@@ -7,15 +7,15 @@
 namespace skep::conformance {
 namespace {
 
-constexpr Rule scope_rule{"lb.h scope",
+constexpr Rule kScopeRule{"lb.h scope",
                           "scopes are independent, each with a generation of its own"};
-constexpr Rule release_rule{"lb.h release",
+constexpr Rule kReleaseRule{"lb.h release",
                             "release takes all state of a scope, and nothing else does; unknown is "
                             "success"};
-constexpr Rule restart_rule{"lb.h restart",
+constexpr Rule kRestartRule{"lb.h restart",
                             "after a restart the host sends the full state and the driver adopts "
                             "what stands"};
-constexpr Rule unknown_rule{"lb.h unknown",
+constexpr Rule kUnknownRule{"lb.h unknown",
                             "cutting, detaching and releasing what isn't there is success; dump of "
                             "it is NOTFOUND"};
 
@@ -110,30 +110,30 @@ Status adopted(Run& run, bool kill) {
 }  // namespace
 
 std::vector<Case> lb_scope_cases() {
-  constexpr bool kills = true;
+  constexpr bool kKills = true;
   return {
       {"lb.scope.independent",
        "scopes do not touch each other",
-       {scope_rule},
+       {kScopeRule},
        scopes_are_independent},
       {"lb.scope.release",
        "release leaves nothing, and the scope can begin anew",
-       {release_rule},
+       {kReleaseRule},
        release_leaves_nothing},
       {"lb.scope.unknown",
        "what isn't there is cut, detached and released",
-       {unknown_rule},
+       {kUnknownRule},
        unknown_things},
-      {"lb.scope.check", "check finds no drift and no connection", {scope_rule}, no_drift},
+      {"lb.scope.check", "check finds no drift and no connection", {kScopeRule}, no_drift},
       {"lb.scope.adopted",
        "the full state is adopted after a restart",
-       {restart_rule, rule(35)},
-       [](Run& run) { return adopted(run, !kills); }},
+       {kRestartRule, rule(35)},
+       [](Run& run) { return adopted(run, !kKills); }},
       {"lb.scope.adopted-killed",
        "the full state is adopted after a kill",
-       {restart_rule, rule(35)},
-       [](Run& run) { return adopted(run, kills); },
-       kills},
+       {kRestartRule, rule(35)},
+       [](Run& run) { return adopted(run, kKills); },
+       kKills},
   };
 }
 

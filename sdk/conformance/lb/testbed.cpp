@@ -10,13 +10,13 @@ namespace skep::conformance {
 namespace {
 
 // Numbers within the subnet.
-constexpr int gateway_host = 1;
-constexpr int vip_host = 2;
-constexpr int client_host = 10;
-constexpr int backend_hosts[] = {11, 12, 13};
+constexpr int kGatewayHost = 1;
+constexpr int kVipHost = 2;
+constexpr int kClientHost = 10;
+constexpr int kBackendHosts[] = {11, 12, 13};
 
-constexpr uint16_t published_port = 8'080;
-constexpr int fabric_mtu = 1'450;
+constexpr uint16_t kPublishedPort = 8'080;
+constexpr int kFabricMtu = 1'450;
 
 std::string testbed_address(int host) {
   return fmt::format("10.214.0.{}", host);
@@ -41,7 +41,7 @@ Result<Station> plug_task(const Run& run, const std::string& bridge_netns, int h
                                 "link set eth0 up mtu {}\n"
                                 "address add {}/24 dev eth0\n"
                                 "route add default via {}",
-                                fabric_mtu, testbed_address(host), testbed_address(gateway_host))));
+                                kFabricMtu, testbed_address(host), testbed_address(kGatewayHost))));
   return Station{netns, testbed_address(host)};
 }
 
@@ -49,16 +49,16 @@ Result<Station> plug_task(const Run& run, const std::string& bridge_netns, int h
 Result<Testbed> bridged_backends(const Run& run, const std::string& netns) {
   SKEP_TRY(run_ip(netns, fmt::format("link add br0 up address {} type bridge\n"
                                      "address add {}/24 dev br0",
-                                     testbed_mac(gateway_host), testbed_address(gateway_host))));
+                                     testbed_mac(kGatewayHost), testbed_address(kGatewayHost))));
   Testbed bed;
   bed.service = {{"service", "web"}, {"ports", json::array()}};
-  for (const int host : backend_hosts) {
+  for (const int host : kBackendHosts) {
     SKEP_TRY_ASSIGN(const Station task, plug_task(run, netns, host));
     bed.backends.push_back(task);
     bed.service["backends"].push_back({{"task", task_name(host)},
                                        {"address", task.address},
                                        {"mac", testbed_mac(host)},
-                                       {"node_address", node_address}});
+                                       {"node_address", kNodeAddress}});
   }
   return bed;
 }
@@ -69,7 +69,7 @@ json task_endpoint(const std::string& scope, const Station& task, int host) {
 }
 
 json fabric_of_kind(const char* kind) {
-  return {{"kind", kind}, {"device", "fabric"}, {"address", node_address}, {"mtu", fabric_mtu}};
+  return {{"kind", kind}, {"device", "fabric"}, {"address", kNodeAddress}, {"mtu", kFabricMtu}};
 }
 
 }  // namespace
@@ -79,22 +79,22 @@ Result<Testbed> virtual_ip_testbed(const Run& run, const json& capabilities) {
   SKEP_TRY_ASSIGN(Testbed bed, bridged_backends(run, overlay));
   SKEP_TRY(set_net_switch(overlay, "ipv4/ip_forward", 0));
   SKEP_TRY(set_net_switch(overlay, "bridge/bridge-nf-call-iptables", 0));
-  SKEP_TRY_ASSIGN(bed.client, plug_task(run, overlay, client_host));
-  bed.address = testbed_address(vip_host);
-  bed.port = Servers::port;
+  SKEP_TRY_ASSIGN(bed.client, plug_task(run, overlay, kClientHost));
+  bed.address = testbed_address(kVipHost);
+  bed.port = Servers::kPort;
   bed.scope = "kit-" + run.unique();
   bed.service["vips"] = {bed.address};
-  bed.endpoints.push_back(task_endpoint(bed.scope, bed.client, client_host));
+  bed.endpoints.push_back(task_endpoint(bed.scope, bed.client, kClientHost));
   for (size_t i = 0; i < bed.backends.size(); ++i) {
-    bed.endpoints.push_back(task_endpoint(bed.scope, bed.backends[i], backend_hosts[i]));
+    bed.endpoints.push_back(task_endpoint(bed.scope, bed.backends[i], kBackendHosts[i]));
   }
   SKEP_TRY(run_ip(overlay, fmt::format("address add {}/32 dev br0", bed.address)));
   if (!capabilities.value("needs_fabric", false)) return bed;
 
-  SKEP_TRY(run_ip(node_netns, fmt::format("address add {0}/32 dev lo\n"
+  SKEP_TRY(run_ip(kNodeNetns, fmt::format("address add {0}/32 dev lo\n"
                                           "link add fabric mtu {1} netns \"{2}\" type vxlan "
                                           "id 4096 local {0} dstport 4789 nolearning proxy",
-                                          node_address, fabric_mtu, overlay)));
+                                          kNodeAddress, kFabricMtu, overlay)));
   SKEP_TRY(run_ip(overlay, "link set fabric up master br0"));
   bed.fabric = fabric_of_kind("vxlan-bridged");
   bed.fabric["netns"] = overlay;
@@ -102,26 +102,26 @@ Result<Testbed> virtual_ip_testbed(const Run& run, const json& capabilities) {
 }
 
 Result<Testbed> published_port_testbed(const Run& run, const json& capabilities) {
-  SKEP_TRY_ASSIGN(Testbed bed, bridged_backends(run, node_netns));
-  SKEP_TRY(set_net_switch(node_netns, "ipv4/ip_forward", 1));
+  SKEP_TRY_ASSIGN(Testbed bed, bridged_backends(run, kNodeNetns));
+  SKEP_TRY(set_net_switch(kNodeNetns, "ipv4/ip_forward", 1));
   SKEP_TRY_ASSIGN(bed.client, connect_neighbour(run));
-  bed.address = node_address;
-  bed.port = published_port;
+  bed.address = kNodeAddress;
+  bed.port = kPublishedPort;
   bed.scope = "ingress";
   for (const json& protocol : capabilities.at("protocols")) {
     bed.service["ports"].push_back(
-        {{"protocol", protocol}, {"published", bed.port}, {"target", Servers::port}});
+        {{"protocol", protocol}, {"published", bed.port}, {"target", Servers::kPort}});
   }
   bed.endpoints.push_back({{"scope", bed.scope},
                            {"endpoint", "node"},
                            {"interface", "br0"},
-                           {"addresses", {testbed_address(gateway_host) + "/24"}}});
+                           {"addresses", {testbed_address(kGatewayHost) + "/24"}}});
   if (!capabilities.value("needs_fabric", false)) return bed;
 
   SKEP_TRY(
-      run_ip(node_netns,
+      run_ip(kNodeNetns,
              fmt::format("link add fabric up mtu {} type vxlan external dstport 4790 nolearning",
-                         fabric_mtu)));
+                         kFabricMtu)));
   bed.fabric = fabric_of_kind("vxlan-external");
   return bed;
 }

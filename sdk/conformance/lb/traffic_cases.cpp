@@ -18,13 +18,13 @@ namespace skep::conformance {
 namespace {
 
 // The tolerance is six standard deviations for a driver that chooses at random.
-constexpr int spread_flows = 300;
-constexpr int spread_tolerance = 50;
+constexpr int kSpreadFlows = 300;
+constexpr int kSpreadTolerance = 50;
 // This many flows miss one of three backends once in ten million runs.
-constexpr int sample_flows = 40;
+constexpr int kSampleFlows = 40;
 // These cases don't measure speed. The first apply may load kernel modules, on an emulated CPU.
-constexpr int64_t traffic_apply_ms = 30'000;
-constexpr int traffic_limit_s = 180;
+constexpr int64_t kTrafficApplyMs = 30'000;
+constexpr int kTrafficLimitS = 180;
 
 // A driver with one service on a testbed.
 class TrafficRun {
@@ -94,7 +94,7 @@ class TrafficRun {
     SKEP_TRY(run_.ok(driver_.call(lb("cut"), request)));
     SKEP_TRY(check_held_flows());
     for (const auto& [protocol, flow] : doomed) {
-      SKEP_TRY(run_.that(!flow.exchange(packet_silence), "the end of its " + protocol + " flows",
+      SKEP_TRY(run_.that(!flow.exchange(kPacketSilence), "the end of its " + protocol + " flows",
                          "the backend still answers"));
     }
     return {};
@@ -161,7 +161,7 @@ class TrafficRun {
   Status apply(int64_t base, json change) {
     change.update(
         {{"scope", bed_.scope}, {"base_generation", base}, {"generation", ++generation_}});
-    return run_.ok(driver_.call(lb("apply"), change, {traffic_apply_ms, {}}));
+    return run_.ok(driver_.call(lb("apply"), change, {kTrafficApplyMs, {}}));
   }
 
   Status tell_everything() {
@@ -198,7 +198,7 @@ class TrafficRun {
 
   Status hold_flows() {
     for (const auto& [protocol, servers] : servers_) {
-      for (int i = 0; i < sample_flows; ++i) {
+      for (int i = 0; i < kSampleFlows; ++i) {
         SKEP_TRY_ASSIGN(Conversation flow, open(protocol));
         held_.emplace(protocol, std::move(flow));
       }
@@ -219,12 +219,12 @@ class TrafficRun {
 
   Status check_shares(std::vector<int> shares) {
     const int sum = std::accumulate(shares.begin(), shares.end(), 0);
-    for (int& share : shares) share = share * spread_flows / sum;
+    for (int& share : shares) share = share * kSpreadFlows / sum;
     const auto close = [](int count, int share) {
-      return std::abs(count - share) <= spread_tolerance;
+      return std::abs(count - share) <= kSpreadTolerance;
     };
     for (const auto& [protocol, servers] : servers_) {
-      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, spread_flows));
+      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, kSpreadFlows));
       SKEP_TRY(run_.that(
           std::ranges::equal(counts, shares, close),
           fmt::format("the backends get about {} {} flows", fmt::join(shares, ", "), protocol),
@@ -235,16 +235,16 @@ class TrafficRun {
 
   Status check_first_is_avoided() {
     for (const auto& [protocol, servers] : servers_) {
-      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, sample_flows));
+      SKEP_TRY_ASSIGN(const std::vector<int> counts, tally(protocol, kSampleFlows));
       SKEP_TRY(run_.that(counts[0] == 0, "that backend gets no new " + flow_text(protocol),
-                         fmt::format("it got {} of {}", counts[0], sample_flows)));
+                         fmt::format("it got {} of {}", counts[0], kSampleFlows)));
     }
     return {};
   }
 
   Status check_closed() {
     for (auto& [protocol, servers] : servers_) {
-      SKEP_TRY(run_.that(!servers.call(bed_.client, bed_.address, bed_.port, packet_silence),
+      SKEP_TRY(run_.that(!servers.call(bed_.client, bed_.address, bed_.port, kPacketSilence),
                          "no backend answers a new " + flow_text(protocol), "one did"));
     }
     return {};
@@ -271,10 +271,10 @@ struct TrafficCase {
   const char* capability = nullptr;
 };
 
-constexpr TrafficPath traffic_paths[] = {{"vip", "east_west", virtual_ip_testbed},
+constexpr TrafficPath kTrafficPaths[] = {{"vip", "east_west", virtual_ip_testbed},
                                          {"port", "ingress", published_port_testbed}};
 
-constexpr TrafficCase traffic_table[] = {
+constexpr TrafficCase kTrafficTable[] = {
     {"spread", &TrafficRun::spread, {"lb.h apply", "new flows are spread evenly"}},
     {"weights", &TrafficRun::weights, {"lb.h weights", "flows are shared by weight"}, "weights"},
     {"source",
@@ -312,13 +312,13 @@ Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
 
 std::vector<Case> lb_traffic_cases() {
   std::vector<Case> all;
-  for (const TrafficPath& path : traffic_paths) {
-    for (const TrafficCase& one : traffic_table) {
+  for (const TrafficPath& path : kTrafficPaths) {
+    for (const TrafficCase& one : kTrafficTable) {
       all.push_back({fmt::format("lb.{}.{}", path.name, one.name),
                      std::string(one.upheld.sentence),
                      {one.upheld},
                      [path, one](Run& run) { return run_traffic(run, path, one); }});
-      all.back().limit_s = traffic_limit_s;
+      all.back().limit_s = kTrafficLimitS;
     }
   }
   return all;

@@ -16,10 +16,10 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int limit_s = 300;  // runtime lifecycles are slow
-constexpr std::array<int64_t, 3> kill_after_ms{0, 1, 5};
+constexpr int kLimitS = 300;  // runtime lifecycles are slow
+constexpr std::array<int64_t, 3> kKillAfterMs{0, 1, 5};
 
-constexpr const char* told_again = "the host tells drivers of this kind everything again";
+constexpr const char* kToldAgain = "the host tells drivers of this kind everything again";
 
 enum class Moment { before, during, after };
 
@@ -74,7 +74,7 @@ Status crashes(Run& run, Moment moment) {
   SKEP_TRY_ASSIGN(const Walk plan, Walk::begin(run, *driver, 0));
   int number = 1;
   for (const size_t step : plan.changes()) {
-    for (const int64_t delay_ms : kill_after_ms) {
+    for (const int64_t delay_ms : kKillAfterMs) {
       SKEP_TRY(life_with_a_crash(run, "driver", step, number++, moment, delay_ms));
       if (moment != Moment::during) break;
     }
@@ -121,7 +121,7 @@ Status host_forgot(Run& run) {
 // The host's store is ahead: it lists an object that the driver never created.
 Status driver_forgot(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
-  if (run.kind().told_again()) return run.skip(told_again);
+  if (run.kind().told_again()) return run.skip(kToldAgain);
   SKEP_TRY_ASSIGN(Driver* const driver, run.started("first"));
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, 0));
   SKEP_TRY(walk.take_changes(*driver, 0, first_down(walk)));
@@ -162,7 +162,7 @@ Status never_made(Run& run) {
 // after.
 Status nothing_goes_before_restore_done(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
-  if (run.kind().told_again()) return run.skip(told_again);
+  if (run.kind().told_again()) return run.skip(kToldAgain);
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(Walk one, Walk::begin(run, *driver, 0));
   SKEP_TRY_ASSIGN(Walk two, Walk::begin(run, *driver, 1));
@@ -207,7 +207,7 @@ Status orderly_restart(Run& run) {
 
 std::vector<Case> crash_cases(const Kind& kind) {
   const std::string name(kind.name());
-  constexpr bool kills = true;
+  constexpr bool kKills = true;
   const auto with = [](Moment moment) {
     return [moment](Run& run) { return crashes(run, moment); };
   };
@@ -217,19 +217,19 @@ std::vector<Case> crash_cases(const Kind& kind) {
        {rule(35)},
        orderly_restart,
        false,
-       limit_s},
+       kLimitS},
       {name + ".restart.forgotten",
        "an object that the host forgot is in nobody's way",
        {rule(35), rule(34)},
        host_forgot,
        false,
-       limit_s},
+       kLimitS},
       {name + ".restart.unknown",
        "an object that the driver lost is NOTFOUND and can be made anew",
        {rule(35)},
        driver_forgot,
        false,
-       limit_s},
+       kLimitS},
       {name + ".restart.never-made",
        "an object that was never made is NOTFOUND",
        {rule(35)},
@@ -239,25 +239,25 @@ std::vector<Case> crash_cases(const Kind& kind) {
        {rule(35)},
        nothing_goes_before_restore_done,
        false,
-       limit_s},
+       kLimitS},
       {name + ".crash.before",
        "killed before each step: no duplicate, no leak, no loss",
        {rule(35), rule(34)},
        with(Moment::before),
-       kills,
-       limit_s},
+       kKills,
+       kLimitS},
       {name + ".crash.during",
        "killed during each step: no duplicate, no leak, no loss",
        {rule(35), rule(34)},
        with(Moment::during),
-       kills,
-       limit_s},
+       kKills,
+       kLimitS},
       {name + ".crash.after",
        "killed after each step: no duplicate, no leak, no loss",
        {rule(35), rule(34)},
        with(Moment::after),
-       kills,
-       limit_s},
+       kKills,
+       kLimitS},
   };
 }
 

@@ -10,15 +10,15 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int at_once = 16;
-constexpr int64_t cancel_answer_ms = 1'000;
+constexpr int kAtOnce = 16;
+constexpr int64_t kCancelAnswerMs = 1'000;
 
 // Starts each step for sixteen objects at once.
 Status distinct_objects(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   std::vector<Walk> walks;
-  for (int i = 0; i < at_once; ++i) {
+  for (int i = 0; i < kAtOnce; ++i) {
     SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, i));
     walks.push_back(std::move(walk));
   }
@@ -49,7 +49,7 @@ Status one_object(Run& run) {
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, 0));
   for (const size_t step : walk.changes()) {
     std::vector<uint64_t> numbers;
-    for (int i = 0; i < at_once; ++i) numbers.push_back(walk.begin_step(*driver, step));
+    for (int i = 0; i < kAtOnce; ++i) numbers.push_back(walk.begin_step(*driver, step));
     std::vector<Outcome> outcomes;
     for (const uint64_t number : numbers) outcomes.push_back(driver->wait(number));
     for (const Outcome& outcome : outcomes) {
@@ -102,7 +102,7 @@ Status cancelled(Run& run) {
     driver->cancel(number);
     const bool endless =
         operation.effect == host::Effect::waits || operation.effect == host::Effect::streams;
-    const Outcome outcome = endless ? driver->wait(number, cancel_answer_ms) : driver->wait(number);
+    const Outcome outcome = endless ? driver->wait(number, kCancelAnswerMs) : driver->wait(number);
     SKEP_TRY(run.that(outcome.answered, "an answer within 1 s of the cancel", described(outcome),
                       outcome));
     SKEP_TRY(run.that(outcome.ok() || outcome.status == SKEP_E_CANCELLED, "CANCELLED, or success",
@@ -135,7 +135,7 @@ Status streams_end(Run& run) {
       SKEP_TRY(run.that(driver->item(number).has_value(), "a first item",
                         "none came: " + described(driver->wait(number, 0))));
       driver->cancel(number);
-      const Outcome outcome = driver->wait(number, cancel_answer_ms);
+      const Outcome outcome = driver->wait(number, kCancelAnswerMs);
       SKEP_TRY(run.that(outcome.answered, "an end within 1 s of the cancel", described(outcome),
                         outcome));
     }

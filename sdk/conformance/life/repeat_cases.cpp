@@ -92,7 +92,7 @@ Status drained(Run& run) {
 // Runs a lifecycle in-process, destroys the instance, and expects no more calls from it. A helper
 // would exit and hide late calls.
 Status silent_after_the_end(Run& run) {
-  constexpr int64_t listen_ms = 300;
+  constexpr int64_t kListenMs = 300;
   SKEP_TRY(run.kind().prepare(run));
   Driver& driver = run.driver("here", Mode::in_process);
   SKEP_TRY(driver.load());
@@ -103,7 +103,7 @@ Status silent_after_the_end(Run& run) {
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, driver, 0));
   for (size_t i = 0; i < walk.steps().size(); ++i) SKEP_TRY(run.ok(walk.take(driver, i)));
   driver.drop();
-  driver.listen(listen_ms);
+  driver.listen(kListenMs);
   for (const Observation& one : driver.misdeeds()) {
     SKEP_TRY(run.that(one.rule != 11 && one.rule != 15, "one end of each operation, then silence",
                       one.text));

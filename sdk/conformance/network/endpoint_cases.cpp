@@ -10,8 +10,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int small_prefix = 29;  // six host addresses, one of them the gateway's
-constexpr size_t small_pool = 5;
+constexpr int kSmallPrefix = 29;  // six host addresses, one of them the gateway's
+constexpr size_t kSmallPool = 5;
 
 Status untouched(Run& run, const Endpoint& endpoint) {
   const std::vector<std::string> faults = interface_faults(endpoint);
@@ -93,10 +93,10 @@ Status exhausts(Run& run) {
   SKEP_TRY(network_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   if (is_global(*driver)) return run.skip("a global driver is handed its addresses");
-  SKEP_TRY_ASSIGN(const Net net, make_network(run, *driver, 0, small_prefix));
+  SKEP_TRY_ASSIGN(const Net net, make_network(run, *driver, 0, kSmallPrefix));
   std::vector<Endpoint> all;
   std::set<std::string> addresses;
-  for (size_t i = 0; i < small_pool; ++i) {
+  for (size_t i = 0; i < kSmallPool; ++i) {
     SKEP_TRY_ASSIGN(Endpoint one, make_endpoint(run, *driver, net, fmt::format("e{}", i)));
     SKEP_TRY(run.that(addresses.insert(one.address).second && one.address != one.gateway,
                       "an address that nobody has", one.address));

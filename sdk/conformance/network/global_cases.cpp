@@ -61,7 +61,7 @@ Status introduce(Run& run, GlobalNode& node, const GlobalNode& other, int64_t ge
 Status check_reached(Run& run, const GlobalNode& from, const GlobalNode& to) {
   for (const Transport transport : {Transport::tcp, Transport::udp}) {
     SKEP_TRY_ASSIGN(Servers server, Servers::listen_at({to.station()}, transport));
-    const auto called = server.call(from.station(), to.endpoint.address, Servers::port);
+    const auto called = server.call(from.station(), to.endpoint.address, Servers::kPort);
     SKEP_TRY(run.that(called && called->source == from.endpoint.address,
                       fmt::format("{} reaches {} on the other node by TCP and UDP",
                                   from.endpoint.address, to.endpoint.address),
@@ -72,7 +72,7 @@ Status check_reached(Run& run, const GlobalNode& from, const GlobalNode& to) {
 
 Status check_unreached(Run& run, const GlobalNode& from, const GlobalNode& to) {
   SKEP_TRY_ASSIGN(Servers server, Servers::listen_at({to.station()}, Transport::tcp));
-  return run.that(!server.call(from.station(), to.endpoint.address, Servers::port, packet_silence),
+  return run.that(!server.call(from.station(), to.endpoint.address, Servers::kPort, kPacketSilence),
                   "no connection between the nodes' endpoints", "a connection");
 }
 
@@ -105,14 +105,14 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   const std::string vip = host_address(near.net.create, 100);
   const auto refuses = [&](std::chrono::milliseconds patience) {
-    const auto called = Servers().call(near.station(), vip, Servers::port, patience);
+    const auto called = Servers().call(near.station(), vip, Servers::kPort, patience);
     return !called && called.error().kind == ErrorKind::unavailable;
   };
   const json entry{{"service", "web"}, {"address", vip}};
   SKEP_TRY(run.ok(near.apply("vips_apply", 0, 1, json::array({entry}))));
-  SKEP_TRY(run.that(refuses(packet_patience), vip + " refuses a connection", "no refusal"));
+  SKEP_TRY(run.that(refuses(kPacketPatience), vip + " refuses a connection", "no refusal"));
   SKEP_TRY(run.ok(near.apply("vips_apply", 1, 2, {}, {"web"})));
-  return run.that(!refuses(packet_silence), "no answer from a removed virtual IP", "a refusal");
+  return run.that(!refuses(kPacketSilence), "no answer from a removed virtual IP", "a refusal");
 }
 
 Status check_fabric(Run& run, GlobalNode& node, const std::string& id) {
@@ -120,7 +120,7 @@ Status check_fabric(Run& run, GlobalNode& node, const std::string& id) {
   SKEP_TRY(run.ok(fabric));
   SKEP_TRY(run.that(fabric.text("address") == node.address, "the address " + node.address,
                     described(fabric), fabric));
-  return inside_netns(fabric.reply.value("netns", node_netns), [&] {
+  return inside_netns(fabric.reply.value("netns", kNodeNetns), [&] {
     return run.that(std::ranges::count(interfaces_here(), fabric.text("device")) == 1,
                     "a device that exists in that namespace", described(fabric), fabric);
   });
@@ -162,7 +162,7 @@ Status on_two_nodes(Run& run, GlobalCase check) {
   Driver far_driver(far_plugin, Mode::process, run.scratch() + "/far", unreported);
   SKEP_TRY(far_driver.start());
 
-  GlobalNode near{*driver, "near", node_address};
+  GlobalNode near{*driver, "near", kNodeAddress};
   GlobalNode far{far_driver, "far", neighbour.address};
   SKEP_TRY(join_network(run, near, 2));
   SKEP_TRY(join_network(run, far, 3));

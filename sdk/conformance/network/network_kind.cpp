@@ -15,7 +15,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr const char* interface = "eth0";
+constexpr const char* kInterface = "eth0";
 
 json profile(const Run& run) {
   return run.fact("network", json::object());
@@ -98,7 +98,7 @@ class NetworkKind : public Kind {
     const auto of_interface = [of_endpoint](const Object& object) {
       json request = of_endpoint(object);
       request["netns"] = object.memory.at("netns");
-      request["interface"] = interface;
+      request["interface"] = kInterface;
       return request;
     };
     using Place = Step::Place;
@@ -273,7 +273,7 @@ json join_request(const Net& net, const Endpoint& endpoint) {
   return {{"network", net.id},
           {"endpoint", endpoint.id},
           {"netns", endpoint.netns},
-          {"interface", interface}};
+          {"interface", kInterface}};
 }
 
 json named(const Net& net, const Endpoint& endpoint) {
@@ -311,12 +311,12 @@ std::vector<std::string> interface_faults(const Endpoint& endpoint) {
   std::vector<std::string> faults;
   const Status looked = inside_netns(endpoint.netns, [&]() -> Status {
     const std::vector<InterfaceSeen> all = interfaces_seen();
-    const auto found = std::ranges::find(all, interface, &InterfaceSeen::name);
+    const auto found = std::ranges::find(all, kInterface, &InterfaceSeen::name);
     if (found == all.end()) {
-      faults.push_back(fmt::format("there is no {}", interface));
+      faults.push_back(fmt::format("there is no {}", kInterface));
       return {};
     }
-    if (!found->up) faults.push_back(fmt::format("{} is down", interface));
+    if (!found->up) faults.push_back(fmt::format("{} is down", kInterface));
     if (found->addresses != std::vector{endpoint.address}) {
       faults.push_back(fmt::format("its addresses are [{}], not {}",
                                    fmt::join(found->addresses, " "), endpoint.address));
@@ -324,7 +324,7 @@ std::vector<std::string> interface_faults(const Endpoint& endpoint) {
     if (found->mac != endpoint.mac) {
       faults.push_back(fmt::format("its MAC is {}, not {}", found->mac, endpoint.mac));
     }
-    const std::string gateway = default_gateway(interface);
+    const std::string gateway = default_gateway(kInterface);
     if (gateway != endpoint.gateway) {
       faults.push_back(fmt::format("the default route leads to \"{}\", not to \"{}\"", gateway,
                                    endpoint.gateway));
@@ -343,7 +343,7 @@ std::vector<std::string> interfaces_here() {
 
 bool reaches(const Endpoint& from, const Endpoint& to) {
   Result<Servers> server = Servers::listen_at({{to.netns, to.address}}, Transport::tcp);
-  return server && server->call({from.netns, from.address}, to.address, Servers::port);
+  return server && server->call({from.netns, from.address}, to.address, Servers::kPort);
 }
 
 const Kind& network_kind() {

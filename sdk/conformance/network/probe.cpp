@@ -28,8 +28,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int quiet_ms = 300;  // after this much silence, nothing is in flight
-constexpr auto send_interval = std::chrono::milliseconds(5);
+constexpr int kQuietMs = 300;  // after this much silence, nothing is in flight
+constexpr auto kSendInterval = std::chrono::milliseconds(5);
 
 std::string mac_text(const sockaddr_ll& link) {
   std::string text;
@@ -149,13 +149,13 @@ Flow::Flow(int sender, int receiver) : sender_(sender), receiver_(receiver) {
       // A datagram that can't be sent counts as lost.
       static_cast<void>(send(sender_, "x", 1, MSG_NOSIGNAL));
       ++sent_;
-      std::this_thread::sleep_for(send_interval);
+      std::this_thread::sleep_for(kSendInterval);
     }
   });
   receiving_ = std::thread([this] {
     for (;;) {
       pollfd watched{receiver_, POLLIN, 0};
-      if (poll(&watched, 1, quiet_ms) == 0) {
+      if (poll(&watched, 1, kQuietMs) == 0) {
         if (ending_) return;
         continue;
       }

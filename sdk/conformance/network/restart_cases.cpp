@@ -10,8 +10,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int lost_max = 1;
-constexpr int deaths = 5;
+constexpr int kLostMax = 1;
+constexpr int kDeaths = 5;
 
 Status left_alone(Run& run, const Endpoint& endpoint) {
   const std::vector<std::string> faults = interface_faults(endpoint);
@@ -27,9 +27,9 @@ Status flows_on(Run& run) {
   SKEP_TRY_ASSIGN(const Endpoint two, attach(run, *driver, net, "two"));
   SKEP_TRY(run.that(reaches(one, two), "the endpoints reach each other", "they do not"));
   SKEP_TRY_ASSIGN(const std::unique_ptr<Flow> flow, Flow::begin(one.netns, two.netns, two.address));
-  for (int i = 0; i < deaths; ++i) SKEP_TRY(restart(run, *driver, {net}, {one, two}));
+  for (int i = 0; i < kDeaths; ++i) SKEP_TRY(restart(run, *driver, {net}, {one, two}));
   const Flow::Count count = flow->end();
-  SKEP_TRY(run.that(count.sent > 0 && count.sent - count.arrived <= lost_max,
+  SKEP_TRY(run.that(count.sent > 0 && count.sent - count.arrived <= kLostMax,
                     "at most one packet is lost",
                     fmt::format("{} of {} arrived", count.arrived, count.sent)));
   return take_away(run, *driver, net, {one, two});
@@ -119,33 +119,33 @@ Status removes_unrestored(Run& run) {
 }  // namespace
 
 std::vector<Case> network_restart_cases() {
-  constexpr bool kills = true;
+  constexpr bool kKills = true;
   return {
       {"network.restart.traffic",
        "packets pass while the driver dies and comes back",
        {rule(35)},
        flows_on,
-       kills},
+       kKills},
       {"network.restart.addresses",
        "a restored endpoint keeps its address",
        {rule(35)},
        keeps_addresses,
-       kills},
+       kKills},
       {"network.restart.forgotten-endpoint",
        "an endpoint that the host forgot is there as a whole or gone",
        {rule(35)},
        forgotten_endpoint,
-       kills},
+       kKills},
       {"network.restart.forgotten-network",
        "a network that the host forgot is listed or gone",
        {rule(35)},
        forgotten_network,
-       kills},
+       kKills},
       {"network.restart.unrestored",
        "what was never restored is removed by its id",
        {rule(35)},
        removes_unrestored,
-       kills},
+       kKills},
   };
 }
 

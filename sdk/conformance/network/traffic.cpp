@@ -121,7 +121,7 @@ Result<Servers> Servers::listen_at(const std::vector<Station>& stations, Transpo
   Servers servers;
   servers.transport_ = transport;
   for (const Station& station : stations) {
-    SKEP_TRY_ASSIGN(Socket one, Socket::bound(station, transport, port));
+    SKEP_TRY_ASSIGN(Socket one, Socket::bound(station, transport, kPort));
     if (transport == Transport::tcp) SKEP_TRY(socket_call(listen(one.get(), 1), "listening"));
     servers.sockets_.push_back(std::move(one));
   }

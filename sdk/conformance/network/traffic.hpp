@@ -22,10 +22,10 @@ namespace skep::conformance {
 enum class Transport : uint8_t { tcp, udp };
 
 // How long to wait for an expected packet. ARP and TCP retry after a second.
-inline constexpr std::chrono::milliseconds packet_patience{3'000};
+inline constexpr std::chrono::milliseconds kPacketPatience{3'000};
 // How long to wait for a packet that must not arrive. A busy machine can't make a correct driver
 // fail this.
-inline constexpr std::chrono::milliseconds packet_silence{200};
+inline constexpr std::chrono::milliseconds kPacketSilence{200};
 
 // An IPv4 address and the path of the namespace that has it.
 struct Station {
@@ -64,18 +64,18 @@ struct Conversation {
   Socket client_end;  // closes first, so TIME_WAIT keeps its port from being used again
 
   // Sends a byte to the server and back.
-  Status exchange(std::chrono::milliseconds patience = packet_patience) const;
+  Status exchange(std::chrono::milliseconds patience = kPacketPatience) const;
 };
 
 // Servers of one transport that listen on the same port at several stations.
 class Servers {
  public:
-  static constexpr uint16_t port = 8'000;
+  static constexpr uint16_t kPort = 8'000;
   static Result<Servers> listen_at(const std::vector<Station>& stations, Transport transport);
 
   // A new conversation with the server that `address` leads to, after one exchange.
   Result<Conversation> call(const Station& client, const std::string& address, uint16_t to_port,
-                            std::chrono::milliseconds patience = packet_patience);
+                            std::chrono::milliseconds patience = kPacketPatience);
 
  private:
   Transport transport_ = Transport::tcp;

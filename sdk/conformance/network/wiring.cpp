@@ -59,14 +59,14 @@ Status set_net_switch(const std::string& netns, const std::string& name, int val
 Result<Station> connect_neighbour(const Run& run) {
   SKEP_TRY_ASSIGN(const std::string netns, scratch_netns(run, "neighbour"));
   SKEP_TRY(
-      run_ip(node_netns, fmt::format("link add uplink up type veth peer name eth0 netns \"{}\"\n"
+      run_ip(kNodeNetns, fmt::format("link add uplink up type veth peer name eth0 netns \"{}\"\n"
                                      "address add {}/24 dev uplink",
-                                     netns, node_address)));
+                                     netns, kNodeAddress)));
   SKEP_TRY(run_ip(netns, fmt::format("link set lo up\n"
                                      "link set eth0 up\n"
                                      "address add {}/24 dev eth0",
-                                     neighbour_address)));
-  return Station{netns, neighbour_address};
+                                     kNeighbourAddress)));
+  return Station{netns, kNeighbourAddress};
 }
 
 // One thread starts all helpers (sdk/host/spawner.hpp), and it stays in the node's namespace.

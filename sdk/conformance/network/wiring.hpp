@@ -14,10 +14,10 @@
 namespace skep::conformance {
 
 // The namespace of the case and its driver.
-inline constexpr const char* node_netns = "/proc/thread-self/ns/net";
+inline constexpr const char* kNodeNetns = "/proc/thread-self/ns/net";
 // The two ends of the node's uplink (RFC 5737).
-inline constexpr const char* node_address = "192.0.2.1";
-inline constexpr const char* neighbour_address = "192.0.2.2";
+inline constexpr const char* kNodeAddress = "192.0.2.1";
+inline constexpr const char* kNeighbourAddress = "192.0.2.2";
 
 // Skips the case unless it has its own network, `ip` and `nsenter`. All functions below require
 // these.

@@ -19,11 +19,11 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int trials_default = 8;
-constexpr int bystander_number = 900;
-constexpr int exec_number = 2000;
-constexpr int64_t pull_patience_ms = 60'000;
-constexpr const char* sleeps = "exec sleep 1000";
+constexpr int kTrialsDefault = 8;
+constexpr int kBystanderNumber = 900;
+constexpr int kExecNumber = 2000;
+constexpr int64_t kPullPatienceMs = 60'000;
+constexpr const char* kSleeps = "exec sleep 1000";
 
 using Microseconds = std::chrono::microseconds;
 
@@ -62,12 +62,12 @@ class Matrix {
       : run_(run), driver_(driver), subject_(subject) {
     const json facts = run.fact("runtime", json::object());
     seed_ = facts.value("seed", uint64_t{std::random_device{}()});
-    trials_ = facts.value("crash_trials", trials_default);
+    trials_ = facts.value("crash_trials", kTrialsDefault);
     chance_.seed(seed_);
   }
 
   Status all() {
-    SKEP_TRY_ASSIGN(bystander_, run_container(run_, driver_, bystander_number, sleeps));
+    SKEP_TRY_ASSIGN(bystander_, run_container(run_, driver_, kBystanderNumber, kSleeps));
     bystander_pids_ = processes_of(run_, bystander_);
     SKEP_TRY_ASSIGN(const Microseconds whole, measure());
     for (int trial = 0; trial < trials_; ++trial) {
@@ -92,7 +92,7 @@ class Matrix {
   Result<Place> fresh() {
     ++number_;
     Place place{run_, driver_, number_, container_id(run_, number_), {}, {}};
-    SKEP_TRY_ASSIGN(place.create, container_request(run_, number_, sleeps));
+    SKEP_TRY_ASSIGN(place.create, container_request(run_, number_, kSleeps));
     return place;
   }
 
@@ -110,7 +110,7 @@ class Matrix {
 
   Outcome asked(const Place& place) {
     CallOptions options;
-    options.patience_ms = pull_patience_ms;
+    options.patience_ms = kPullPatienceMs;
     return driver_.call(*subject_.operation, subject_.request(place), options);
   }
 
@@ -241,7 +241,7 @@ Subject remove_subject() {
 }
 
 json exec_name(const Place& place) {
-  return {{"id", place.id}, {"exec_id", container_id(place.run, exec_number + place.number)}};
+  return {{"id", place.id}, {"exec_id", container_id(place.run, kExecNumber + place.number)}};
 }
 
 json exec_request(const Place& place) {
@@ -285,7 +285,7 @@ Status without_image(Place& place) {
 Status with_image(Place& place) {
   SKEP_TRY(pullable(place));
   CallOptions options;
-  options.patience_ms = pull_patience_ms;
+  options.patience_ms = kPullPatienceMs;
   const Outcome got = place.driver.call(runtime_images("pull"), image_name(place), options);
   SKEP_TRY(place.run.ok(got));
   place.memory = got.member("id");

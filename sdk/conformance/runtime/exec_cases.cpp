@@ -12,8 +12,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int first_exec = 1000;  // keeps exec ids distinct from container ids
-constexpr int64_t output_patience_ms = 10'000;
+constexpr int kFirstExec = 1000;  // keeps exec ids distinct from container ids
+constexpr int64_t kOutputPatienceMs = 10'000;
 
 // The reading end of a FIFO that the driver writes to.
 class Fifo {
@@ -30,7 +30,7 @@ class Fifo {
   // Reads until all writers have closed or the timeout expires.
   std::string read_all() const {
     std::string text;
-    const int64_t until = monotonic_ms() + output_patience_ms;
+    const int64_t until = monotonic_ms() + kOutputPatienceMs;
     for (;;) {
       pollfd watched{descriptor_, POLLIN, 0};
       const int64_t left = until - monotonic_ms();
@@ -53,7 +53,7 @@ Status possible(Run& run, Driver& driver) {
 }
 
 json named(const Run& run, const std::string& id, int number) {
-  return {{"id", id}, {"exec_id", container_id(run, first_exec + number)}};
+  return {{"id", id}, {"exec_id", container_id(run, kFirstExec + number)}};
 }
 
 json exec_request(const Run& run, const std::string& id, int number, const std::string& script) {

@@ -8,7 +8,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t image_patience_ms = 60'000;
+constexpr int64_t kImagePatienceMs = 60'000;
 
 // The image that can be pulled; skips without one.
 Result<std::string> pullable(Run& run, Driver& driver) {
@@ -24,7 +24,7 @@ Result<std::string> pullable(Run& run, Driver& driver) {
 
 Outcome pulled(Driver& driver, const std::string& image) {
   CallOptions options;
-  options.patience_ms = image_patience_ms;
+  options.patience_ms = kImagePatienceMs;
   return driver.call(runtime_images("pull"), {{"image", image}}, options);
 }
 

@@ -164,34 +164,34 @@ Status writes_on(Run& run) {
 }  // namespace
 
 std::vector<Case> runtime_restart_cases() {
-  constexpr bool kills = true;
+  constexpr bool kKills = true;
   return {
       {"runtime.restart.wait",
        "exit codes of before, meanwhile and after are told",
        {rule(35)},
        wait_after,
-       kills},
+       kKills},
       {"runtime.restart.never-restarts",
        "restore starts nothing",
        {rule(35)},
        never_restarts,
-       kills},
+       kKills},
       {"runtime.restart.older-host",
        "what the host forgot is listed or gone, not both",
        {rule(35)},
        older_host,
-       kills},
+       kKills},
       {"runtime.restart.newer-host",
        "what the host knows and is not there is NOTFOUND",
        {rule(35)},
        restart_on_newer_host,
-       kills},
-      {"runtime.restart.stats", "stats go on", {rule(35)}, stats_after, kills},
+       kKills},
+      {"runtime.restart.stats", "stats go on", {rule(35)}, stats_after, kKills},
       {"runtime.restart.writes-on",
        "a program that logs does not notice its driver's death",
        {rule(35)},
        writes_on,
-       kills},
+       kKills},
   };
 }
 

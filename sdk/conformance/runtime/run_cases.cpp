@@ -7,10 +7,10 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int parallel_default = 200;
-constexpr int ended_badly = 42;
-constexpr int waiters = 100;
-constexpr int64_t cancelled_run_answer_ms = 1'000;
+constexpr int kParallelDefault = 200;
+constexpr int kEndedBadly = 42;
+constexpr int kWaiters = 100;
+constexpr int64_t kCancelledRunAnswerMs = 1'000;
 
 Status exit_code(Run& run) {
   SKEP_TRY(runtime_possible(run));
@@ -28,11 +28,11 @@ Status exit_code(Run& run) {
   SKEP_TRY(run.ok(started));
   for (const Outcome& end : {driver->wait(first), driver->wait(second), waited(*driver, id)}) {
     SKEP_TRY(run.ok(end));
-    SKEP_TRY(run.that(end.member("exit_code") == ended_badly, "exit code 42, told to each waiter",
+    SKEP_TRY(run.that(end.member("exit_code") == kEndedBadly, "exit code 42, told to each waiter",
                       described(end), end));
   }
   SKEP_TRY_ASSIGN(const json after, inspected(run, *driver, id));
-  SKEP_TRY(run.that(after.at("state") == "stopped" && after.at("exit_code") == ended_badly,
+  SKEP_TRY(run.that(after.at("state") == "stopped" && after.at("exit_code") == kEndedBadly,
                     "inspect tells the end", shortened(after.dump())));
   SKEP_TRY(run.that(after.at("spec") == request, "the request comes back as spec",
                     shortened(after.at("spec").dump())));
@@ -54,7 +54,7 @@ Status null_members(Run& run) {
   SKEP_TRY(run.ok(driver->call(runtime("start"), {{"id", id}})));
   const Outcome end = waited(*driver, id);
   SKEP_TRY(run.ok(end));
-  SKEP_TRY(run.that(end.member("exit_code") == ended_badly, "exit code 42", described(end), end));
+  SKEP_TRY(run.that(end.member("exit_code") == kEndedBadly, "exit code 42", described(end), end));
   SKEP_TRY(run.ok(driver->call(runtime("stop"), {{"id", id}, {"grace_ms", nullptr}})));
   return remove_container(run, *driver, id);
 }
@@ -65,13 +65,13 @@ Status many_waits(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const std::string id, run_container(run, *driver, 0, "exec sleep 1000"));
   std::vector<uint64_t> numbers;
-  for (int i = 0; i < waiters; ++i) {
+  for (int i = 0; i < kWaiters; ++i) {
     numbers.push_back(driver->begin(runtime("wait"), {{"id", id}}));
   }
   SKEP_TRY(inspected(run, *driver, id));
   for (const uint64_t number : numbers) driver->cancel(number);
   for (const uint64_t number : numbers) {
-    const Outcome outcome = driver->wait(number, cancelled_run_answer_ms);
+    const Outcome outcome = driver->wait(number, kCancelledRunAnswerMs);
     SKEP_TRY(
         run.that(outcome.answered, "an end within 1 s of the cancel", described(outcome), outcome));
     SKEP_TRY(run.fails(outcome, {SKEP_E_CANCELLED}));
@@ -158,7 +158,7 @@ Status in_parallel(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const int count =
-      run.fact("runtime", json::object()).value("parallel", json(parallel_default)).get<int>();
+      run.fact("runtime", json::object()).value("parallel", json(kParallelDefault)).get<int>();
   std::vector<json> requests;
   for (int i = 0; i < count; ++i) {
     SKEP_TRY_ASSIGN(json request, container_request(run, i, "exit 7"));

@@ -21,13 +21,13 @@ namespace {
 namespace fs = std::filesystem;
 using namespace std::chrono_literals;
 
-constexpr int64_t mark_patience_ms = 15'000;
-constexpr auto look_interval = 10ms;
-constexpr int64_t cgroup_patience_ms =
+constexpr int64_t kMarkPatienceMs = 15'000;
+constexpr auto kLookInterval = 10ms;
+constexpr int64_t kCgroupPatienceMs =
     5'000;  // the kernel takes a while to remove a dead process from it
-constexpr int killed = 137;
-constexpr int objects_max = 64;  // per generic case
-constexpr int64_t log_bytes = int64_t{1} << 20;
+constexpr int kKilled = 137;
+constexpr int kObjectsMax = 64;  // per generic case
+constexpr int64_t kLogBytes = int64_t{1} << 20;
 
 const host::Operation& operation(std::string_view interface, std::string_view name) {
   const host::Operation* const found = host::find_operation(interface, name);
@@ -112,7 +112,7 @@ class RuntimeKind : public Kind {
 
   std::vector<std::string> left_over(Run& run, Driver&) const override {
     std::vector<std::string> found;
-    for (int number = 0; number < objects_max; ++number) {
+    for (int number = 0; number < kObjectsMax; ++number) {
       for (const std::string& folder : cgroups_of(run, container_id(run, number))) {
         found.push_back("the cgroup " + folder);
       }
@@ -144,7 +144,7 @@ class RuntimeKind : public Kind {
     const Outcome seen = driver.call(runtime("inspect"), {{"id", object.id}});
     if (!seen.ok()) return {"inspect comes to " + described(seen)};
     const bool cut_off = run.circumstance().ends_with("into stop");
-    if (running.empty() && cut_off && seen.reply.value("exit_code", 0) == killed) return {};
+    if (running.empty() && cut_off && seen.reply.value("exit_code", 0) == kKilled) return {};
     const pid_t told = seen.reply.value("pid", 0);
     const pid_t started = object.replies.at("start").value("pid", 0);
     if (running == std::vector{started} && told == started) return {};
@@ -210,17 +210,17 @@ Result<json> container_request(Run& run, int number, const std::string& script) 
       {"mounts", {{{"type", "bind"}, {"source", marks(run, number)}, {"target", "/marks"}}}},
       {"log",
        {{"dir", fmt::format("{}/log-{}", run.scratch(), number)},
-        {"max_bytes", log_bytes},
+        {"max_bytes", kLogBytes},
         {"max_files", 2}}}};
 }
 
 Status await_mark(Run& run, int number, const std::string& name) {
   const std::string file = marks(run, number) + "/" + name;
-  const auto until = Clock::now() + at_most(run.plugin(), mark_patience_ms);
+  const auto until = Clock::now() + at_most(run.plugin(), kMarkPatienceMs);
   while (!fs::exists(file)) {
     SKEP_TRY(run.that(Clock::now() < until, "the container's program comes to " + name,
                       "it did not in its time"));
-    std::this_thread::sleep_for(look_interval);
+    std::this_thread::sleep_for(kLookInterval);
   }
   return {};
 }
@@ -255,12 +255,12 @@ Status nothing_left(Run& run, Driver& driver, const std::string& id) {
   for (const json& one : listed.member("containers")) {
     SKEP_TRY(run.that(one.at("id") != id, "a removed container is in no list", "it is", listed));
   }
-  const auto until = Clock::now() + at_most(run.plugin(), cgroup_patience_ms);
+  const auto until = Clock::now() + at_most(run.plugin(), kCgroupPatienceMs);
   while (!cgroups_of(run, id).empty()) {
     SKEP_TRY(run.that(Clock::now() < until, "no cgroup of a removed container",
                       fmt::format("{} with {} processes", cgroups_of(run, id).front(),
                                   processes_of(run, id).size())));
-    std::this_thread::sleep_for(look_interval);
+    std::this_thread::sleep_for(kLookInterval);
   }
   return {};
 }

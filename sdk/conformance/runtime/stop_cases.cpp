@@ -7,9 +7,9 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t grace_ms = 500;
-constexpr int64_t long_grace_ms = 3'600'000'000;  // 1000 hours, which overflows 32 bits
-constexpr int exit_killed = 137;
+constexpr int64_t kGraceMs = 500;
+constexpr int64_t kLongGraceMs = 3'600'000'000;  // 1000 hours, which overflows 32 bits
+constexpr int kExitKilled = 137;
 
 std::string heeds(const std::string& signal, int code) {
   return fmt::format("trap 'exit {}' {}; : > /marks/up; while :; do sleep 0.05; done", code,
@@ -34,7 +34,7 @@ Status within_the_grace(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const std::string id, up(run, *driver, heeds("TERM", 7)));
   const Outcome stopped = driver->call(
-      runtime("stop"), {{"id", id}, {"signal", "SIGTERM"}, {"grace_ms", long_grace_ms}});
+      runtime("stop"), {{"id", id}, {"signal", "SIGTERM"}, {"grace_ms", kLongGraceMs}});
   SKEP_TRY(run.ok(stopped));
   SKEP_TRY(ended_with(run, *driver, id, 7));
   return remove_container(run, *driver, id);
@@ -55,11 +55,11 @@ Status after_the_grace(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const std::string id,
                   up(run, *driver, "trap '' TERM; : > /marks/up; while :; do sleep 0.05; done"));
-  const Outcome stopped = driver->call(runtime("stop"), {{"id", id}, {"grace_ms", grace_ms}});
+  const Outcome stopped = driver->call(runtime("stop"), {{"id", id}, {"grace_ms", kGraceMs}});
   SKEP_TRY(run.ok(stopped));
-  SKEP_TRY(run.that(stopped.took_ms >= grace_ms, "the grace is waited for",
+  SKEP_TRY(run.that(stopped.took_ms >= kGraceMs, "the grace is waited for",
                     fmt::format("stop took {} ms", stopped.took_ms), stopped));
-  SKEP_TRY(ended_with(run, *driver, id, exit_killed));
+  SKEP_TRY(ended_with(run, *driver, id, kExitKilled));
   return remove_container(run, *driver, id);
 }
 

@@ -12,15 +12,15 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int fast_tasks = 100;
-constexpr int watched_at_once = 10;
-constexpr int64_t item_patience_ms = 10'000;
-constexpr std::array<std::string_view, 4> life_order{"create", "start", "exit", "delete"};
+constexpr int kFastTasks = 100;
+constexpr int kWatchedAtOnce = 10;
+constexpr int64_t kItemPatienceMs = 10'000;
+constexpr std::array<std::string_view, 4> kLifeOrder{"create", "start", "exit", "delete"};
 
 // Opens the stream and waits for the gap item that confirms the subscription.
 Result<uint64_t> watching(Run& run, Driver& driver) {
   const uint64_t events = driver.begin(runtime("events"), json::object());
-  const std::optional<json> first = driver.item(events, item_patience_ms);
+  const std::optional<json> first = driver.item(events, kItemPatienceMs);
   SKEP_TRY(run.that(first && first->at("type") == "gap", "a gap first of all",
                     first ? shortened(first->dump()) : "no item"));
   return events;
@@ -29,13 +29,13 @@ Result<uint64_t> watching(Run& run, Driver& driver) {
 // A cancelled stream ends as cancelled.
 Status ended(Run& run, Driver& driver, uint64_t stream) {
   driver.cancel(stream);
-  return run.fails(driver.wait(stream, item_patience_ms), {SKEP_E_CANCELLED});
+  return run.fails(driver.wait(stream, kItemPatienceMs), {SKEP_E_CANCELLED});
 }
 
 // Runs the lifecycles of `at_once` containers, numbered from `from`, in lockstep.
 Status fast_lives(Run& run, Driver& driver, int from) {
   std::vector<json> requests;
-  for (int i = 0; i < watched_at_once; ++i) {
+  for (int i = 0; i < kWatchedAtOnce; ++i) {
     SKEP_TRY_ASSIGN(json request, container_request(run, from + i, "exit 0"));
     requests.push_back(std::move(request));
   }
@@ -55,28 +55,28 @@ Status order(Run& run) {
   SKEP_TRY(runtime_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const uint64_t events, watching(run, *driver));
-  for (int from = 0; from < fast_tasks; from += watched_at_once) {
+  for (int from = 0; from < kFastTasks; from += kWatchedAtOnce) {
     SKEP_TRY(fast_lives(run, *driver, from));
   }
-  std::map<std::string, size_t> reached;  // each id's progress through life_order
-  for (int i = 0; i < fast_tasks; ++i) reached[container_id(run, i)] = 0;
+  std::map<std::string, size_t> reached;  // each id's progress through kLifeOrder
+  for (int i = 0; i < kFastTasks; ++i) reached[container_id(run, i)] = 0;
   size_t whole = 0;
   int64_t seq = -1;
   while (whole < reached.size()) {
-    const std::optional<json> item = driver->item(events, item_patience_ms);
-    SKEP_TRY(run.that(item.has_value(), fmt::format("the ends of {} tasks", fast_tasks),
+    const std::optional<json> item = driver->item(events, kItemPatienceMs);
+    SKEP_TRY(run.that(item.has_value(), fmt::format("the ends of {} tasks", kFastTasks),
                       fmt::format("those of {}, and no item for 10 s", whole)));
     const int64_t now = item->at("seq").get<int64_t>();
     SKEP_TRY(run.that(now > seq, "seq grows with each item", shortened(item->dump())));
     seq = now;
     const auto known = reached.find(item->value("id", ""));
-    const auto place = std::ranges::find(life_order, item->at("type").get<std::string>());
-    if (known == reached.end() || place == life_order.end() || item->contains("exec_id")) continue;
-    const size_t step = static_cast<size_t>(place - life_order.begin());
+    const auto place = std::ranges::find(kLifeOrder, item->at("type").get<std::string>());
+    if (known == reached.end() || place == kLifeOrder.end() || item->contains("exec_id")) continue;
+    const size_t step = static_cast<size_t>(place - kLifeOrder.begin());
     if (step < known->second) continue;  // duplicates are allowed
-    SKEP_TRY(run.that(step == known->second, fmt::format("{} next", life_order[known->second]),
+    SKEP_TRY(run.that(step == known->second, fmt::format("{} next", kLifeOrder[known->second]),
                       shortened(item->dump())));
-    if (++known->second == life_order.size()) ++whole;
+    if (++known->second == kLifeOrder.size()) ++whole;
   }
   return ended(run, *driver, events);
 }
@@ -87,7 +87,7 @@ Status exit_code_in_events(Run& run) {
   SKEP_TRY_ASSIGN(const uint64_t events, watching(run, *driver));
   SKEP_TRY_ASSIGN(const std::string id, run_container(run, *driver, 0, "exit 33"));
   for (;;) {
-    const std::optional<json> item = driver->item(events, item_patience_ms);
+    const std::optional<json> item = driver->item(events, kItemPatienceMs);
     SKEP_TRY(run.that(item.has_value(), "an exit item", "no item for 10 s"));
     if (item->value("id", "") != id || item->at("type") != "exit") continue;
     SKEP_TRY(run.that(item->value("exit_code", -1) == 33, "exit code 33 in the item",
@@ -100,7 +100,7 @@ Status exit_code_in_events(Run& run) {
 Status fingerprint(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const uint64_t stream = driver->begin(runtime("fingerprint"), json::object());
-  const std::optional<json> first = driver->item(stream, item_patience_ms);
+  const std::optional<json> first = driver->item(stream, kItemPatienceMs);
   SKEP_TRY(run.that(first && first->value("healthy", false) && first->contains("name"),
                     "at once an item that names the runtime and says healthy",
                     first ? shortened(first->dump()) : "no item"));

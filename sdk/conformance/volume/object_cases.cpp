@@ -18,19 +18,19 @@
 namespace skep::conformance {
 namespace {
 
-constexpr Rule remove_rule{"volume.h remove",
+constexpr Rule kRemoveRule{"volume.h remove",
                            "a held volume is BUSY and its holder named; an unknown one is success"};
-constexpr Rule list_rule{"volume.h list",
+constexpr Rule kListRule{"volume.h list",
                          "at most max volumes a page, and one that exists throughout a walk is "
                          "listed once"};
-constexpr Rule create_rule{
+constexpr Rule kCreateRule{
     "volume.h create",
     "an option it does not know or a bad value is INVALID and named; no space is EXHAUSTED; on an "
     "error nothing is left"};
-constexpr Rule detach_rule{"volume.h detach", "force without fenced is PRECONDITION"};
-constexpr Rule usage_rule{"volume.h usage", "used_bytes counts what is in the volume"};
+constexpr Rule kDetachRule{"volume.h detach", "force without fenced is PRECONDITION"};
+constexpr Rule kUsageRule{"volume.h usage", "used_bytes counts what is in the volume"};
 
-constexpr std::string_view unknown_option = "kit-no-such-option";
+constexpr std::string_view kUnknownOption = "kit-no-such-option";
 
 Status held_is_busy(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
@@ -73,8 +73,8 @@ Status get_and_list_agree(Run& run) {
 
 // Lists in pages of three while volumes are created and removed.
 Status pages(Run& run) {
-  constexpr int stay = 7;
-  constexpr int most = 3;
+  constexpr int kStay = 7;
+  constexpr int kMost = 3;
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const auto name = [&](std::string_view kind, int i) {
     return fmt::format("kit-{}-{}{}", run.unique(), kind, i);
@@ -82,15 +82,15 @@ Status pages(Run& run) {
   const auto make = [&](const std::string& volume_name) {
     return run.ok(driver->call(volume("create"), volume_create(run, volume_name)));
   };
-  for (int i = 0; i < stay; ++i) SKEP_TRY(make(name("stay", i)));
-  for (int i = 0; i < most; ++i) SKEP_TRY(make(name("leave", i)));
+  for (int i = 0; i < kStay; ++i) SKEP_TRY(make(name("stay", i)));
+  for (int i = 0; i < kMost; ++i) SKEP_TRY(make(name("leave", i)));
   std::map<std::string, int> seen;
-  json request{{"max", most}};
-  for (int page = 0; page < 10 * stay; ++page) {
+  json request{{"max", kMost}};
+  for (int page = 0; page < 10 * kStay; ++page) {
     const Outcome listed = driver->call(volume("list"), request);
     SKEP_TRY(run.ok(listed));
     const json volumes = listed.member("volumes");
-    SKEP_TRY(run.that(volumes.size() <= most, fmt::format("at most {} volumes", most),
+    SKEP_TRY(run.that(volumes.size() <= kMost, fmt::format("at most {} volumes", kMost),
                       fmt::format("{}", volumes.size()), listed));
     for (const json& one : volumes) ++seen[one.at("volume").get<std::string>()];
     if (listed.text("next").empty()) break;
@@ -101,12 +101,12 @@ Status pages(Run& run) {
       SKEP_TRY(make(name("z-come", page)));
       continue;
     }
-    for (int i = 0; i < most; ++i) {
+    for (int i = 0; i < kMost; ++i) {
       SKEP_TRY(run.ok(
           driver->call(volume("remove"), {{"volume", name("leave", i)}, {"handle", nullptr}})));
     }
   }
-  for (int i = 0; i < stay; ++i) {
+  for (int i = 0; i < kStay; ++i) {
     SKEP_TRY(run.that(seen[name("stay", i)] == 1,
                       fmt::format("{} listed once in the walk", name("stay", i)),
                       fmt::format("it was listed {} times", seen[name("stay", i)])));
@@ -120,14 +120,14 @@ Status unknown_option_is_named(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const std::string name = "kit-" + run.unique() + "-0";
   json request = volume_create(run, name);
-  request["options"][std::string(unknown_option)] = "x";
+  request["options"][std::string(kUnknownOption)] = "x";
   SKEP_TRY(
-      run.fails_naming(driver->call(volume("create"), request), {SKEP_E_INVALID}, unknown_option));
+      run.fails_naming(driver->call(volume("create"), request), {SKEP_E_INVALID}, kUnknownOption));
   SKEP_TRY(run.fails(driver->call(volume("get"), {{"volume", name}}), {SKEP_E_NOTFOUND}));
   json asked = request;
   asked.erase("volume");
   SKEP_TRY(
-      run.fails_naming(driver->call(volume("validate"), asked), {SKEP_E_INVALID}, unknown_option));
+      run.fails_naming(driver->call(volume("validate"), asked), {SKEP_E_INVALID}, kUnknownOption));
   const std::vector<std::string> left = run.kind().left_over(run, *driver);
   return run.that(left.empty(), "nothing is left of a refused volume",
                   left.empty() ? "" : left.front());
@@ -171,7 +171,7 @@ Status secrets_are_kept(Run& run) {
   create["secrets"] = {{"password", secret}};
   json refused = create;
   refused["volume"] = name + "-refused";
-  refused["options"][std::string(unknown_option)] = "x";
+  refused["options"][std::string(kUnknownOption)] = "x";
   const json held{{"volume", name},
                   {"handle", nullptr},
                   {"holder", "c1"},
@@ -231,20 +231,20 @@ Status names_stay_inside(Run& run) {
 }
 
 Status used_bytes_count(Run& run) {
-  constexpr size_t bytes = size_t{1} << 20;
+  constexpr size_t kBytes = size_t{1} << 20;
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome published = use.publish("c1", {});
   SKEP_TRY(use.check_folder(published));
   const Outcome before = use.driver().call(volume("usage"), {{"volume", use.name()}});
   SKEP_TRY(run.ok(before));
-  SKEP_TRY(use.write(published.text("path"), std::string(bytes, 'x')));
+  SKEP_TRY(use.write(published.text("path"), std::string(kBytes, 'x')));
   const Outcome after = use.driver().call(volume("usage"), {{"volume", use.name()}});
   SKEP_TRY(run.ok(after));
   const auto used = [](const Outcome& outcome) {
     return outcome.reply.value("used_bytes", int64_t{0});
   };
-  return run.that(used(after) - used(before) >= static_cast<int64_t>(bytes),
-                  fmt::format("{} bytes more than before ({})", bytes, used(before)),
+  return run.that(used(after) - used(before) >= static_cast<int64_t>(kBytes),
+                  fmt::format("{} bytes more than before ({})", kBytes, used(before)),
                   described(after), after);
 }
 
@@ -321,41 +321,41 @@ Status full_disk(Run& run) {
 
 std::vector<Case> volume_object_cases() {
   return {
-      {"volume.remove.held", "a held volume is not removed", {remove_rule, rule(36)}, held_is_busy},
+      {"volume.remove.held", "a held volume is not removed", {kRemoveRule, rule(36)}, held_is_busy},
       {"volume.remove.unknown",
        "an unknown volume is removed and not found",
-       {remove_rule},
+       {kRemoveRule},
        unknown_is_success},
-      {"volume.get.agrees", "get, list and create tell the same", {list_rule}, get_and_list_agree},
+      {"volume.get.agrees", "get, list and create tell the same", {kListRule}, get_and_list_agree},
       {"volume.list.pages",
        "a walk in pages under change lists each volume once",
-       {list_rule},
+       {kListRule},
        pages},
       {"volume.create.unknown-option",
        "an unknown option is refused by name, and nothing is left",
-       {create_rule},
+       {kCreateRule},
        unknown_option_is_named},
       {"volume.create.bad-option",
        "a bad value of an option is refused by name",
-       {create_rule},
+       {kCreateRule},
        bad_value_is_named},
       {"volume.create.names",
        "no name leads out of the driver's folders",
-       {create_rule},
+       {kCreateRule},
        names_stay_inside},
       {"volume.create.full-disk",
        "a full disk is told, and leaves nothing half-made",
-       {create_rule},
+       {kCreateRule},
        full_disk},
       {"volume.validate.nothing",
        "validate changes nothing",
-       {create_rule},
+       {kCreateRule},
        validate_changes_nothing},
       {"volume.secrets", "secrets are not told, logged or kept", {rule(20)}, secrets_are_kept},
-      {"volume.usage", "what is written is counted", {usage_rule}, used_bytes_count},
+      {"volume.usage", "what is written is counted", {kUsageRule}, used_bytes_count},
       {"volume.detach.fencing",
        "a forced detach wants fencing",
-       {detach_rule},
+       {kDetachRule},
        detach_wants_fencing},
   };
 }

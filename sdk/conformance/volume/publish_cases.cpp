@@ -13,14 +13,14 @@
 namespace skep::conformance {
 namespace {
 
-constexpr Rule publish_rule{
+constexpr Rule kPublishRule{
     "volume.h publish",
     "publish answers a folder in the host's mount namespace; the same again is the same path, an "
     "unknown volume is NOTFOUND, and a holder that the sharing forbids is PRECONDITION"};
-constexpr Rule unpublish_rule{
+constexpr Rule kUnpublishRule{
     "volume.h unpublish",
     "with nobody left what publish mounted is unmounted; an unknown holder or volume is success"};
-constexpr Rule mounts_rule{"volume.h mounts",
+constexpr Rule kMountsRule{"volume.h mounts",
                            "mounts tells what the driver has mounted at this moment"};
 
 Status same_again(Run& run) {
@@ -171,23 +171,23 @@ std::vector<Case> volume_publish_cases() {
   std::vector<Case> all{
       {"volume.publish.same-again",
        "the same publish again is the same path",
-       {publish_rule, rule(34)},
+       {kPublishRule, rule(34)},
        same_again},
       {"volume.publish.folder",
        "the path is a folder of the host that can be written",
-       {publish_rule},
+       {kPublishRule},
        a_folder_of_the_host},
       {"volume.publish.no-handle",
        "publish and unpublish do without the handle",
-       {publish_rule},
+       {kPublishRule},
        handle_may_be_absent},
       {"volume.publish.second-holder",
        "a second holder sees the same data",
-       {publish_rule},
+       {kPublishRule},
        second_holder},
       {"volume.publish.short-holder",
        "a holder that comes and goes disturbs nobody",
-       {rule(36), unpublish_rule},
+       {rule(36), kUnpublishRule},
        short_second_holder},
       {"volume.publish.hosts-count",
        "the list of holders is the host's",
@@ -195,25 +195,25 @@ std::vector<Case> volume_publish_cases() {
        holders_are_the_hosts},
       {"volume.publish.unknown",
        "an unknown volume is not found, and unpublished at once",
-       {publish_rule, unpublish_rule},
+       {kPublishRule, kUnpublishRule},
        unknown_volume},
       {"volume.publish.read-only",
        "readers and writers share a volume",
-       {publish_rule},
+       {kPublishRule},
        read_only_and_writer},
       {"volume.unpublish.unknown-holder",
        "an unknown holder's unpublish takes nothing away",
-       {unpublish_rule},
+       {kUnpublishRule},
        unknown_holder},
       {"volume.unpublish.last",
        "the last unpublish unmounts, and mounts tells so",
-       {unpublish_rule, mounts_rule},
+       {kUnpublishRule, kMountsRule},
        last_one_unmounts},
   };
   for (const std::string_view word : {"none", "onewriter", "readonly"}) {
     all.push_back({fmt::format("volume.sharing.{}", word),
                    fmt::format("sharing {} is kept, or refused by who has it not", word),
-                   {publish_rule},
+                   {kPublishRule},
                    [word](Run& run) { return sharing(run, std::string(word)); }});
   }
   return all;

@@ -10,7 +10,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr Rule outlives{
+constexpr Rule kOutlives{
     "volume.h restore",
     "a driver's mounts and data outlive it; after a restart it finds them again and never mounts "
     "twice"};
@@ -85,20 +85,20 @@ Status restored_without_holders(Run& run) {
 }  // namespace
 
 std::vector<Case> volume_restart_cases() {
-  constexpr bool kills = true;
+  constexpr bool kKills = true;
   return {
       {"volume.restart.data",
        "data and mounts outlive a restart in good order",
-       {outlives, rule(35)},
-       [](Run& run) { return data_outlives(run, !kills); }},
+       {kOutlives, rule(35)},
+       [](Run& run) { return data_outlives(run, !kKills); }},
       {"volume.restart.data-killed",
        "data and mounts outlive a kill",
-       {outlives, rule(35)},
-       [](Run& run) { return data_outlives(run, kills); },
-       kills},
+       {kOutlives, rule(35)},
+       [](Run& run) { return data_outlives(run, kKills); },
+       kKills},
       {"volume.restart.data-kept",
        "data stays until the volume is removed, and not longer",
-       {outlives},
+       {kOutlives},
        data_stays_until_removed},
       {"volume.restart.holders",
        "holders that restore tells of hold",

@@ -19,9 +19,9 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t other_capacity_bytes = int64_t{7} << 20;
-constexpr std::chrono::milliseconds deletion_interval{10};
-constexpr std::chrono::seconds deletion_patience{5};  // a few files of the kit's own
+constexpr int64_t kOtherCapacityBytes = int64_t{7} << 20;
+constexpr std::chrono::milliseconds kDeletionInterval{10};
+constexpr std::chrono::seconds kDeletionPatience{5};  // a few files of the kit's own
 
 std::string record_of(const Run& run, const Object& object) {
   return run.scratch() + "/written-" + object.id;
@@ -97,9 +97,9 @@ class VolumeKind : public Kind {
   json altered(const Object& object) const override {
     json other = object.memory.at("create");
     if (other.contains("capacity_bytes")) {
-      other["capacity_bytes"] = other["capacity_bytes"].get<int64_t>() + other_capacity_bytes;
+      other["capacity_bytes"] = other["capacity_bytes"].get<int64_t>() + kOtherCapacityBytes;
     } else {
-      other["capacity_bytes"] = other_capacity_bytes;
+      other["capacity_bytes"] = kOtherCapacityBytes;
     }
     return other;
   }
@@ -128,10 +128,10 @@ class VolumeKind : public Kind {
     if (!seen) return {seen.error().message};
     for (const std::string& mount : *seen) found.push_back("mounted: " + mount);
     // A driver may delete a removed volume's files in the background, but it must finish.
-    const auto until = std::chrono::steady_clock::now() + deletion_patience;
+    const auto until = std::chrono::steady_clock::now() + kDeletionPatience;
     std::vector<std::string> files = on_disk(driver.folder(), ours);
     while (!files.empty() && std::chrono::steady_clock::now() < until) {
-      std::this_thread::sleep_for(deletion_interval);
+      std::this_thread::sleep_for(kDeletionInterval);
       files = on_disk(driver.folder(), ours);
     }
     found.insert(found.end(), files.begin(), files.end());

@@ -14,7 +14,7 @@
 namespace skep::conformance {
 namespace {
 
-constexpr std::string_view data_file = "/kit-data";
+constexpr std::string_view kDataFile = "/kit-data";
 
 }  // namespace
 
@@ -67,7 +67,7 @@ Status VolumeUse::check_folder(const Outcome& published) {
 }
 
 Status VolumeUse::write(const std::string& path, const std::string& text) {
-  std::ofstream file(path + std::string(data_file));
+  std::ofstream file(path + std::string(kDataFile));
   file << text;
   file.close();
   return run_->that(file.good(), "a file can be written into the published folder",
@@ -75,10 +75,10 @@ Status VolumeUse::write(const std::string& path, const std::string& text) {
 }
 
 Status VolumeUse::check_data(const std::string& path, const std::string& text) {
-  std::ifstream file(path + std::string(data_file));
+  std::ifstream file(path + std::string(kDataFile));
   const std::string found{std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
   return run_->that(
-      file.is_open() && found == text, fmt::format("\"{}\" in {}{}", text, path, data_file),
+      file.is_open() && found == text, fmt::format("\"{}\" in {}{}", text, path, kDataFile),
       file.is_open() ? fmt::format("it has \"{}\"", found) : std::string("there is no such file"));
 }
 

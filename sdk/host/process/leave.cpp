@@ -10,16 +10,16 @@
 namespace skep::host {
 namespace {
 
-constexpr int exit_host_gone = 0;
-constexpr int exit_cut_off = 3;
+constexpr int kExitHostGone = 0;
+constexpr int kExitCutOff = 3;
 
 }  // namespace
 
 void leave(int error) {
-  if (error != EBADF && error != ENOTSOCK) _exit(exit_host_gone);
+  if (error != EBADF && error != ENOTSOCK) _exit(kExitHostGone);
   std::fputs("skep-plugin-host: the driver has closed descriptor 3, which is not its own\n",
              stderr);
-  _exit(exit_cut_off);
+  _exit(kExitCutOff);
 }
 
 }  // namespace skep::host

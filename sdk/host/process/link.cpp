@@ -7,7 +7,7 @@
 namespace skep::host {
 namespace {
 
-constexpr int64_t items_unread_max = 256;  // per stream, before the driver is asked to pause
+constexpr int64_t kItemsUnreadMax = 256;  // per stream, before the driver is asked to pause
 
 std::string misbehaving(uint64_t number, const char* what) {
   return "plugin misbehaving: operation " + std::to_string(number) + " " + what;
@@ -94,7 +94,7 @@ bool HostLink::emitted(uint64_t number, std::string_view item) {
       logged(number, SKEP_LOG_ERROR, misbehaving(number, "has ended, and yet an item came for it"));
       return true;
     }
-    pause = ++found->second.unread > items_unread_max;
+    pause = ++found->second.unread > kItemsUnreadMax;
   }
   FrameHead head;
   head.kind = FrameKind::item;
@@ -112,7 +112,7 @@ bool HostLink::cancelled(uint64_t number) {
 int64_t HostLink::deadline_ms(uint64_t number) {
   const std::lock_guard lock(mutex_);
   const auto found = in_flight_.find(number);
-  return found == in_flight_.end() ? no_deadline : found->second.deadline_ms;
+  return found == in_flight_.end() ? kNoDeadline : found->second.deadline_ms;
 }
 
 void HostLink::logged(uint64_t number, int32_t level, std::string_view message) {

@@ -53,7 +53,7 @@ class HostLink : public Listener {
   bool end(uint64_t number, skep_status status, std::string_view reply, std::string_view error);
 
   struct InFlight {
-    int64_t deadline_ms = no_deadline;
+    int64_t deadline_ms = kNoDeadline;
     int64_t unread = 0;  // items that the host has not read yet
     bool started = false;
     bool cancelled = false;

@@ -31,9 +31,9 @@ namespace {
 using namespace skep;
 using namespace skep::host;
 
-constexpr int host_socket = 3;
-constexpr int driver_file = 4;
-constexpr int arenas_max = 2;  // each malloc arena reserves 64 MiB of address space
+constexpr int kHostSocket = 3;
+constexpr int kDriverFile = 4;
+constexpr int kArenasMax = 2;  // each malloc arena reserves 64 MiB of address space
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, "init_failed: the helper process could not " + what + " (" +
@@ -76,7 +76,7 @@ Status apply_limits(const Hello& hello) {
 Result<std::unique_ptr<Instance>> load(const Hello& hello, HostLink& link) {
   SKEP_TRY(apply_limits(hello));
   const auto by = hello.load_path ? CheckedFile::LoadBy::path : CheckedFile::LoadBy::descriptor;
-  return Instance::load(CheckedFile::adopt(hello.path, driver_file, by), hello.identity, link,
+  return Instance::load(CheckedFile::adopt(hello.path, kDriverFile, by), hello.identity, link,
                         hello.shape);
 }
 
@@ -114,12 +114,12 @@ void tell_ready(Output& output, const Instance& instance) {
 bool settle() {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
-  mallopt(M_ARENA_MAX, arenas_max);
+  mallopt(M_ARENA_MAX, kArenasMax);
   // On a pipe, stdout would buffer 4 KiB, which a crash would lose.
   static_cast<void>(std::setvbuf(stdout, nullptr, _IOLBF, 0));
   // Programs that the driver starts inherit neither descriptor.
-  return fcntl(host_socket, F_SETFD, FD_CLOEXEC) == 0 &&
-         fcntl(driver_file, F_SETFD, FD_CLOEXEC) == 0;
+  return fcntl(kHostSocket, F_SETFD, FD_CLOEXEC) == 0 &&
+         fcntl(kDriverFile, F_SETFD, FD_CLOEXEC) == 0;
 }
 
 }  // namespace
@@ -131,7 +131,7 @@ int main() {
   }
   FrameReader reader(Side::host);
   Frame frame;
-  receive_frame(host_socket, reader, frame);
+  receive_frame(kHostSocket, reader, frame);
   Hello hello;
   if (frame.head.kind != FrameKind::hello || !from_body(frame.rest, hello)) {
     std::fputs("skep-plugin-host: its host is of another version; install both together\n", stderr);
@@ -139,11 +139,11 @@ int main() {
   }
   prctl(PR_SET_NAME, ("skep:" + hello.name).c_str());
   // Both are leaked: the driver's threads may still use them while the process exits.
-  Output& output = *new Output(host_socket);
+  Output& output = *new Output(kHostSocket);
   HostLink& link = *new HostLink(output, hello.log_level);
   Result<std::unique_ptr<Instance>> instance = load(hello, link);
   if (!instance) refuse(output, instance.error());
   tell_ready(output, **instance);
-  Server& server = *new Server(host_socket, std::move(reader), std::move(*instance), output, link);
+  Server& server = *new Server(kHostSocket, std::move(reader), std::move(*instance), output, link);
   server.run();
 }

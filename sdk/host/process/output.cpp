@@ -14,8 +14,8 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t backlog_max = size_t{512} << 10;  // bytes
-constexpr std::chrono::milliseconds figures_every{100};
+constexpr size_t kBacklogMax = size_t{512} << 10;  // bytes
+constexpr std::chrono::milliseconds kFiguresEvery{100};
 
 void wait_until_writable(int socket) {
   pollfd waiting{socket, POLLOUT, 0};
@@ -74,7 +74,7 @@ void Output::offer(Lock&, const FrameHead& head, std::string_view rest) {
     if (sent == FramePieces::Sent::gone) leave(errno);
     if (sent == FramePieces::Sent::all) return;
     torn_ = pieces.size() < whole;
-  } else if (backlog_.size() + pieces.size() > backlog_max) {
+  } else if (backlog_.size() + pieces.size() > kBacklogMax) {
     ++dropped_;
     return;
   }
@@ -117,7 +117,7 @@ void Output::collect_figures() {
     queued_ += pieces.size();
   }
   figures_.clear();
-  figures_next_ = std::chrono::steady_clock::now() + figures_every;
+  figures_next_ = std::chrono::steady_clock::now() + kFiguresEvery;
 }
 
 bool Output::need_thread() {

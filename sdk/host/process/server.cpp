@@ -16,9 +16,9 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t running_max = 32;
-constexpr size_t threads_max = running_max + 1;  // and the reader
-constexpr int exit_nonsense = 4;
+constexpr size_t kRunningMax = 32;
+constexpr size_t kThreadsMax = kRunningMax + 1;  // and the reader
+constexpr int kExitNonsense = 4;
 
 }  // namespace
 
@@ -28,7 +28,7 @@ void receive_frame(int socket, FrameReader& reader, Frame& frame) {
     if (next == FrameReader::Next::frame) return;
     if (next == FrameReader::Next::broken) {
       std::fputs("skep-plugin-host: a frame of the host can't be understood\n", stderr);
-      _exit(exit_nonsense);
+      _exit(kExitNonsense);
     }
     const std::span<char> room = reader.room();
     const ssize_t count = recv(socket, room.data(), room.size(), 0);
@@ -61,7 +61,7 @@ void Server::serve() {
   Lock lock(mutex_);
   for (;;) {
     // Before taking a job, make sure that another thread reads.
-    const bool job_ready = !ready_.empty() && running_ < running_max;
+    const bool job_ready = !ready_.empty() && running_ < kRunningMax;
     Follower follower = Follower::none;
     if (job_ready && (reading_ || (follower = find_follower()) != Follower::none)) {
       Job job = std::move(ready_.front());
@@ -80,7 +80,7 @@ void Server::serve() {
 // Finds a thread to take over reading.
 Server::Follower Server::find_follower() {
   if (idle_ > 0) return Follower::sleeps;
-  if (threads_ >= threads_max || !start_thread([this] { serve(); })) return Follower::none;
+  if (threads_ >= kThreadsMax || !start_thread([this] { serve(); })) return Follower::none;
   ++threads_;
   return Follower::comes;
 }
@@ -118,7 +118,7 @@ void Server::read_one(Lock& lock) {
     case FrameKind::item:
     case FrameKind::log:
     case FrameKind::metric:
-      _exit(exit_nonsense);
+      _exit(kExitNonsense);
   }
 }
 
@@ -131,10 +131,10 @@ void Server::take_call(Lock& lock, const Frame& frame) {
     if (!first) return found->second.push_back(std::move(job));
   }
   Follower follower = Follower::none;
-  if (ready_.empty() && running_ < running_max) follower = find_follower();
+  if (ready_.empty() && running_ < kRunningMax) follower = find_follower();
   if (follower != Follower::none) return run_job(lock, std::move(job), follower);
   ready_.push_back(std::move(job));
-  if (idle_ > 0 && running_ < running_max) wake_.notify_one();
+  if (idle_ > 0 && running_ < kRunningMax) wake_.notify_one();
 }
 
 void Server::run_job(Lock& lock, Job job, Follower follower) {

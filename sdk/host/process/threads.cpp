@@ -11,7 +11,7 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t stack_bytes = size_t{4} << 20;
+constexpr size_t kStackBytes = size_t{4} << 20;
 
 void* run(void* argument) {
   const std::unique_ptr<std::function<void()>> body(static_cast<std::function<void()>*>(argument));
@@ -25,7 +25,7 @@ bool start_thread(std::function<void()> body) {
   auto argument = std::make_unique<std::function<void()>>(std::move(body));
   pthread_attr_t attributes;
   if (pthread_attr_init(&attributes) != 0) return false;
-  pthread_attr_setstacksize(&attributes, stack_bytes);
+  pthread_attr_setstacksize(&attributes, kStackBytes);
   pthread_t thread{};
   const bool started = pthread_create(&thread, &attributes, &run, argument.get()) == 0;
   pthread_attr_destroy(&attributes);

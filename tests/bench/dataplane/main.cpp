@@ -23,9 +23,9 @@
 
 namespace {
 
-constexpr uint16_t server_port = 80;
-constexpr int sends_per_connection = 8;
-constexpr timeval timeout = {.tv_sec = 5};
+constexpr uint16_t kServerPort = 80;
+constexpr int kSendsPerConnection = 8;
+constexpr timeval kTimeout = {.tv_sec = 5};
 
 int must(long result, const char* call) {
   if (result >= 0) return static_cast<int>(result);
@@ -44,8 +44,8 @@ void set_option(int socket, int level, int name, Value value) {
 
 int tcp_socket() {
   const int made = must(socket(AF_INET, SOCK_STREAM, 0), "socket");
-  set_option(made, SOL_SOCKET, SO_SNDTIMEO, timeout);
-  set_option(made, SOL_SOCKET, SO_RCVTIMEO, timeout);
+  set_option(made, SOL_SOCKET, SO_SNDTIMEO, kTimeout);
+  set_option(made, SOL_SOCKET, SO_RCVTIMEO, kTimeout);
   set_option(made, SOL_SOCKET, SO_LINGER, linger{.l_onoff = 1});  // leaves no TIME_WAIT
   set_option(made, IPPROTO_TCP, TCP_NODELAY, 1);
   return made;
@@ -72,7 +72,7 @@ int main(int count, char** words) {
                stderr);
     return 2;
   }
-  sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(server_port)};
+  sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(kServerPort)};
   const auto* const generic = reinterpret_cast<const sockaddr*>(&address);
   enter(words[1]);
   const int listener = tcp_socket();
@@ -90,7 +90,7 @@ int main(int count, char** words) {
     connects.push_back(
         time_us("connect", [&] { return connect(client, generic, sizeof address); }));
     const int server = must(accept(listener, nullptr, nullptr), "accept");
-    for (int i = 0; i < sends_per_connection; ++i) {
+    for (int i = 0; i < kSendsPerConnection; ++i) {
       sends.push_back(
           time_us("send", [&] { return send(client, message.data(), message.size(), 0); }));
       must(recv(server, message.data(), message.size(), MSG_WAITALL), "recv");

@@ -38,11 +38,11 @@ namespace {
 using namespace skep;
 using Clock = std::chrono::steady_clock;
 
-constexpr int calls_in_round = 50'000;
-constexpr int trips_in_round = 1'000;
-constexpr size_t small_size = 12;
-constexpr size_t large_size = 4096;
-constexpr int restarts = 40;
+constexpr int kCallsInRound = 50'000;
+constexpr int kTripsInRound = 1'000;
+constexpr size_t kSmallSize = 12;
+constexpr size_t kLargeSize = 4096;
+constexpr int kRestarts = 40;
 
 [[noreturn]] void give_up(const std::string& why) {
   std::fprintf(stderr, "bench_plugin_call: %s\n", why.c_str());
@@ -91,7 +91,7 @@ class Counting : public host::Listener {
   void completed(uint64_t, skep_status, std::string_view, std::string_view) override { ++ended; }
   bool emitted(uint64_t, std::string_view) override { return false; }
   bool cancelled(uint64_t) override { return false; }
-  int64_t deadline_ms(uint64_t) override { return host::no_deadline; }
+  int64_t deadline_ms(uint64_t) override { return host::kNoDeadline; }
   void logged(uint64_t, int32_t, std::string_view) override {}
   int32_t log_level() override { return SKEP_LOG_ERROR; }
   void metric(std::string_view, int64_t, bool) override {}
@@ -132,8 +132,8 @@ skep_status nothing(void*, skep_op*, skep_str) {
 template <class Function>
 double ns_per_call(const Function& function) {
   const double start = thread_ns();
-  for (int index = 0; index < calls_in_round; ++index) function();
-  return (thread_ns() - start) / calls_in_round;
+  for (int index = 0; index < kCallsInRound; ++index) function();
+  return (thread_ns() - start) / kCallsInRound;
 }
 
 // ---- in a process of its own
@@ -181,7 +181,7 @@ struct Process {
     }
   }
   void trip(const host::Operation& operation, std::string_view request) {
-    helper->call(operation, ++number, {}, host::no_deadline, request);
+    helper->call(operation, ++number, {}, host::kNoDeadline, request);
     until([this] { return events.ended == number; });
   }
 };
@@ -229,7 +229,7 @@ struct PingPong {
 
 template <class Function>
 void time_trips(Samples& samples, const Function& function) {
-  for (int index = 0; index < trips_in_round; ++index) {
+  for (int index = 0; index < kTripsInRound; ++index) {
     const auto start = Clock::now();
     function();
     samples.values.push_back(microseconds(Clock::now() - start));
@@ -243,7 +243,7 @@ void measure_calls(int rounds) {
   const auto instance = must(host::Instance::load(std::move(file), std::move(identity), listener));
   const host::Operation echo = slot(SKEP_TEST_BEHAVIOUR, offsetof(skep_test_behaviour, echo));
   const BareDriver bare;
-  const std::string request(small_size, 'x');
+  const std::string request(kSmallSize, 'x');
   const skep_str text{request.data(), request.size()};
   volatile skep_call pointer = &nothing;
   uint64_t number = 0;
@@ -279,8 +279,8 @@ void measure_trips(int rounds, const char* where) {
   const PingPong bare;
   Process process("fake-behaviour");
   const host::Operation echo = slot(SKEP_TEST_BEHAVIOUR, offsetof(skep_test_behaviour, echo));
-  const std::string small(small_size, 'x');
-  const std::string large(large_size, 'x');
+  const std::string small(kSmallSize, 'x');
+  const std::string large(kLargeSize, 'x');
   std::array<Samples, 4> samples;
   for (int round = 0; round < rounds; ++round) {
     time_trips(samples[0], [&] { bare.trip(small); });
@@ -304,9 +304,9 @@ void measure_restarts() {
   Samples lost;
   Samples back;
   auto process = std::make_unique<Process>("fake-crashes");
-  for (int count = 0; count < restarts; ++count) {
+  for (int count = 0; count < kRestarts; ++count) {
     const auto start = Clock::now();
-    process->helper->call(crash, ++process->number, {}, host::no_deadline, "\"null_write\"");
+    process->helper->call(crash, ++process->number, {}, host::kNoDeadline, "\"null_write\"");
     process->until([&] { return process->events.is_lost; });
     const auto gone = Clock::now();
     process = std::make_unique<Process>("fake-crashes");
@@ -314,7 +314,7 @@ void measure_restarts() {
     lost.values.push_back(microseconds(gone - start) / 1000);
     back.values.push_back(microseconds(Clock::now() - gone) / 1000);
   }
-  std::printf("a crash, wall ms (p50, p90, most of %d)\n", restarts);
+  std::printf("a crash, wall ms (p50, p90, most of %d)\n", kRestarts);
   std::printf("  call that crashes until lost()     %8.2f %8.2f %8.2f   goal 10\n",
               lost.quantile(0.5), lost.quantile(0.9), lost.quantile(1));
   std::printf("  lost() until the next one answers  %8.2f %8.2f %8.2f   goal 50\n",

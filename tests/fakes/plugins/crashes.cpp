@@ -25,7 +25,7 @@
 
 namespace {
 
-constexpr int host_socket = 3;
+constexpr int kHostSocket = 3;
 
 struct Instance {
   skep_instance table{};
@@ -102,7 +102,7 @@ skep_status spins(Instance&, skep_op*) {
   }
 }
 skep_status writes_garbage(Instance&, skep_op*) {
-  write_all(host_socket, std::string(4096, '\x7f'));
+  write_all(kHostSocket, std::string(4096, '\x7f'));
   return SKEP_PENDING;
 }
 // A frame header that is valid except for an impossible size.
@@ -111,7 +111,7 @@ skep_status claims_a_gigabyte(Instance&, skep_op*) {
   const uint32_t size = 1u << 30;
   std::memcpy(head.data(), &size, sizeof size);
   head[4] = 20;  // a reply
-  write_all(host_socket, head);
+  write_all(kHostSocket, head);
   return SKEP_PENDING;
 }
 // A reply that is valid except for an operation number that was never issued.
@@ -119,7 +119,7 @@ skep_status forges_reply(Instance&, skep_op*) {
   std::string head(32, '\0');
   head[4] = 20;
   head[16] = 99;
-  write_all(host_socket, head);
+  write_all(kHostSocket, head);
   return SKEP_PENDING;
 }
 // A reply to the real operation, with an invalid status.
@@ -129,7 +129,7 @@ skep_status forges_status(Instance&, skep_op* op) {
   head[12] = 77;
   const auto number = reinterpret_cast<uint64_t>(op);
   std::memcpy(head.data() + 16, &number, sizeof number);
-  write_all(host_socket, head);
+  write_all(kHostSocket, head);
   return SKEP_PENDING;
 }
 // A second, empty "ready" frame.
@@ -137,7 +137,7 @@ skep_status forges_ready(Instance&, skep_op*) {
   std::string frame(32 + 4 * 8, '\0');
   frame[0] = 4 * 8;
   frame[4] = 16;
-  write_all(host_socket, frame);
+  write_all(kHostSocket, frame);
   return SKEP_PENDING;
 }
 // A log line with an invalid level and invalid UTF-8.
@@ -146,7 +146,7 @@ skep_status forges_log(Instance&, skep_op*) {
   frame[0] = 2;
   frame[4] = 22;
   frame[12] = 99;
-  write_all(host_socket, frame + "\xff\xfe");
+  write_all(kHostSocket, frame + "\xff\xfe");
   return SKEP_PENDING;
 }
 // An item with an unknown operation number, as from a thread that emits too late.
@@ -155,11 +155,11 @@ skep_status forges_item(Instance& me, skep_op* op) {
   frame[0] = 2;
   frame[4] = 21;
   frame[16] = 99;
-  write_all(host_socket, frame + "{}");
+  write_all(kHostSocket, frame + "{}");
   return reply(me, op, "{}");
 }
 skep_status closes_socket(Instance&, skep_op*) {
-  close(host_socket);
+  close(kHostSocket);
   // The host notices only once this end is no longer being read.
   wait_for_ever();
   return SKEP_PENDING;
@@ -272,7 +272,7 @@ struct Way {
   std::string_view name;
   skep_status (*go)(Instance&, skep_op*);
 };
-constexpr Way ways[] = {
+constexpr Way kWays[] = {
     {"\"throw\"", throws},
     {"\"throw_int\"", throws_int},
     {"\"throw_in_thread\"", throws_in_thread},
@@ -317,7 +317,7 @@ Instance& instance(void* self) {
 }
 
 skep_status misbehave(void* self, skep_op* op, skep_str request) {
-  for (const Way& way : ways) {
+  for (const Way& way : kWays) {
     if (way.name == std::string_view(request.ptr, request.len)) return way.go(instance(self), op);
   }
   return SKEP_E_INVALID;
@@ -333,14 +333,14 @@ skep_status probe(void* self, skep_op* op, skep_str) {
 }
 
 // The layout common to all interface tables.
-constexpr size_t slots_max = 64;
+constexpr size_t kSlotsMax = 64;
 struct AnyTable {
   uint32_t struct_size;
   uint32_t reserved;
-  std::array<skep_call, slots_max> slots;
+  std::array<skep_call, kSlotsMax> slots;
 };
-std::array<skep_call, slots_max> misbehave_everywhere() {
-  std::array<skep_call, slots_max> slots;
+std::array<skep_call, kSlotsMax> misbehave_everywhere() {
+  std::array<skep_call, kSlotsMax> slots;
   slots.fill(misbehave);
   return slots;
 }

@@ -28,7 +28,7 @@ using skep::sdk::LbService;
 using skep::sdk::LbServiceStats;
 using skep::sdk::LbState;
 
-constexpr size_t backends_max = 100;
+constexpr size_t kBackendsMax = 100;
 
 struct Scope {
   int64_t generation = 0;
@@ -51,7 +51,7 @@ class Balancer final : public BalancerDriver {
     BalancerCapabilities has;
     has.weights = true;
     has.draining = true;
-    has.max_backends = backends_max;
+    has.max_backends = kBackendsMax;
     return has;
   }
 
@@ -146,7 +146,7 @@ int64_t Balancer::apply(const LbApply& request) {
   std::map<std::string, LbService> next;
   std::vector<LbFailedService> failed;
   for (LbService service : request.upsert) {
-    if (service.backends.size() > backends_max) {
+    if (service.backends.size() > kBackendsMax) {
       failed.push_back({service.service, "too many backends"});
       if (wrong("one-bad-entry-stops-all")) break;
       continue;

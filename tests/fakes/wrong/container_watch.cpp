@@ -19,8 +19,8 @@ namespace {
 namespace fs = std::filesystem;
 using std::chrono::milliseconds;
 
-constexpr int look_ms = 20;
-constexpr int signalled = 128;
+constexpr int kLookMs = 20;
+constexpr int kSignalled = 128;
 
 // The event fields that identify a key.
 json named(const std::string& key) {
@@ -82,7 +82,7 @@ void Containers::wait(Call call) {
   needed(id);
   if (wrong("wait-holds-its-thread")) {
     while (!exit_of(folder(id)) && !call.cancelled()) {
-      std::this_thread::sleep_for(milliseconds(look_ms));
+      std::this_thread::sleep_for(milliseconds(kLookMs));
     }
   }
   const std::scoped_lock lock(lock_);
@@ -122,7 +122,7 @@ bool Containers::until_ended(const std::string& id, Clock::time_point until, boo
   std::unique_lock lock(lock_);
   while (runs(id)) {
     if (Clock::now() >= until || (cancellable && cancelled())) return false;
-    changed_.wait_for(lock, milliseconds(look_ms));
+    changed_.wait_for(lock, milliseconds(kLookMs));
   }
   return true;
 }
@@ -153,7 +153,7 @@ bool Containers::watch(const std::string& key) {
       syscall(SYS_pidfd_open, started->keeper, 0));  // glibc 2.36 has it in a header
   if (keeper < 0) {
     if (!exit_of(folder(key))) {
-      std::ofstream(folder(key) + "/exit") << killed << " 0 " << now().seconds << " 0";
+      std::ofstream(folder(key) + "/exit") << kKilled << " 0 " << now().seconds << " 0";
     }
     return false;
   }
@@ -166,9 +166,9 @@ bool Containers::watch(const std::string& key) {
 void Containers::answer_waits(const std::string& key, const Exit& exit) {
   const auto [from, to] = waits_.equal_range(key);
   const bool exec = key.find('/') != std::string::npos;
-  const bool bare = wrong("exec-killed-by-a-signal-tells-its-number") && exit.code > signalled;
+  const bool bare = wrong("exec-killed-by-a-signal-tells-its-number") && exit.code > kSignalled;
   for (auto one = from; one != to; ++one) {
-    one->second.reply(exec ? json{{"exit_code", bare ? exit.code - signalled : exit.code}}
+    one->second.reply(exec ? json{{"exit_code", bare ? exit.code - kSignalled : exit.code}}
                            : end_of(key, exit));
   }
   // An exec process is forgotten after the first reply.
@@ -246,7 +246,7 @@ void Containers::look() {
         whose.push_back(key);
       }
     }
-    poll(all.data(), all.size(), calls ? look_ms : -1);
+    poll(all.data(), all.size(), calls ? kLookMs : -1);
     uint64_t unused = 0;
     if (all[0].revents != 0 && read(wake_, &unused, sizeof unused) < 0) continue;
     for (size_t i = 1; i < all.size(); ++i) {

@@ -25,9 +25,9 @@ using std::chrono::milliseconds;
 
 namespace {
 
-constexpr auto kill_patience = std::chrono::seconds(5);
+constexpr auto kKillPatience = std::chrono::seconds(5);
 // How long a mistake waits for the event that exposes it.
-constexpr auto mistake_patience = milliseconds(300);
+constexpr auto kMistakePatience = milliseconds(300);
 
 }  // namespace
 
@@ -68,7 +68,7 @@ json known_of(const json& request, std::initializer_list<const char*> names) {
 std::string program_of(const std::vector<std::string>& argv, skep_status otherwise) {
   if (argv.empty()) throw Failure(SKEP_E_INVALID, "the command must name a program");
   if (argv[0].starts_with('/') && access(argv[0].c_str(), X_OK) == 0) return argv[0];
-  std::istringstream folders(search_path);
+  std::istringstream folders(kSearchPath);
   for (std::string folder; std::getline(folders, folder, ':');) {
     const std::string path = folder + "/" + argv[0];
     if (access(path.c_str(), X_OK) == 0) return path;
@@ -225,7 +225,7 @@ Launch Containers::launch_of(const std::string& id) const {
   all.cgroups = groups_of(spec);
   all.argv = spec.at("command").get<std::vector<std::string>>();
   all.program = program_of(all.argv, SKEP_E_INVALID);
-  all.env = {std::string("PATH=") + search_path};
+  all.env = {std::string("PATH=") + kSearchPath};
   for (const json& one : spec.value("env", json::array())) all.env.push_back(one);
   all.netns = spec.at("netns");
   all.working_dir = spec.value("working_dir", "/");
@@ -269,7 +269,7 @@ json Containers::start(const json& request) {
 json Containers::end_of(const std::string& id, const Exit& exit) const {
   // The container and its spec may already be removed when a waiter is answered.
   const json spec = json::parse(text_of_file(folder(id) + "/spec"), nullptr, false);
-  const bool out_of_memory = exit.code == killed && spec.is_object() &&
+  const bool out_of_memory = exit.code == kKilled && spec.is_object() &&
                              ran_out_of_memory(group_of(spec)) &&
                              !wrong("out-of-memory-is-a-plain-end");
   return {
@@ -300,7 +300,7 @@ json Containers::stop(const json& request) {
     if (cancelled()) throw Failure(SKEP_E_CANCELLED, "the stop was cancelled");
   }
   kill(pid, SIGKILL);
-  if (until_ended(id, Clock::now() + kill_patience)) return json::object();
+  if (until_ended(id, Clock::now() + kKillPatience)) return json::object();
   throw Failure(SKEP_E_INTERNAL, "container " + id + " did not end");
 }
 
@@ -345,7 +345,7 @@ void Containers::take_away(const std::string& id) {
     put_off_.put(end_all);
   } else if (!wrong("remove-leaves-its-processes")) {
     end_all();
-    until_ended(id, Clock::now() + kill_patience);
+    until_ended(id, Clock::now() + kKillPatience);
   }
   std::vector<std::string> keys = execs_of(id);
   keys.push_back(id);
@@ -455,7 +455,7 @@ std::optional<Containers::Refusal> Containers::refused(skep_op* operation,
     return Refusal{SKEP_E_INVALID, "null is no value for a member"};
   }
   if (wrong("a-cancelled-call-is-an-internal-error")) {
-    const auto until = Clock::now() + mistake_patience;
+    const auto until = Clock::now() + kMistakePatience;
     while (host()->cancelled(host(), operation) == 0) {
       if (Clock::now() >= until) return std::nullopt;
       std::this_thread::sleep_for(milliseconds(1));
@@ -476,7 +476,7 @@ bool Containers::take_turn() noexcept {
   }
   in_turn_ = true;
   turned_away_ = false;
-  changed_.wait_for(lock, mistake_patience, [this] { return turned_away_; });
+  changed_.wait_for(lock, kMistakePatience, [this] { return turned_away_; });
   return true;
 }
 

@@ -37,7 +37,7 @@ using skep::sdk::Failure;
 using skep::sdk::Members;
 using Clock = std::chrono::steady_clock;
 
-constexpr int killed = 137;
+constexpr int kKilled = 137;
 
 class Containers final : public skep::sdk::BaseDriver {
  public:
@@ -187,6 +187,6 @@ skep_status stream(void* self, skep_op* operation, skep_str request) noexcept {
   return skep::sdk::op<Method>(self, operation, request);
 }
 
-constexpr const char* search_path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+constexpr const char* kSearchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 }  // namespace wrong_driver

@@ -14,7 +14,7 @@ const char* const config_schema = R"({"type": "object"})";
 const skep_instance* make(const skep_host* host) {
   const skep_instance* const instance = Tampered::load(host);
   if (instance == nullptr) return nullptr;
-  constexpr auto misapply = Tampered::misread<skep_lb_1, &skep_lb_1::apply>;
+  const auto misapply = Tampered::misread<skep_lb_1, &skep_lb_1::apply>;
   if (wrong("starves-a-backend"))
     misapply(SKEP_LB_1, R"("task-13")", R"("task-13","state":"draining")");
   if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "active");

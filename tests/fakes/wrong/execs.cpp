@@ -16,7 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* prefix = "exec-";
+constexpr const char* kPrefix = "exec-";
 const std::initializer_list<const char*> exec_members = {
     "id",         "exec_id", "argv",   "env",    "user", "working_dir", "tty",
     "privileged", "stdin",   "stdout", "stderr", "rows", "cols"};
@@ -27,7 +27,7 @@ std::vector<std::string> Containers::execs_of(const std::string& id) const {
   std::vector<std::string> all;
   for (const auto& entry : fs::directory_iterator(folder(id))) {
     const std::string name = entry.path().filename();
-    if (name.starts_with(prefix)) all.push_back(id + "/" + name);
+    if (name.starts_with(kPrefix)) all.push_back(id + "/" + name);
   }
   return all;
 }
@@ -37,7 +37,7 @@ std::string Containers::exec_named(const json& request) const {
   const std::string id = members.id("id");
   const std::string exec_id = members.id("exec_id");
   needed(id);
-  const std::string key = id + "/" + prefix + exec_id;
+  const std::string key = id + "/" + kPrefix + exec_id;
   if (exec_id.find('/') == std::string::npos && fs::exists(folder(key))) return key;
   throw Failure(SKEP_E_NOTFOUND, "there is no process " + exec_id + " in container " + id);
 }
@@ -52,7 +52,7 @@ json Containers::exec_create(const json& request) {
   }
   static_cast<void>(members.texts("argv"));
   needed(id);
-  const std::string place = folder(id + "/" + prefix + exec_id);
+  const std::string place = folder(id + "/" + kPrefix + exec_id);
   const json asked = known_of(request, exec_members);
   if (fs::exists(place)) {
     const bool same = json::parse(text_of_file(place + "/request")) == asked;

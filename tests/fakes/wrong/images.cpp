@@ -16,15 +16,15 @@ namespace {
 namespace fs = std::filesystem;
 using skep::sdk::Failure;
 
-constexpr const char* made_at = "2000-01-01T00:00:00.000000000Z";
-constexpr uint64_t fnv_basis = 14695981039346656037U;
-constexpr uint64_t fnv_prime = 1099511628211U;
+constexpr const char* kMadeAt = "2000-01-01T00:00:00.000000000Z";
+constexpr uint64_t kFnvBasis = 14695981039346656037U;
+constexpr uint64_t kFnvPrime = 1099511628211U;
 
 // Not the algorithm that the prefix names, but it has the same length and depends on the content.
 std::string digest_of(const std::string& path) {
   std::ifstream file(path);
-  uint64_t hash = fnv_basis;
-  for (char c = 0; file.get(c);) hash = (hash ^ static_cast<unsigned char>(c)) * fnv_prime;
+  uint64_t hash = kFnvBasis;
+  for (char c = 0; file.get(c);) hash = (hash ^ static_cast<unsigned char>(c)) * kFnvPrime;
   char digits[80];
   std::snprintf(digits, sizeof digits, "sha256:%064lx", static_cast<unsigned long>(hash));
   return digits;
@@ -40,7 +40,7 @@ json document(const std::string& name, const std::string& file) {
   return {{"id", id},
           {"tags", {name}},
           {"digests", json::array()},
-          {"created_at", made_at},
+          {"created_at", kMadeAt},
           {"size", fs::file_size(file)},
           {"architecture", "amd64"},
           {"os", "linux"},

@@ -27,11 +27,11 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int lock_descriptor = 3;
-constexpr int kill_rounds = 500;
-constexpr int round_us = 10'000;
-constexpr int cannot_run = 127;
-constexpr const char* groups_root = "/sys/fs/cgroup";
+constexpr int kLockDescriptor = 3;
+constexpr int kKillRounds = 500;
+constexpr int kRoundUs = 10'000;
+constexpr int kCannotRun = 127;
+constexpr const char* kGroupsRoot = "/sys/fs/cgroup";
 
 [[noreturn]] void refuse(const std::string& what) {
   throw std::system_error(errno, std::generic_category(), what);
@@ -131,7 +131,7 @@ bool with_files(const Launch& launch) {
       {&launch.input, O_RDONLY},
       {&launch.output, wrong("nobody-reads-the-output") ? O_RDWR : O_WRONLY},
       {&launch.errors, O_WRONLY}};
-  for (int number = 0; number < lock_descriptor; ++number) {
+  for (int number = 0; number < kLockDescriptor; ++number) {
     const auto& [path, mode] = files[number];
     if (path->empty()) continue;
     const int file = open(path->c_str(), mode | O_CLOEXEC);
@@ -142,22 +142,22 @@ bool with_files(const Launch& launch) {
 
 [[noreturn]] void be_the_program(const Prepared& all, int gate) {
   char go = 0;
-  if (read(gate, &go, 1) != 1 || !with_files(all.launch)) _exit(cannot_run);
+  if (read(gate, &go, 1) != 1 || !with_files(all.launch)) _exit(kCannotRun);
   if (!(all.launch.beside == 0 ? in_a_view_of_its_own(all) : beside_another(all))) {
-    _exit(cannot_run);
+    _exit(kCannotRun);
   }
-  if (chdir(all.launch.working_dir.c_str()) != 0) _exit(cannot_run);
+  if (chdir(all.launch.working_dir.c_str()) != 0) _exit(kCannotRun);
   execve(all.launch.program.c_str(), all.argv.data(), all.env.data());
-  _exit(cannot_run);
+  _exit(kCannotRun);
 }
 
 [[noreturn]] void be_the_keeper(const Prepared& all, int lock) {
   setsid();
   if (fork() != 0) _exit(0);
-  dup2(lock, lock_descriptor);
-  close_range(lock_descriptor + 1, ~0U, 0);
+  dup2(lock, kLockDescriptor);
+  close_range(kLockDescriptor + 1, ~0U, 0);
   const int nothing = open("/dev/null", O_RDWR);
-  for (int i = 0; i < lock_descriptor; ++i) dup2(nothing, i);
+  for (int i = 0; i < kLockDescriptor; ++i) dup2(nothing, i);
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, nullptr);
@@ -167,7 +167,7 @@ bool with_files(const Launch& launch) {
   const pid_t program = fork();
   if (program < 0) _exit(1);
   if (program == 0) {
-    close(lock_descriptor);
+    close(kLockDescriptor);
     close(gate[1]);
     be_the_program(all, gate[0]);
   }
@@ -179,7 +179,7 @@ bool with_files(const Launch& launch) {
   }
   write_down(all.started_new, all.started, program, getpid());
   if (write(gate[1], "", 1) != 1) _exit(1);
-  close(lock_descriptor);
+  close(kLockDescriptor);
   int status = 0;
   while (waitpid(program, &status, 0) < 0 && errno == EINTR) {
   }
@@ -189,7 +189,7 @@ bool with_files(const Launch& launch) {
 }
 
 bool unified() {
-  return fs::exists(fs::path(groups_root) / "cgroup.controllers");
+  return fs::exists(fs::path(kGroupsRoot) / "cgroup.controllers");
 }
 
 // Writes to an existing file.
@@ -246,18 +246,18 @@ std::optional<Exit> exit_of(const std::string& folder) {
 }
 
 std::string process_group(const std::string& path) {
-  return std::string(groups_root) + (unified() ? "" : "/pids") + path;
+  return std::string(kGroupsRoot) + (unified() ? "" : "/pids") + path;
 }
 
 std::string memory_group(const std::string& path) {
-  return std::string(groups_root) + (unified() ? "" : "/memory") + path;
+  return std::string(kGroupsRoot) + (unified() ? "" : "/memory") + path;
 }
 
 void limit_memory(const std::string& path, int64_t bytes) {
   const fs::path group = memory_group(path);
   fs::create_directories(group);
   if (unified()) {
-    for (fs::path above = groups_root; const fs::path& part : fs::path(path).relative_path()) {
+    for (fs::path above = kGroupsRoot; const fs::path& part : fs::path(path).relative_path()) {
       write_text(above / "cgroup.subtree_control", "+memory");
       above /= part;
     }
@@ -283,10 +283,10 @@ std::vector<pid_t> processes_in(const std::string& cgroup) {
 }
 
 bool end_group(const std::string& cgroup) {
-  for (int round = 0; round < kill_rounds; ++round) {
+  for (int round = 0; round < kKillRounds; ++round) {
     for (const pid_t pid : processes_in(cgroup)) kill(pid, SIGKILL);
     if (rmdir(cgroup.c_str()) == 0 || errno == ENOENT) return true;
-    usleep(round_us);
+    usleep(kRoundUs);
   }
   return false;
 }

@@ -40,7 +40,7 @@ using skep::test::fake_plugin;
 using skep::test::HelperDriver;
 using skep::test::Recorder;
 
-constexpr bool host_is_new = SKEP_TEST_HOST_MINOR == 1;
+constexpr bool kHostIsNew = SKEP_TEST_HOST_MINOR == 1;
 
 // A driver, wherever it runs.
 class Loaded {
@@ -134,10 +134,10 @@ void do_common_operations(Loaded& driver) {
 void check_what_was_added(Loaded& driver, bool driver_is_new) {
   const json seen = driver.reply(SKEP_BASE_1, "capabilities", json::object());
   CHECK(seen.at("host_minor") == SKEP_TEST_HOST_MINOR);
-  CHECK(seen.at("host_added") == (driver_is_new && host_is_new ? 42 : -1));
+  CHECK(seen.at("host_added") == (driver_is_new && kHostIsNew ? 42 : -1));
   for (const char* interface : {SKEP_BASE_1, SKEP_VOLUME_1}) {
     INFO(interface);
-    if (!host_is_new) {
+    if (!kHostIsNew) {
       CHECK(find_operation(interface, "added") == nullptr);
     } else if (driver_is_new) {
       CHECK(driver.has(*find_operation(interface, "added")));
@@ -220,7 +220,7 @@ TEST_CASE("an older host rejects a driver that needs the next host without runni
   INFO(plugin);
   const Marker marker;
   const auto loaded = load(fake_plugin(plugin), *new Recorder);
-  if (host_is_new) {
+  if (kHostIsNew) {
     CHECK(loaded.has_value());
     CHECK(marker.is_there());
     return;
@@ -237,7 +237,7 @@ TEST_CASE("the helper also rejects the driver if the host missed the note") {
   const std::string plugin = "old-and-new-" + language + "-1-needed";
   INFO(plugin);
   const Marker marker;
-  if (host_is_new) {
+  if (kHostIsNew) {
     const auto driver = start(plugin, true);
     do_common_operations(*driver);
     CHECK(marker.is_there());

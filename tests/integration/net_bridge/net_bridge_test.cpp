@@ -138,7 +138,7 @@ class Host {
 #define NETWORK(field) SKEP_OPERATION(SKEP_NETWORK_1, skep_network_1, field)
 #define BASE(field) SKEP_OPERATION(SKEP_BASE_1, skep_base_1, field)
 
-constexpr const char* usual_config =
+constexpr const char* kUsualConfig =
     R"({"subnet": "172.31.5.0/24", "bridge": "skep0", "mtu": 1400})";
 
 bool reaches(const NamedNamespace& from, const std::string& address) {
@@ -183,7 +183,7 @@ std::string datagram_source(const NamedNamespace& from, const NamedNamespace& to
 TEST_CASE("containers reach each other and the gateway") {
   NamedNamespace node("node"), one("one"), two("two");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   const std::string first = host.attach("e1", one);
   const std::string second = host.attach("e2", two);
@@ -206,7 +206,7 @@ TEST_CASE("containers reach each other and the gateway") {
 TEST_CASE("every document from the driver matches the schemas") {
   NamedNamespace node("node"), container("one");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   const json made = host.ask(NETWORK(create), R"({"network":"net1","name":"bridge"})");
   CHECK(made.at("subnet") == "172.31.5.0/24");
   const std::string endpoint = R"({"network":"net1","endpoint":"e1"})";
@@ -229,7 +229,7 @@ TEST_CASE("every document from the driver matches the schemas") {
 TEST_CASE("joining again changes nothing, and joining elsewhere moves the interface") {
   NamedNamespace node("node"), one("one"), two("two");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   host.create();
   CHECK(host.attach("e1", one) == "172.31.5.2");
@@ -254,7 +254,7 @@ TEST_CASE("a packet that leaves the node carries the node's address") {
                  world.name() + "; ip addr add 10.9.0.1/24 dev up0; ip link set up0 up"));
   CHECK(world.run("ip addr add 10.9.0.2/24 dev eth9; ip link set eth9 up"));
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   host.attach("e1", one);
   // The world has no route back to the containers: an answer proves the translation.
@@ -266,7 +266,7 @@ TEST_CASE("a packet that leaves the node carries the node's address") {
 TEST_CASE("leave is idempotent and works after the namespace is removed") {
   NamedNamespace node("node");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   {
     NamedNamespace one("one");
@@ -288,14 +288,14 @@ TEST_CASE("a restarted driver keeps addresses and traffic, and removes orphans")
   const Inside inside(node);
   std::string network_handle, endpoint_handle;
   {
-    Host host(usual_config);
+    Host host(kUsualConfig);
     network_handle = host.run(host.driver().create({"net1", "bridge", "", "", 0, {}}))->handle;
     endpoint_handle = host.run(host.driver().endpoint_create({"net1", "e1", "", ""}))->handle;
     host.attach("e1", one);
     host.attach("e2", two);
   }
   CHECK(reaches(one, "172.31.5.1"));
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.restore(network_handle, endpoint_handle);
   CHECK(reaches(one, "172.31.5.1"));
   CHECK_FALSE(reaches(two, "172.31.5.1"));
@@ -310,7 +310,7 @@ TEST_CASE("a restarted driver keeps addresses and traffic, and removes orphans")
 TEST_CASE("two plugins of the driver on one node leave each other's networks alone") {
   NamedNamespace node("node"), one("one");
   const Inside inside(node);
-  Host first(usual_config, "first");
+  Host first(kUsualConfig, "first");
   first.create();
   first.attach("e1", one);
   const auto rules = [&] {
@@ -332,7 +332,7 @@ TEST_CASE("two plugins of the driver on one node leave each other's networks alo
   CHECK(rules().find("172.31.5.0/24") != std::string::npos);
   CHECK(reaches(one, "172.31.5.1"));
   // A plugin configured with the first one's bridge reports that it is taken.
-  Host third(usual_config, "third");
+  Host third(kUsualConfig, "third");
   third.ask(BASE(restore_done), R"({"ids":[]})");
   const auto refused = third.run(third.driver().create({"net1", "bridge", "", "", 0, {}}));
   REQUIRE_FALSE(refused.has_value());
@@ -347,13 +347,13 @@ TEST_CASE("a deleted bridge is recreated with its ports") {
   const Inside inside(node);
   std::string network_handle, endpoint_handle;
   {
-    Host host(usual_config);
+    Host host(kUsualConfig);
     network_handle = host.run(host.driver().create({"net1", "bridge", "", "", 0, {}}))->handle;
     endpoint_handle = host.run(host.driver().endpoint_create({"net1", "e1", "", ""}))->handle;
     host.attach("e1", one);
   }
   REQUIRE(node.run("ip link del skep0"));
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.restore(network_handle, endpoint_handle);
   CHECK(reaches(one, "172.31.5.1"));
   CHECK(host.run(host.driver().check("net1", "e1")).value().empty());
@@ -383,7 +383,7 @@ TEST_CASE("a /29 has five addresses, a freed one is reused last, and a sixth is 
 TEST_CASE("removing the network leaves nothing") {
   NamedNamespace node("node"), one("one");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   host.attach("e1", one);
   std::string table;
@@ -404,7 +404,7 @@ TEST_CASE("removing the network leaves nothing") {
 TEST_CASE("twenty concurrent joins succeed") {
   NamedNamespace node("node");
   const Inside inside(node);
-  Host host(usual_config);
+  Host host(kUsualConfig);
   host.create();
   std::vector<std::unique_ptr<NamedNamespace>> containers;
   for (int i = 0; i < 20; ++i) {

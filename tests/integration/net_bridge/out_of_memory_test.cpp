@@ -42,7 +42,7 @@ using nlohmann::json;
 using skep::test::Inside;
 using skep::test::NamedNamespace;
 
-constexpr int requests_max = 10'000;  // per call; a few hundred is usual
+constexpr int kRequestsMax = 10'000;  // per call; a few hundred is usual
 
 struct Outcome {
   skep_status status = SKEP_E_INTERNAL;
@@ -98,7 +98,7 @@ class Bare {
   // Fails each of the call's allocations in turn until it succeeds. Runs `afterwards` after each
   // failure.
   void in_want(skep_call function, const json& request, const std::function<void()>& afterwards) {
-    for (int refused = 0; refused < requests_max; ++refused) {
+    for (int refused = 0; refused < kRequestsMax; ++refused) {
       INFO("request for memory number " << refused);
       const Outcome outcome = call(function, request, refused);
       if (outcome.status == SKEP_OK) {

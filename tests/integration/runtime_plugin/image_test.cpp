@@ -70,7 +70,7 @@ TEST_CASE("an image is pulled, is one image under all its names, runs, and is re
   const auto plugin = world.plugin();
   const std::string ctr = "ctr -a " + world.folder() + "/c.sock -n k8s.io ";
   const std::string name = registry.host() + "/tiny:2";
-  world.shell(ctr + "images tag " + image_name + " " + name);
+  world.shell(ctr + "images tag " + kImageName + " " + name);
   world.shell(ctr + "images push --plain-http " + name);
   world.shell(ctr + "images rm " + name);
   REQUIRE(plugin->call(plugin->images->inspect, {{"image", name}}).status == SKEP_E_NOTFOUND);
@@ -101,7 +101,7 @@ TEST_CASE("an image is pulled, is one image under all its names, runs, and is re
   REQUIRE(untagged.ok());
   CHECK(untagged.reply.at("deleted").empty());
   const Outcome used =
-      plugin->call(plugin->images->remove, {{"image", image_name}, {"force", false}});
+      plugin->call(plugin->images->remove, {{"image", kImageName}, {"force", false}});
   CHECK(used.status == SKEP_E_BUSY);
   CHECK(used.error.find(id) != std::string::npos);
   remove(*plugin, id);

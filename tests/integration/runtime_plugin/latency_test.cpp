@@ -29,7 +29,7 @@ TEST_CASE("create and start against ctr run -d", "[.latency]") {
     both.push_back(ms(now() - begin));
     const std::string name = "reference" + std::to_string(i);
     const auto other = now();
-    world.shell(ctr + "run -d " + image_name + " " + name + " /bin/sleep 60 </dev/null >/dev/null");
+    world.shell(ctr + "run -d " + kImageName + " " + name + " /bin/sleep 60 </dev/null >/dev/null");
     reference.push_back(ms(now() - other));
     remove(*plugin, id);
     world.shell(ctr + "tasks rm -f " + name + " && " + ctr + "containers rm " + name);

@@ -65,7 +65,7 @@ World::World() {
   try {
     shell("ip netns add " + netns_ + " && ip -n " + netns_ + " link set lo up");
     start_containerd();
-    shell(std::string(SKEP_TEST_IMAGE_SCRIPT) + " " + folder_ + "/image " + image_name);
+    shell(std::string(SKEP_TEST_IMAGE_SCRIPT) + " " + folder_ + "/image " + kImageName);
     shell("ctr -a " + folder_ + "/c.sock -n k8s.io images import " + folder_ + "/image/image.tar");
   } catch (const std::exception&) {
     clean_up();
@@ -146,7 +146,7 @@ std::string World::new_id() {
 
 json World::request(const std::string& id, const std::string& script) const {
   return {{"id", id},
-          {"image", image_name},
+          {"image", kImageName},
           {"command", {"sh", "-c", script}},
           {"netns", netns_path()},
           {"hostname", "tiny"},

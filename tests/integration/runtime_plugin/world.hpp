@@ -12,7 +12,7 @@
 
 namespace skep::test {
 
-inline constexpr const char* image_name = "docker.io/library/tiny:1";
+inline constexpr const char* kImageName = "docker.io/library/tiny:1";
 
 class World {
  public:

@@ -115,15 +115,15 @@ TEST_CASE("a process does not block when its reader goes away") {
     async::Signal never(node.world.loop.get_executor());
     co_await never.changed_within(std::chrono::milliseconds(1));
   };
-  constexpr size_t enough = 1 << 20;  // many times what a FIFO holds
+  constexpr size_t kEnough = 1 << 20;  // many times what a FIFO holds
   size_t total = 0;
-  for (int tries = 0; total < enough && tries < 5000; ++tries) {
+  for (int tries = 0; total < kEnough && tries < 5000; ++tries) {
     const ssize_t written = ::write(node.world.runtime.exec_file, text.data(), text.size());
     if (written > 0) total += static_cast<size_t>(written);
     if (written < 0) node.world.run(pause());
   }
   ::close(node.world.runtime.exec_file);
-  CHECK(total >= enough);
+  CHECK(total >= kEnough);
 }
 
 TEST_CASE("a process whose output was being read survives an agent restart") {

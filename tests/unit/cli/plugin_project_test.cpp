@@ -98,9 +98,9 @@ TEST_CASE("an existing path is left untouched") {
 TEST_CASE("a file that can't be written leaves no folder") {
   const ProjectFolder folder;
   // One path is a file in one row and a folder in the next.
-  constexpr PluginTemplateFile clash[] = {{"volume-c", "a", ""}, {"volume-c", "a/b", ""}};
+  constexpr PluginTemplateFile kClash[] = {{"volume-c", "a", ""}, {"volume-c", "a/b", ""}};
   CHECK(!make_plugin_project({.kind = "volume", .language = "c", .name = "disk"}, folder.path(),
-                             clash));
+                             kClash));
   CHECK(folder.entries() == 0);
   CHECK(!make_plugin_project({.kind = "volume", .language = "c", .name = "disk"},
                              folder.path() + "/nowhere", kFiles));

@@ -148,7 +148,7 @@ TEST_CASE("a JUnit file has every case") {
   CHECK(xml.find("<skipped message=\"" + reason + "\"/>") != std::string::npos);
   const Ran nowhere = run({fake("volumes-nothing"), "--filter", "volume.usage", "--junit",
                            folder.path() + "/no/such/folder.xml"});
-  CHECK(nowhere.code == exit_cannot_run);
+  CHECK(nowhere.code == kExitCannotRun);
   CHECK(nowhere.err.find("can't be written") != std::string::npos);
 }
 
@@ -179,7 +179,7 @@ TEST_CASE("a run that can't start exits with 2 and one error message") {
   const auto refused = [](const std::vector<std::string>& words, const std::string& sentence) {
     const Ran ran = run(words);
     INFO(ran.err);
-    CHECK(ran.code == exit_cannot_run);
+    CHECK(ran.code == kExitCannotRun);
     CHECK(ran.err.find(sentence) != std::string::npos);
     CHECK(std::ranges::count(ran.err, '\n') == 1);
   };

@@ -29,9 +29,9 @@ struct Group {
 
 // A short timeout for rows where a reply never comes. It may be too short for a correct driver on a
 // busy machine, so such rows run only the cases that must fail.
-inline constexpr int64_t short_ms = 1'000;
+inline constexpr int64_t kShortMs = 1'000;
 inline Row alone(std::string fake, std::vector<std::string> must, std::vector<std::string> may = {},
-                 Mode mode = Mode::in_process, int64_t patience_ms = short_ms) {
+                 Mode mode = Mode::in_process, int64_t patience_ms = kShortMs) {
   Row row{std::move(fake), std::move(must), std::move(may), mode, patience_ms, {}};
   for (const std::string& name : row.must) row.look += (row.look.empty() ? "" : ",") + name;
   return row;
@@ -340,7 +340,7 @@ inline Group balancer_restart_group() {
 
 // Cases that need a driver restart run out of process.
 inline Group network_group() {
-  constexpr const char* all = "network.*";
+  constexpr const char* kAll = "network.*";
   return {"network.check.*,network.[ejnu]*,network.leave.*,network.life.[!s]*,network.remove.*",
           {
               {"networks-endpoint-create-is-not-idempotent",
@@ -354,13 +354,13 @@ inline Group network_group() {
               {"networks-remove-of-unknown-fails",
                {"network.unknown", "network.life.repeated"},
                {"network.remove.endpoints"}},
-              {"networks-remove-keeps-the-bridge", {"network.life.whole"}, {all}},
-              {"networks-remove-keeps-its-rules", {"network.life.whole"}, {all}},
+              {"networks-remove-keeps-the-bridge", {"network.life.whole"}, {kAll}},
+              {"networks-remove-keeps-its-rules", {"network.life.whole"}, {kAll}},
               {"networks-join-is-not-idempotent", {"network.life.repeated"}, {}},
-              {"networks-joins-the-wrong-namespace", {"network.join.fresh"}, {all}},
-              {"networks-join-leaves-it-down", {"network.join.fresh"}, {all}},
-              {"networks-join-without-a-route", {"network.join.fresh"}, {all}},
-              {"networks-join-without-the-address", {"network.join.fresh"}, {all}},
+              {"networks-joins-the-wrong-namespace", {"network.join.fresh"}, {kAll}},
+              {"networks-join-leaves-it-down", {"network.join.fresh"}, {kAll}},
+              {"networks-join-without-a-route", {"network.join.fresh"}, {kAll}},
+              {"networks-join-without-the-address", {"network.join.fresh"}, {kAll}},
               {"networks-join-always-routes", {"network.join.no-default-route"}, {}},
               {"networks-leave-wants-the-namespace", {"network.leave.gone"}, {}},
               {"networks-check-knows-everybody", {"network.unknown"}, {}},
@@ -398,31 +398,32 @@ inline Group tampered_group() {
 }
 
 inline Group network_restart_group() {
-  constexpr const char* all = "network.restart.*";
-  return {"network.restart.*",
-          {
-              {"networks-restored-addresses-are-free",
-               {"network.restart.addresses"},
-               {},
-               Mode::process},
-              {"networks-sweeps-before-restore-done",
-               {"network.restart.traffic"},
-               {all},
-               Mode::process},
-              {"networks-sweeps-what-was-named", {"network.restart.traffic"}, {all}, Mode::process},
-              {"networks-never-sweeps",
-               {"network.restart.forgotten-endpoint", "network.restart.forgotten-network"},
-               {all},
-               Mode::process},
-              {"networks-removes-only-what-it-remembers",
-               {"network.restart.unrestored"},
-               {all},
-               Mode::process},
-          }};
+  constexpr const char* kAll = "network.restart.*";
+  return {
+      "network.restart.*",
+      {
+          {"networks-restored-addresses-are-free",
+           {"network.restart.addresses"},
+           {},
+           Mode::process},
+          {"networks-sweeps-before-restore-done",
+           {"network.restart.traffic"},
+           {kAll},
+           Mode::process},
+          {"networks-sweeps-what-was-named", {"network.restart.traffic"}, {kAll}, Mode::process},
+          {"networks-never-sweeps",
+           {"network.restart.forgotten-endpoint", "network.restart.forgotten-network"},
+           {kAll},
+           Mode::process},
+          {"networks-removes-only-what-it-remembers",
+           {"network.restart.unrestored"},
+           {kAll},
+           Mode::process},
+      }};
 }
 
 inline Group stream_group() {
-  constexpr const char* order = "runtime.events.order";
+  constexpr const char* kOrder = "runtime.events.order";
   const std::vector<std::string> ends_late{"generic.seen.rule-24"};
   return {"runtime.events.e*,runtime.fingerprint.*,runtime.cancel.streams,runtime.run.exit-code",
           {
@@ -431,10 +432,10 @@ inline Group stream_group() {
               {"containers-an-end-before-the-wait-is-lost", {"runtime.run.exit-code"}, {}},
               alone("containers-fingerprint-tells-nothing-at-first",
                     {"runtime.fingerprint.first", "runtime.cancel.streams"}),
-              alone("containers-events-begin-without-a-gap", {order, "runtime.events.exit-code"}),
-              alone("containers-start-event-after-the-exit", {order}),
-              alone("containers-no-event-of-a-delete", {order}),
-              alone("containers-seq-stands-still", {order}),
+              alone("containers-events-begin-without-a-gap", {kOrder, "runtime.events.exit-code"}),
+              alone("containers-start-event-after-the-exit", {kOrder}),
+              alone("containers-no-event-of-a-delete", {kOrder}),
+              alone("containers-seq-stands-still", {kOrder}),
               alone("containers-streams-ignore-cancel", {"runtime.cancel.streams"}, ends_late),
               alone("containers-wait-holds-its-thread", {"runtime.wait.many"}, ends_late),
               alone("containers-waits-ignore-cancel", {"runtime.wait.many"}, ends_late),
@@ -516,24 +517,24 @@ inline Group image_group() {
 }
 
 inline Group container_restart_group() {
-  constexpr const char* more = "runtime.restart.*";
+  constexpr const char* kMore = "runtime.restart.*";
   return {"runtime.restart.*,runtime.crash.start",
           {
               {"containers-restore-restarts",
                {"runtime.restart.never-restarts"},
-               {more},
+               {kMore},
                Mode::process},
               {"containers-starts-a-second-after-a-crash",
                {"runtime.crash.start"},
-               {more},
+               {kMore},
                Mode::process},
               {"containers-list-forgets-what-the-host-forgot",
                {"runtime.restart.older-host"},
-               {more, "runtime.crash.*"},
+               {kMore, "runtime.crash.*"},
                Mode::process},
               {"containers-restore-done-deletes-what-was-named",
                {"runtime.restart.wait", "runtime.restart.stats"},
-               {more, "runtime.crash.*"},
+               {kMore, "runtime.crash.*"},
                Mode::process},
           }};
 }

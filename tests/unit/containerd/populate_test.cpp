@@ -396,8 +396,8 @@ TEST_CASE("without no-replace renames, the target is checked first") {
   const File from = folder("from");
   const File to = folder("to");
   for (const char* const name : {"from/a", "from/b", "to/b"}) image.write(name, name);
-  constexpr unsigned unknown_to_all = 1U << 30;  // EINVAL, as NFS answers to any flag
-  for (const unsigned how : {unsigned{RENAME_NOREPLACE}, unknown_to_all}) {
+  constexpr unsigned kUnknownToAll = 1U << 30;  // EINVAL, as NFS answers to any flag
+  for (const unsigned how : {unsigned{RENAME_NOREPLACE}, kUnknownToAll}) {
     CHECK(move_if_free(from.number(), to.number(), "a", how));
     CHECK_FALSE(move_if_free(from.number(), to.number(), "b", how));
     CHECK(image.read("to/a") == "from/a");

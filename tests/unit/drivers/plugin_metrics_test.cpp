@@ -72,12 +72,12 @@ TEST_CASE("a driver's metrics are added to or set, and their number is bounded")
 
 TEST_CASE("a driver's counter saturates") {
   DriverMetrics metrics;
-  constexpr int64_t most = std::numeric_limits<int64_t>::max();
-  constexpr int64_t least = std::numeric_limits<int64_t>::min();
-  CHECK(metrics.note("up", most, false));
+  constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
+  constexpr int64_t kLeast = std::numeric_limits<int64_t>::min();
+  CHECK(metrics.note("up", kMost, false));
   CHECK(metrics.note("up", 1, false));
-  CHECK(metrics.values().at("up").value == most);
-  CHECK(metrics.note("down", least, false));
+  CHECK(metrics.values().at("up").value == kMost);
+  CHECK(metrics.note("down", kLeast, false));
   CHECK(metrics.note("down", -1, false));
-  CHECK(metrics.values().at("down").value == least);
+  CHECK(metrics.values().at("down").value == kLeast);
 }

@@ -48,17 +48,17 @@ TEST_CASE("the wait has an upper bound") {
     clock.now += 60s;  // so that the breaker stays closed
   }
   CHECK_FALSE(clock.policy.open());
-  CHECK(longest == RestartPolicy::wait_max);
+  CHECK(longest == RestartPolicy::kWaitMax);
 }
 
 TEST_CASE("five losses in two minutes open the breaker") {
   Clock clock;
   for (int i = 0; i < 4; ++i) clock.lost_after(1ms);
   CHECK_FALSE(clock.policy.open());
-  CHECK(clock.lost_after(1ms) == RestartPolicy::open_for);
+  CHECK(clock.lost_after(1ms) == RestartPolicy::kOpenFor);
   CHECK(clock.policy.open());
   CHECK(clock.policy.losses(clock.now) == 5);
-  CHECK(clock.policy.losses(clock.now + RestartPolicy::window) == 0);
+  CHECK(clock.policy.losses(clock.now + RestartPolicy::kWindow) == 0);
 }
 
 TEST_CASE("five losses in a longer time do not") {
@@ -74,7 +74,7 @@ TEST_CASE("a trial start that dies early reopens the breaker at once") {
   for (int i = 0; i < 5; ++i) clock.lost_after(1ms);
   clock.policy.served();
   CHECK_FALSE(clock.policy.open());
-  CHECK(clock.lost_after(1s) == RestartPolicy::open_for);
+  CHECK(clock.lost_after(1s) == RestartPolicy::kOpenFor);
   CHECK(clock.policy.open());
 }
 

@@ -155,7 +155,7 @@ TEST_CASE("killing a host kills its helper, even a hanging one") {
     CHECK(is_there(helper));
     kill(host, SIGKILL);
     waitpid(host, nullptr, 0);
-    const auto until = std::chrono::steady_clock::now() + skep::test::patience;
+    const auto until = std::chrono::steady_clock::now() + skep::test::kPatience;
     while (is_there(helper) && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
     CHECK_FALSE(is_there(helper));
   }

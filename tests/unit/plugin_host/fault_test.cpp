@@ -182,7 +182,7 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
   driver.until_ready();
   const uint64_t stuck = driver.begin(CRASHES(misbehave), "\"close_socket\"");
   // A read in progress continues until data arrives, so one call may not be enough.
-  const auto until = steady_clock::now() + skep::test::patience;
+  const auto until = steady_clock::now() + skep::test::kPatience;
   while (!driver.is_lost && steady_clock::now() < until) {
     driver.begin(CRASHES(echo), "1");
     driver.turn_until([&] { return driver.is_lost; }, milliseconds(50));

@@ -18,9 +18,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size);
 
 namespace {
 
-constexpr int runs = 3000;
-constexpr size_t changes_max = 8;        // bytes
-constexpr size_t header_bytes = 0x1000;  // where mutations matter most
+constexpr int kRuns = 3000;
+constexpr size_t kChangesMax = 8;        // bytes
+constexpr size_t kHeaderBytes = 0x1000;  // where mutations matter most
 
 }  // namespace
 
@@ -41,16 +41,16 @@ int main(int argc, char** argv) {
   for (const std::string& seed : seeds) {
     LLVMFuzzerTestOneInput(reinterpret_cast<const uint8_t*>(seed.data()), seed.size());
   }
-  for (int run = 0; run < runs; ++run) {
+  for (int run = 0; run < kRuns; ++run) {
     std::string input = seeds[below(seeds.size())];
-    const size_t changes = below(changes_max);
+    const size_t changes = below(kChangesMax);
     for (size_t change = 0; change < changes; ++change) {
-      const size_t bound = below(2) == 0 ? std::min(header_bytes, input.size()) : input.size();
+      const size_t bound = below(2) == 0 ? std::min(kHeaderBytes, input.size()) : input.size();
       input[below(bound)] = static_cast<char>(below(256));
     }
     if (below(4) == 0) input.resize(below(input.size()));
     LLVMFuzzerTestOneInput(reinterpret_cast<const uint8_t*>(input.data()), input.size());
   }
-  std::printf("%d runs\n", runs);
+  std::printf("%d runs\n", kRuns);
   return 0;
 }

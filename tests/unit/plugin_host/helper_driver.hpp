@@ -36,9 +36,9 @@ inline host::Operation slot(std::string_view interface, std::string_view name, s
   ::skep::test::slot(SKEP_TEST_CRASHES, #field, offsetof(skep_test_crashes, field))
 
 #ifdef SKEP_SANITIZED
-constexpr std::chrono::milliseconds patience{60'000};
+constexpr std::chrono::milliseconds kPatience{60'000};
 #else
-constexpr std::chrono::milliseconds patience{10'000};
+constexpr std::chrono::milliseconds kPatience{10'000};
 #endif
 
 class HelperDriver : public host::HelperEvents {
@@ -68,7 +68,8 @@ class HelperDriver : public host::HelperEvents {
   }
 
   // Polls until `done` or the timeout. Returns whether it is done.
-  bool turn_until(const std::function<bool()>& done, std::chrono::milliseconds at_most = patience) {
+  bool turn_until(const std::function<bool()>& done,
+                  std::chrono::milliseconds at_most = kPatience) {
     const auto end = std::chrono::steady_clock::now() + at_most;
     while (!done()) {
       const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -86,16 +87,16 @@ class HelperDriver : public host::HelperEvents {
     REQUIRE(is_ready);
   }
   uint64_t begin(const host::Operation& operation, const std::string& request,
-                 const std::string& key = {}, int64_t deadline_ms = host::no_deadline) {
+                 const std::string& key = {}, int64_t deadline_ms = host::kNoDeadline) {
     helper->call(operation, ++last, key, deadline_ms, request);
     return last;
   }
   // Waits for operation `number` to complete.
-  End end_of(uint64_t number, std::chrono::milliseconds at_most = patience) {
+  End end_of(uint64_t number, std::chrono::milliseconds at_most = kPatience) {
     if (!turn_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};
     return ends.contains(number) ? ends[number] : End{number, SKEP_E_PLUGIN_LOST, {}, how};
   }
-  End misbehave(const std::string& way, std::chrono::milliseconds at_most = patience) {
+  End misbehave(const std::string& way, std::chrono::milliseconds at_most = kPatience) {
     return end_of(begin(CRASHES(misbehave), "\"" + way + "\""), at_most);
   }
   bool lives() { return end_of(begin(CRASHES(echo), "1")).reply == "1"; }

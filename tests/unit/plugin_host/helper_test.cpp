@@ -44,7 +44,7 @@ bool has_children() {
 
 // The spawner reaps slow-dying helpers later, and then closes their descriptors.
 bool settled(const std::function<bool()>& state) {
-  const auto until = std::chrono::steady_clock::now() + skep::test::patience;
+  const auto until = std::chrono::steady_clock::now() + skep::test::kPatience;
   while (!state() && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
   return state();
 }
@@ -131,9 +131,9 @@ TEST_CASE("many concurrent calls all complete, although the socket takes only so
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   const std::string document(10'000, 'd');
-  constexpr uint64_t count = 500;
-  for (uint64_t number = 0; number < count; ++number) driver.begin(CRASHES(echo), document);
-  CHECK(driver.turn_until([&] { return driver.ends.size() == count; }));
+  constexpr uint64_t kCount = 500;
+  for (uint64_t number = 0; number < kCount; ++number) driver.begin(CRASHES(echo), document);
+  CHECK(driver.turn_until([&] { return driver.ends.size() == kCount; }));
   for (const auto& [number, end] : driver.ends) CHECK(end.reply == document);
 }
 
@@ -158,12 +158,12 @@ TEST_CASE("calls with one key run serially and in order, and others overlap") {
 TEST_CASE("32 calls run at a time, and the rest queue") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
-  constexpr uint64_t count = 80;
-  for (uint64_t number = 0; number < count; ++number) {
+  constexpr uint64_t kCount = 80;
+  for (uint64_t number = 0; number < kCount; ++number) {
     driver.begin(BEHAVIOUR(sleeps), "", "k" + std::to_string(number));
   }
-  REQUIRE(driver.turn_until([&] { return driver.ends.size() == count; }));
-  const int most = std::stoi(driver.ends[count].reply);
+  REQUIRE(driver.turn_until([&] { return driver.ends.size() == kCount; }));
+  const int most = std::stoi(driver.ends[kCount].reply);
   CHECK(most <= 32);
   CHECK(most > 20);  // on a busy machine not all may overlap
 }
@@ -266,8 +266,8 @@ TEST_CASE("a helper has five descriptors, limits, and the name of its plugin") {
 TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent calls") {
   const char* const plugin = GENERATE("fake-behaviour", "fake-throws");  // in C, in C++
   skep::host::HelperOptions options;
-  options.limits.open_files = skep::host::open_files_min;
-  options.limits.address_space_bytes = skep::host::address_space_min;
+  options.limits.open_files = skep::host::kOpenFilesMin;
+  options.limits.address_space_bytes = skep::host::kAddressSpaceMin;
   HelperDriver driver(plugin, options);
   driver.until_ready();
   if (std::string(plugin) != "fake-behaviour") return;

@@ -48,14 +48,14 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
   std::array<int, 2> sockets{};
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);
   Output& output = *new Output(sockets[0]);  // its thread runs forever
-  constexpr uint64_t talkers = 4;
-  constexpr int turns = 300;
+  constexpr uint64_t kTalkers = 4;
+  constexpr int kTurns = 300;
   std::vector<std::thread> threads;
-  for (uint64_t talker = 1; talker <= talkers; ++talker) {
+  for (uint64_t talker = 1; talker <= kTalkers; ++talker) {
     threads.emplace_back([&output, talker] {
       // Long enough to cause occasional partial writes.
       const std::string line(static_cast<size_t>(20'000 + 9'000 * talker), 'l');
-      for (int turn = 1; turn <= turns; ++turn) {
+      for (int turn = 1; turn <= kTurns; ++turn) {
         output.log(talker, turn, line);
         FrameHead head;
         head.kind = FrameKind::item;
@@ -86,8 +86,8 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
       CHECK(head.code == items[head.number] + 1);
     }
   }
-  for (uint64_t talker = 1; talker <= talkers; ++talker) CHECK(items[talker] == turns);
-  CHECK(counted == talkers * turns);
+  for (uint64_t talker = 1; talker <= kTalkers; ++talker) CHECK(items[talker] == kTurns);
+  CHECK(counted == kTalkers * kTurns);
   close(sockets[1]);
 }
 
@@ -96,7 +96,7 @@ TEST_CASE("a call stays in flight until its reply is written, so shutdown does n
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);
   Output output(sockets[0]);  // replies alone start no thread
   HostLink link(output, SKEP_LOG_INFO);
-  link.begin(1, no_deadline);
+  link.begin(1, kNoDeadline);
   // More than the socket buffer holds.
   std::thread driver([&link] { link.completed(1, SKEP_OK, std::string(8u << 20, 'r'), {}); });
   while (!link.cancelled(1)) std::this_thread::yield();  // it is no longer known

@@ -49,8 +49,8 @@ Words told_in(const fs::path& folder) {
 }
 
 Words listed() {
-  Words words(skep::host::refusal_words.begin(), skep::host::refusal_words.end());
-  REQUIRE(words.size() == skep::host::refusal_words.size());
+  Words words(skep::host::kRefusalWords.begin(), skep::host::kRefusalWords.end());
+  REQUIRE(words.size() == skep::host::kRefusalWords.size());
   return words;
 }
 

@@ -57,10 +57,10 @@ Status go(const std::string& path, const std::string& way) {
   host::Operation operation;
   operation.interface = SKEP_TEST_CRASHES;
   operation.offset = offsetof(skep_test_crashes, misbehave);
-  if (!way.empty()) helper->call(operation, 1, {}, host::no_deadline, "\"" + way + "\"");
+  if (!way.empty()) helper->call(operation, 1, {}, host::kNoDeadline, "\"" + way + "\"");
   // A reply to this later call shows that the driver has entered the first.
   operation.offset = offsetof(skep_test_crashes, echo);
-  helper->call(operation, 2, {}, host::no_deadline, "1");
+  helper->call(operation, 2, {}, host::kNoDeadline, "1");
   turn_until(*helper, events.answered);
   std::printf("%d\n", helper->pid());
   std::fflush(stdout);

@@ -64,7 +64,7 @@ TEST_CASE("a frame with a wrong size or sender is invalid") {
   CHECK(read(frame_bytes(FrameKind::call, {}, {}, "{}"), Side::helper, 100) == broken);
   CHECK(read(frame_bytes(FrameKind{99}, {}, {}, {}), Side::helper, 100) == broken);
   CHECK(read(frame_bytes(FrameKind::cancel, {}, {}, "x"), Side::host, 100) == broken);
-  CHECK(read(frame_bytes(FrameKind::item, {}, {}, std::string(item_max + 1, 'x')), Side::helper,
+  CHECK(read(frame_bytes(FrameKind::item, {}, {}, std::string(kItemMax + 1, 'x')), Side::helper,
              100) == broken);
   FrameHead head;
   head.kind = FrameKind::reply;

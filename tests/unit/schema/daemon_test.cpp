@@ -102,7 +102,7 @@ TEST_CASE("each canned reply matches its schema") {
   for (const auto& interface : skep::host::interfaces()) {
     for (const auto& operation : interface.operations) {
       const Canned* known = find_canned(interface.id, operation.name);
-      const auto reply = known != nullptr ? known->reply : skep::test::canned_nothing;
+      const auto reply = known != nullptr ? known->reply : skep::test::kCannedNothing;
       CHECK(told(documents().check(interface.id, operation.name, Part::reply, reply)) == "fits");
       if (known == nullptr || known->item.empty()) continue;
       CHECK(told(documents().check(interface.id, operation.name, Part::item, known->item)) ==

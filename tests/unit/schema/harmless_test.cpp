@@ -8,9 +8,9 @@
 #include "sdk/schema/json_schema.hpp"
 
 using Catch::Contains;
-using skep::schema::depth_max;
 using skep::schema::JsonSchema;
-using skep::schema::matched_text_max;
+using skep::schema::kDepthMax;
+using skep::schema::kMatchedTextMax;
 
 namespace {
 
@@ -89,11 +89,11 @@ TEST_CASE("the length of a reference chain is bounded") {
 }
 
 TEST_CASE("the nesting depth of schemas and documents is bounded") {
-  CHECK(compiled(nested(R"({"not":)", "}", depth_max)) == "a schema");
-  CHECK_THAT(compiled(nested(R"({"not":)", "}", depth_max + 1)), Contains("nested more than 64"));
+  CHECK(compiled(nested(R"({"not":)", "}", kDepthMax)) == "a schema");
+  CHECK_THAT(compiled(nested(R"({"not":)", "}", kDepthMax + 1)), Contains("nested more than 64"));
   CHECK_THAT(compiled(nested(R"({"not":)", "}", 100'000)), Contains("nested more than 64"));
   const char* list = R"({"items":{"$ref":"#"}})";
-  CHECK(checked(list, nested("[", "]", depth_max)) == "fits");
+  CHECK(checked(list, nested("[", "]", kDepthMax)) == "fits");
   CHECK_THAT(checked(list, nested("[", "]", 100'000)), Contains("the document is nested"));
 }
 
@@ -118,8 +118,8 @@ TEST_CASE("a pattern that may take forever is refused") {
 TEST_CASE("an unbounded pattern is matched only against short strings") {
   const std::string unbounded = R"({"items":{"pattern":"^[a-z]+$"}})";
   const std::string bounded = R"({"items":{"pattern":"^[a-z]{1,9}"}})";
-  const std::string longest = "[\"" + std::string(matched_text_max, 'a') + "\"]";
-  const std::string too_long = "[\"" + std::string(matched_text_max + 1, 'a') + "\"]";
+  const std::string longest = "[\"" + std::string(kMatchedTextMax, 'a') + "\"]";
+  const std::string too_long = "[\"" + std::string(kMatchedTextMax + 1, 'a') + "\"]";
   CHECK(checked(unbounded, longest) == "fits");
   CHECK_THAT(checked(unbounded, too_long), Contains("longer than the 4096 bytes"));
   CHECK(checked(bounded, "[\"" + std::string(1 << 20, 'a') + "\"]") == "fits");

@@ -22,14 +22,14 @@ namespace {
 
 using skep::sdk::json;
 
-constexpr size_t head = 2 * sizeof(uint32_t);
+constexpr size_t kHead = 2 * sizeof(uint32_t);
 
 // Every table is a header followed by slots.
 template <class Table>
-constexpr size_t slots = (sizeof(Table) - head) / sizeof(skep_call);
+constexpr size_t kSlots = (sizeof(Table) - kHead) / sizeof(skep_call);
 template <size_t Size>
 struct AnyTable {
-  uint32_t struct_size = head + Size * sizeof(skep_call);
+  uint32_t struct_size = kHead + Size * sizeof(skep_call);
   uint32_t reserved = 0;
   std::array<skep_call, Size> calls = {};
 };
@@ -49,7 +49,7 @@ class Recorder : public skep::sdk::Driver {
  private:
   skep_status answer(std::string_view id, size_t slot, skep_op* op, std::string_view request) {
     const std::scoped_lock lock(mutex_);
-    if (slot == configure_slot && id == SKEP_BASE_1) {
+    if (slot == kConfigureSlot && id == SKEP_BASE_1) {
       const json config = json::parse(request).at("config");
       file_.open(config.at("record").get<std::string>());
       replies_ = config.at("replies");
@@ -65,8 +65,8 @@ class Recorder : public skep::sdk::Driver {
     host()->emit(host(), op, skep::sdk::view(item));
   }
 
-  static constexpr size_t configure_slot =
-      (offsetof(skep_base_1, configure) - head) / sizeof(skep_call);
+  static constexpr size_t kConfigureSlot =
+      (offsetof(skep_base_1, configure) - kHead) / sizeof(skep_call);
   std::mutex mutex_;
   std::ofstream file_;
   json replies_;
@@ -77,11 +77,11 @@ AnyTable<sizeof...(Slot)> table_of(std::index_sequence<Slot...>) {
   return {.calls = {&Recorder::record<Id, Slot>...}};
 }
 
-#define TABLE(id, type)                                                                \
-  if (asked == id) {                                                                   \
-    static constexpr const char* name = id;                                            \
-    static const auto table = table_of<name>(std::make_index_sequence<slots<type>>()); \
-    return &table;                                                                     \
+#define TABLE(id, type)                                                                  \
+  if (asked == id) {                                                                     \
+    static constexpr const char* kName = id;                                             \
+    static const auto table = table_of<kName>(std::make_index_sequence<kSlots<type>>()); \
+    return &table;                                                                       \
   }
 
 const void* Recorder::interface(std::string_view asked) noexcept {

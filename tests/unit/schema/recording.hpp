@@ -39,7 +39,7 @@ inline const schema::Documents& documents() {
 }
 
 inline const Canned* find_canned(std::string_view interface, std::string_view operation) {
-  for (const Canned& known : canned) {
+  for (const Canned& known : kCanned) {
     if (known.interface == interface && known.operation == operation) return &known;
   }
   return nullptr;
@@ -52,7 +52,7 @@ inline json replies() {
     for (const auto& operation : interface.operations) {
       const Canned* known = find_canned(interface.id, operation.name);
       json slot = json::object();
-      slot["reply"] = json::parse(known != nullptr ? known->reply : canned_nothing);
+      slot["reply"] = json::parse(known != nullptr ? known->reply : kCannedNothing);
       if (known != nullptr && !known->item.empty()) slot["item"] = json::parse(known->item);
       slots.push_back(slot);
     }

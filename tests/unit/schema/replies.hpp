@@ -15,7 +15,7 @@ struct Canned {
 };
 
 // The reply for unlisted operations.
-inline constexpr std::string_view canned_nothing = "{}";
+inline constexpr std::string_view kCannedNothing = "{}";
 
 #define DIGEST_64 "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define CONTAINER                                                                       \
@@ -29,7 +29,7 @@ inline constexpr std::string_view canned_nothing = "{}";
   R"(","tags":[],"digests":[],"created_at":"2026-01-31T23:59:59Z","size":1,)" \
   R"("architecture":"amd64","os":"linux","config":{},"layers":[]})"
 
-inline constexpr Canned canned[] = {
+inline constexpr Canned kCanned[] = {
     {"skep.base/1", "probe", R"({"state":"ready"})"},
     {"skep.runtime/1", "fingerprint", "{}", R"({"healthy":true,"name":"fake","version":""})"},
     {"skep.runtime/1", "create", R"({"handle":null,"image_id":"sha256:)" DIGEST_64 R"("})"},

@@ -282,16 +282,16 @@ TEST_CASE("an operation dropped during a handled exception still completes") {
 }
 
 TEST_CASE("one declaration gives a matching note and descriptor") {
-  constexpr skep_note note = detail::note_of("my-id", "1.2.3", Rich::plugin_interfaces);
-  CHECK(std::string(note.desc) ==
+  constexpr skep_note kNote = detail::note_of("my-id", "1.2.3", Rich::plugin_interfaces);
+  CHECK(std::string(kNote.desc) ==
         "abi=1.0;host=0;id=my-id;ver=1.2.3;ifs=skep.base/1 skep.volume/1");
-  CHECK(note.type == SKEP_NOTE_TYPE);
-  CHECK(std::string(note.name) == "skep");
-  constexpr skep_plugin plugin = detail::plugin_of<Rich>("my-id", "1.2.3", {.vendor = "me"});
-  CHECK(std::string(plugin.interfaces) == "skep.base/1 skep.volume/1");
-  CHECK(std::string(plugin.vendor) == "me");
-  CHECK(plugin.options_schema == nullptr);
-  CHECK(json::parse(plugin.config_schema).at("additionalProperties") == false);
+  CHECK(kNote.type == SKEP_NOTE_TYPE);
+  CHECK(std::string(kNote.name) == "skep");
+  constexpr skep_plugin kPlugin = detail::plugin_of<Rich>("my-id", "1.2.3", {.vendor = "me"});
+  CHECK(std::string(kPlugin.interfaces) == "skep.base/1 skep.volume/1");
+  CHECK(std::string(kPlugin.vendor) == "me");
+  CHECK(kPlugin.options_schema == nullptr);
+  CHECK(json::parse(kPlugin.config_schema).at("additionalProperties") == false);
 }
 
 }  // namespace skep::sdk::test

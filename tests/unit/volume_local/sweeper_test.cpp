@@ -138,7 +138,7 @@ TEST_CASE("a tree may be deeper than the descriptor and path length limits") {
 
 TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
   const TemporaryFolder folder;
-  constexpr int files = 1'000;
+  constexpr int kFiles = 1'000;
   const auto left = [&] {
     std::error_code gone;
     return std::distance(fs::directory_iterator(folder.file("tree"), gone), {});
@@ -146,7 +146,7 @@ TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
   bool cut_off = false;  // on a busy machine the deletion may finish first once or twice
   for (int attempt = 0; attempt < 20 && !cut_off; ++attempt) {
     fs::create_directory(folder.file("tree"));
-    for (int file = 0; file < files; ++file) {
+    for (int file = 0; file < kFiles; ++file) {
       const std::string name = folder.file("tree/" + std::to_string(file));
       REQUIRE((mknod(name.c_str(), S_IFREG | 0600, 0) == 0 || errno == EEXIST));
     }
@@ -154,7 +154,7 @@ TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
     {
       Sweeper sweeper(log.heard());
       sweeper.sweep(folder.file("tree"));
-      REQUIRE(within_a_minute([&] { return left() < files; }));
+      REQUIRE(within_a_minute([&] { return left() < kFiles; }));
     }
     cut_off = left() > 0;
   }
