@@ -19,7 +19,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr int kLookEveryMs = 200;
+constexpr int kPollIntervalMs = 200;
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);
 
 // Turns Ctrl-C into a pollable event for this object's lifetime.
@@ -167,7 +167,7 @@ Status wait_until_converged(const Daemon& daemon, const std::string& service,
       case ProgressEnd::failed:
         return fail(ErrorKind::conflict, step.failure);
     }
-    if (!interrupt.wait(kLookEveryMs)) continue;
+    if (!interrupt.wait(kPollIntervalMs)) continue;
     if (!progress.converged()) {
       std::printf(
           "Operation continuing in background.\n"

@@ -60,7 +60,7 @@ Result<Json> Daemon::del(std::string_view path) const {
   return exchange(Method::del, path, {}, {});
 }
 
-Result<Json> Daemon::post_patiently(std::string_view path) const {
+Result<Json> Daemon::post_without_timeout(std::string_view path) const {
   RequestOptions options;
   options.timeout = kNoTimeout;
   return exchange(Method::post, path, {}, options);

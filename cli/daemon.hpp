@@ -32,7 +32,7 @@ class Daemon {
   Result<Json> del(std::string_view path) const;
 
   // Like get, but without a timeout (wait, stop).
-  Result<Json> post_patiently(std::string_view path) const;
+  Result<Json> post_without_timeout(std::string_view path) const;
 
   // Passes each response line to `line`, until it returns false or the stream ends.
   Status stream_lines(Method method, std::string_view path,

@@ -44,9 +44,9 @@ CLI::ValidationError wrong_value(const std::string& text, const std::string& opt
 
 // For "--tty=false". Without this check, other values make CLI11 throw something that is not a
 // CLI::Error.
-void take_only_truths(CLI::Option* flag) {
+void require_boolean(CLI::Option* flag) {
   flag->check([](const std::string& text) {
-    return parse_truth(text) ? std::string() : "\"" + text + "\" is neither true nor false";
+    return parse_boolean(text) ? std::string() : "\"" + text + "\" is neither true nor false";
   });
 }
 
@@ -119,7 +119,7 @@ int report_unknown_option(const CommandRecord& command, const std::string& word)
 }
 
 // docker commands that skep lacks. They are not typos, so don't suggest another command.
-constexpr std::string_view kOnlyDockers[] = {
+constexpr std::string_view kDockerOnlyCommands[] = {
     "attach", "build",   "commit", "compose", "cp",     "create", "diff",  "export", "history",
     "import", "kill",    "load",   "login",   "logout", "pause",  "port",  "prune",  "push",
     "rename", "restart", "run",    "save",    "search", "secret", "stack", "start",  "stats",
@@ -128,7 +128,7 @@ constexpr std::string_view kOnlyDockers[] = {
 int report_unknown_command(const CommandRecord& group, const std::string& word) {
   const bool of_containers = group.path == "skep" || group.path == "skep container";
   const bool connects = group.path == "skep network" && (word == "connect" || word == "disconnect");
-  if (connects || (of_containers && std::ranges::count(kOnlyDockers, word) != 0)) {
+  if (connects || (of_containers && std::ranges::count(kDockerOnlyCommands, word) != 0)) {
     return report(group, "not implemented yet: " + group.path + " " + word, kExitFailure);
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + word;
@@ -248,14 +248,14 @@ const Command& Command::alias(std::string_view name) const {
 
 void Command::flag(std::string_view names, bool& into, std::string_view about) const {
   record_->options.push_back(option_record(names, "", about));
-  take_only_truths(record_->app->add_flag(std::string(names), into, std::string(about)));
+  require_boolean(record_->app->add_flag(std::string(names), into, std::string(about)));
 }
 
 void Command::flag(std::string_view names, std::optional<bool>& into,
                    std::string_view about) const {
   record_->options.push_back(option_record(names, "", about));
-  take_only_truths(record_->app->add_flag_function(std::string(names),
-                                                   [&into](int64_t count) { into = count > 0; }));
+  require_boolean(record_->app->add_flag_function(std::string(names),
+                                                  [&into](int64_t count) { into = count > 0; }));
 }
 
 void Command::text(std::string_view names, std::optional<std::string>& into, std::string_view kind,

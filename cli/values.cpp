@@ -109,7 +109,7 @@ std::string format_binary_bytes(uint64_t bytes) {
   return scaled_bytes(bytes, 1024.0, {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}, 4);
 }
 
-std::optional<bool> parse_truth(std::string_view text) {
+std::optional<bool> parse_boolean(std::string_view text) {
   constexpr std::array<std::string_view, 6> kYes = {"1", "t", "T", "true", "TRUE", "True"};
   constexpr std::array<std::string_view, 6> kNo = {"0", "f", "F", "false", "FALSE", "False"};
   if (std::ranges::find(kYes, text) != kYes.end()) return true;

@@ -29,7 +29,7 @@ std::string format_decimal_bytes(uint64_t bytes);
 std::string format_binary_bytes(uint64_t bytes);
 
 // "true", "t", "1" and their opposites, as Go reads them; nullopt for anything else.
-std::optional<bool> parse_truth(std::string_view text);
+std::optional<bool> parse_boolean(std::string_view text);
 
 // Converts "0.5" to billionths of a CPU. Rejects finer precision.
 Result<int64_t> parse_nano_cpus(std::string_view text);

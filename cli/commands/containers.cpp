@@ -129,7 +129,7 @@ void add_stop(const Command& parent, const Session& session) {
       if (options.timeout) query += "?t=" + std::to_string(*options.timeout);
       if (options.signal)
         query += (query.empty() ? "?" : "&") + ("signal=" + url_escape(*options.signal));
-      return done(daemon.post_patiently(container_path(name) + "/stop" + query));
+      return done(daemon.post_without_timeout(container_path(name) + "/stop" + query));
     });
   });
 }
@@ -157,7 +157,7 @@ void add_remove(const Command& parent, const Session& session) {
 Result<int> wait_for(const Words& names, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   for (const std::string& name : names) {
-    SKEP_TRY_ASSIGN(const Json ended, daemon.post_patiently(container_path(name) + "/wait"));
+    SKEP_TRY_ASSIGN(const Json ended, daemon.post_without_timeout(container_path(name) + "/wait"));
     std::printf("%lld\n", static_cast<long long>(integer_at(ended, "/StatusCode")));
     std::fflush(stdout);
   }

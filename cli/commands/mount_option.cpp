@@ -43,7 +43,7 @@ class MountFields {
 };
 
 Status MountFields::put_flag(Json& into, const std::string& key, const std::string& value) {
-  const std::optional<bool> flag = parse_truth(value);
+  const std::optional<bool> flag = parse_boolean(value);
   if (!flag) return invalid_value(key, value);
   into = *flag;
   return {};

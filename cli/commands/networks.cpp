@@ -131,7 +131,8 @@ void add_network_prune(const Command& group, const Session& session) {
       return fail(ErrorKind::cancelled, "network prune has been cancelled");
     }
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-    SKEP_TRY_ASSIGN(const Json report, daemon.post_patiently("/networks/prune?filters=" + value));
+    SKEP_TRY_ASSIGN(const Json report,
+                    daemon.post_without_timeout("/networks/prune?filters=" + value));
     std::string lines;
     for (const Json& name : array_at(report, "/NetworksDeleted")) {
       if (name.is_string()) lines += name.get<std::string>() + "\n";

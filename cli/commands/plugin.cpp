@@ -62,7 +62,7 @@ std::string path_of(const std::string& name, const char* action) {
 
 Result<int> reload(const std::string& name, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(const Json plugin, daemon.post_patiently(path_of(name, "reload")));
+  SKEP_TRY_ASSIGN(const Json plugin, daemon.post_without_timeout(path_of(name, "reload")));
   std::printf("%s is %s %s now, %s\n", name.c_str(), text_at(plugin, "/id").c_str(),
               text_at(plugin, "/version").c_str(), plugin_state(plugin).c_str());
   return 0;
@@ -70,7 +70,7 @@ Result<int> reload(const std::string& name, const Session& session) {
 
 Result<int> reload_balancers(const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(const Json answer, daemon.post_patiently("/skep/v1/plugins/reload"));
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post_without_timeout("/skep/v1/plugins/reload"));
   std::printf("%s is the balancer in use\n", text_at(answer, "/lb/used").c_str());
   return 0;
 }

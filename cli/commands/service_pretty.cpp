@@ -200,7 +200,7 @@ std::string health_check(const Json& check) {
 
 }  // namespace
 
-std::string service_in_words(const Json& service, model::WallTime now) {
+std::string pretty_service(const Json& service, model::WallTime now) {
   const Json& task = value_at(service, "/Spec/TaskTemplate");
   const Json& spec = value_at(task, "/ContainerSpec");
   std::string out = "\n" + line("ID:\t\t", text_at(service, "/ID")) +

@@ -10,6 +10,6 @@
 namespace skep::cli {
 
 // Begins and ends with an empty line, as docker's does.
-std::string service_in_words(const Json& service, model::WallTime now);
+std::string pretty_service(const Json& service, model::WallTime now);
 
 }  // namespace skep::cli

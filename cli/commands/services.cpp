@@ -163,7 +163,7 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
   }
   if (options.pretty) {
     for (const Json& service : services) {
-      std::fputs(service_in_words(with_network_names(daemon, service), now()).c_str(), stdout);
+      std::fputs(pretty_service(with_network_names(daemon, service), now()).c_str(), stdout);
     }
   } else {
     SKEP_TRY(print_objects(services, options.format));

@@ -125,7 +125,8 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
     return fail(ErrorKind::cancelled, "volume prune has been cancelled");
   }
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(const Json report, daemon.post_patiently("/volumes/prune?filters=" + value));
+  SKEP_TRY_ASSIGN(const Json report,
+                  daemon.post_without_timeout("/volumes/prune?filters=" + value));
   const Json& deleted = array_at(report, "/VolumesDeleted");
   if (!deleted.empty()) {
     std::printf("Deleted Volumes:\n");

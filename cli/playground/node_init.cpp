@@ -40,7 +40,7 @@ Error last_error(const std::string& what) {
 
 // The copy of the host's mounts references all other nodes' network namespaces. Unmount them, or a
 // deleted node's namespace would stay alive in its neighbours' mounts.
-Status let_go_of_namespaces() {
+Status unmount_namespaces() {
   std::vector<std::string> points;
   std::ifstream mounts("/proc/self/mountinfo");
   for (std::string line; std::getline(mounts, line);) {
@@ -78,7 +78,7 @@ Status boot(const Layout& layout, const Node& node) {
   if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
     return fail(last_error("making mounts private"));
   }
-  SKEP_TRY(let_go_of_namespaces());
+  SKEP_TRY(unmount_namespaces());
   std::string hosts = "127.0.0.1 localhost\n::1 localhost\n";
   for (const Node& one : layout.nodes()) hosts += one.address + " " + one.name + "\n";
   SKEP_TRY(write_file(node.dir / "hosts", hosts));

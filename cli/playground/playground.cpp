@@ -225,20 +225,20 @@ Status down(const Settings& settings) {
   const auto attempt = [&](const Status& step) {
     if (!step && outcome) outcome = step;
   };
-  const bool wires_are_ours = owner() == dir;
+  const bool owns_network = owner() == dir;
   for (const Node& node : layout.nodes()) {
     for (const Process& init : find_processes(node_init_arguments(layout, node))) {
       attempt(kill_and_wait(init, kInitKillLimit));
     }
-    if (!wires_are_ours) continue;
+    if (!owns_network) continue;
     attempt(remove_node_cgroups(node.name));
     attempt(remove_node_network(node));
   }
   attempt(stop_forwards(layout));
   attempt(stop_registry(layout));
-  if (wires_are_ours) attempt(remove_bridge());
+  if (owns_network) attempt(remove_bridge());
   if (outcome) outcome = remove_known_files(layout);
-  if (outcome && wires_are_ours) unlink(kOwnerFile);
+  if (outcome && owns_network) unlink(kOwnerFile);
   if (outcome) say("the playground in " + dir + " is gone");
   return outcome;
 }

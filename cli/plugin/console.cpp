@@ -174,7 +174,7 @@ class Console {
     say(text);
   }
   // Prints log lines and contract violations since the last call.
-  void show_news() {
+  void show_new_output() {
     const std::vector<conformance::LogLine> lines = driver_->log();
     if (lines.size() < lines_shown_) lines_shown_ = 0;  // a new instance
     for (; lines_shown_ < lines.size(); ++lines_shown_) {
@@ -187,15 +187,15 @@ class Console {
       complain("  breaks rule " + std::to_string(seen.rule) + ": " + seen.text);
     }
     const std::string how = driver_->lost();
-    if (!how.empty() && !loss_told_) {
-      loss_told_ = true;
+    if (!how.empty() && !loss_reported_) {
+      loss_reported_ = true;
       complain("the driver's process is gone: " + how + "; \"restart\" starts it again");
     }
   }
 
   // ---- the life cycle
   Status start() {
-    loss_told_ = false;
+    loss_reported_ = false;
     lines_shown_ = 0;
     SKEP_TRY_ASSIGN(plugin_.identity, identity_now());
     SKEP_TRY(driver_->load({.debug = true}));
@@ -215,7 +215,7 @@ class Console {
     SKEP_TRY(as_status(probed));
     const std::string reason = probed.text("reason");
     say(probed.text("state") + (reason.empty() ? "" : ": " + reason));
-    show_news();
+    show_new_output();
     return {};
   }
   Result<host::PluginIdentity> identity_now() const {
@@ -224,7 +224,7 @@ class Console {
     return host::read_note(file);
   }
   Status as_status(const Outcome& outcome) {
-    show_news();
+    show_new_output();
     if (outcome.ok()) return {};
     return fail(error_kind_from_abi(outcome.status), std::string(outcome.operation->name) + ": " +
                                                          code_word(outcome.status) + ": " +
@@ -237,19 +237,19 @@ class Console {
   void kill() {
     if (options_.in_process) return complain("error: the driver is in this process");
     if (!is_up()) return complain("error: there is no process to kill");
-    loss_told_ = true;  // intentional
+    loss_reported_ = true;  // intentional
     driver_->kill();
     say("killed");
   }
   void end_instance() {
     driver_->listen(0);
-    show_news();
-    loss_told_ = true;  // this loss is intentional
+    show_new_output();
+    loss_reported_ = true;  // this loss is intentional
     // The driver can't shut down cleanly with a call in progress.
     if (holds_a_call_ && is_up() && !options_.in_process) driver_->kill();
     holds_a_call_ = false;
     driver_->drop();
-    show_news();
+    show_new_output();
   }
   void finish() {
     end_instance();
@@ -276,8 +276,8 @@ class Console {
         return false;
       }
       driver_->listen(0);
-      show_news();
-      if (options_.watch) look_at_file();
+      show_new_output();
+      if (options_.watch) check_file_changed();
       if (*heard == Heard::line) return obey(input_.text());
       if (*heard != Heard::nothing) {
         if (options_.interactive) say("");  // newline for the shell's prompt
@@ -287,7 +287,7 @@ class Console {
   }
   // A build takes a while to write the file, so a change counts only once the file is stable for a
   // tick.
-  void look_at_file() {
+  void check_file_changed() {
     const FileState now = state_of(plugin_.path);
     const bool settled = now == file_seen_;
     file_seen_ = now;
@@ -343,7 +343,7 @@ class Console {
                             {.deadline_ms = options_.deadline_ms, .patience_ms = kForEverMs});
     const bool was_cancelled = follow(number, *called.operation);
     const Outcome outcome = driver_->wait(number, 0);
-    show_news();
+    show_new_output();
     if (!outcome.answered) {
       holds_a_call_ = true;
       return complain("error: no answer, not even to the cancel; \"restart\" starts it anew");
@@ -389,7 +389,7 @@ class Console {
       const bool ended = driver_->ended(number);
       const auto item = driver_->item(number, ended ? 0 : kTickMs);
       if (item) say(item->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
-      show_news();
+      show_new_output();
       if (!item && (ended || !driver_->lost().empty())) return cancelled.has_value();
       const Clock::time_point now = Clock::now();
       if (cancelled && now - *cancelled > kAfterCancel) return true;
@@ -426,7 +426,7 @@ class Console {
   size_t lines_shown_ = 0;
   size_t observations_shown_ = 0;
   int failures_ = 0;
-  bool loss_told_ = false;
+  bool loss_reported_ = false;
   bool holds_a_call_ = false;  // an abandoned one
 };
 

@@ -23,8 +23,8 @@ std::string_view stripped(std::string_view text) {
 
 // "skep.runtime.exec/1" as "runtime.exec".
 std::string_view short_interface(std::string_view id) {
-  constexpr std::string_view kHouse = "skep.";
-  if (id.starts_with(kHouse)) id.remove_prefix(kHouse.size());
+  constexpr std::string_view kSkepPrefix = "skep.";
+  if (id.starts_with(kSkepPrefix)) id.remove_prefix(kSkepPrefix.size());
   return id.substr(0, id.find('/'));
 }
 

@@ -29,8 +29,8 @@ std::string short_duration(int64_t nanoseconds) {
 // "skep.volume/1" and "publish" as "volume.publish".
 std::string operation_name(const Json& operation) {
   std::string interface = text_at(operation, "/interface");
-  constexpr std::string_view kHouse = "skep.";
-  if (interface.starts_with(kHouse)) interface.erase(0, kHouse.size());
+  constexpr std::string_view kSkepPrefix = "skep.";
+  if (interface.starts_with(kSkepPrefix)) interface.erase(0, kSkepPrefix.size());
   return interface.substr(0, interface.find('/')) + "." + text_at(operation, "/operation");
 }
 

@@ -97,7 +97,7 @@ class Unfinished {
 
   const fs::path& path() const { return path_; }
 
-  Status name_it(const fs::path& target) {
+  Status rename_to(const fs::path& target) {
     if (::renameat2(AT_FDCWD, path_.c_str(), AT_FDCWD, target.c_str(), RENAME_NOREPLACE) != 0) {
       const int number = errno;
       if (number == EEXIST) {
@@ -142,7 +142,7 @@ Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
   if (::chmod(folder.path().c_str(), 0755) != 0) {
     return fail(ErrorKind::internal, target.string() + ": " + std::strerror(errno));
   }
-  return folder.name_it(target);
+  return folder.rename_to(target);
 }
 
 }  // namespace skep::cli

@@ -133,7 +133,7 @@ struct Cluster {
   // The secret key with which managers encrypt their disks. Empty if and only if autolock is off.
   std::string unlock_key;
   // The level that all managers can read; nothing newer is written. Set by
-  // planner::found_cluster().
+  // planner::bootstrap_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
   bool operator==(const Cluster&) const = default;
 };

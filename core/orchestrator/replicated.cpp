@@ -108,7 +108,7 @@ void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now,
     if (slots.count(number) != 0) continue;
     Task task = make_task(*service, number, model::TaskId{ids.next()}, now);
     draft.each_task_of_slot(id, number, [&](const store::Row<Task>& before) {
-      if (!surely_over(draft, *before)) wait_for(&task, *before, now);
+      if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);
     });
     draft.put(std::move(task));
     --missing;

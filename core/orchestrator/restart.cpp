@@ -95,13 +95,13 @@ void wait_for(Task* next, const Task& before, model::WallTime now) {
   next->start_after = before.id;
 }
 
-bool surely_over(const store::View& view, const Task& task) {
+bool presumed_stopped(const store::View& view, const Task& task) {
   return task.ended() || !task.node || node_gone(view, task);
 }
 
 bool may_erase(const store::View& view, const Task& task) {
   const bool held = task.status.holds_addresses && !task.addresses.empty();
-  return held ? node_gone(view, task) : surely_over(view, task);
+  return held ? node_gone(view, task) : presumed_stopped(view, task);
 }
 
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
@@ -159,13 +159,13 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   // If the task was still waiting out its own delay, the successor inherits the remainder.
   const model::WallTime start_at = std::max(now + delay, task.start_at);
   // A task held in READY never ran, so its successor waits for the same task that it waited for.
-  const model::TaskId runs_still = task.desired == TaskState::ready ? task.start_after : old->id;
-  const store::Row<Task> before = runs_still ? draft.task(runs_still) : nullptr;
-  const bool must_wait = before && !surely_over(draft, *before);
+  const model::TaskId maybe_running = task.desired == TaskState::ready ? task.start_after : old->id;
+  const store::Row<Task> before = maybe_running ? draft.task(maybe_running) : nullptr;
+  const bool must_wait = before && !presumed_stopped(draft, *before);
   if (start_at > now || must_wait) {
     next.desired = TaskState::ready;
     next.start_at = start_at;
-    if (must_wait) next.start_after = runs_still;
+    if (must_wait) next.start_after = maybe_running;
   }
   draft.put(next);
   trim_history(draft, task.service, task.slot);
@@ -175,7 +175,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   if (task.desired != TaskState::ready || !task.start_at || task.ended()) return std::nullopt;
   if (now < task.start_at) return Wait{task.start_at, task.start_after};
   const store::Row<Task> before = task.start_after ? draft.task(task.start_after) : nullptr;
-  if (before && !surely_over(draft, *before)) {
+  if (before && !presumed_stopped(draft, *before)) {
     // The old task is still wanted; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
@@ -197,7 +197,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) 
   for (const store::Row<Task>& task : tasks_of_slot(draft, service, slot)) {
     if (task->wanted()) {
       wanted_version = std::max(wanted_version, task->spec_version);
-    } else if (surely_over(draft, *task)) {
+    } else if (presumed_stopped(draft, *task)) {
       over.push_back(task);
     }
   }

@@ -62,8 +62,8 @@ std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
 void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot);
 
 // True if the managers may assume that the task is no longer running.
-bool surely_over(const store::View& view, const model::Task& task);
-// Whether the row can be erased: surely_over(), and no live node still holds the task's addresses.
+bool presumed_stopped(const store::View& view, const model::Task& task);
+// Whether the row can be erased: presumed_stopped(), and no live node still holds the task's addresses.
 bool may_erase(const store::View& view, const model::Task& task);
 
 }  // namespace skep::orchestrator

@@ -8,7 +8,7 @@ namespace skep::planner {
 
 using model::NodeRole;
 
-Status found_anew(store::Draft& draft, model::Node survivor) {
+Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
   const store::Row<model::Cluster> present = draft.cluster();
   if (!present) return fail(ErrorKind::precondition, "there is no cluster to be begun anew");
   SKEP_ASSERT(survivor.manager.has_value(), "the survivor has a raft id");

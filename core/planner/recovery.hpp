@@ -14,6 +14,6 @@ namespace skep::planner {
 
 // `survivor.manager` gives the raft id; no id at or below it is assigned again. Unblocks the
 // survivor's certificate. Errors: precondition if there is no cluster.
-Status found_anew(store::Draft& draft, model::Node survivor);
+Status recover_as_sole_manager(store::Draft& draft, model::Node survivor);
 
 }  // namespace skep::planner

@@ -99,8 +99,8 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
 
 }  // namespace
 
-void found_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
-                   model::NetworkId ingress_id) {
+void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
+                       model::NetworkId ingress_id) {
   model::Network ingress;
   ingress.id = ingress_id;
   ingress.spec.name = "ingress";

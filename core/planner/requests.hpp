@@ -32,8 +32,8 @@ struct StatusReport {
 
 // The cluster's first transaction: the cluster itself, its first manager, the ingress network.
 // Requires: the cluster has a pool and passes model::validate_cluster_networking().
-void found_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
-                   model::NetworkId ingress);
+void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
+                       model::NetworkId ingress);
 
 // Generates a name if it is empty. Returns a conflict if the name is taken. Here and in an update,
 // networks are stored by id (resolve_networks) and ports are allocated (allocate_ports).

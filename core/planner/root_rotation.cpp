@@ -7,11 +7,12 @@
 namespace skep::planner {
 
 void RootRotation::reset(const store::View& view) {
-  to_come_.clear();
+  remaining_nodes_.clear();
   const store::Row<model::Cluster> cluster = view.cluster();
   if (!cluster || !cluster->root_rotation) return;
   view.each_node([&](const store::Row<model::Node>& node) {
-    if (!identity::has_wanted_issuer(*cluster->root_rotation, *node)) to_come_.insert(node->id);
+    if (!identity::has_wanted_issuer(*cluster->root_rotation, *node))
+      remaining_nodes_.insert(node->id);
   });
 }
 
@@ -25,20 +26,20 @@ void RootRotation::follow(const store::View& view, const store::RowChange& chang
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
   if (node == nullptr) return;
   if (!node->after) {
-    to_come_.erase(node->before->id);
+    remaining_nodes_.erase(node->before->id);
     return;
   }
   const store::Row<model::Cluster> cluster = view.cluster();
   if (!cluster || !cluster->root_rotation) return;
   if (identity::has_wanted_issuer(*cluster->root_rotation, *node->after)) {
-    to_come_.erase(node->after->id);
+    remaining_nodes_.erase(node->after->id);
   } else {
-    to_come_.insert(node->after->id);
+    remaining_nodes_.insert(node->after->id);
   }
 }
 
 void RootRotation::decide(store::Draft& draft, model::WallTime) {
-  if (!to_come_.empty()) return;
+  if (!remaining_nodes_.empty()) return;
   const store::Row<model::Cluster> cluster = draft.cluster();
   if (!cluster || !cluster->root_rotation) return;
   model::Cluster updated = *cluster;

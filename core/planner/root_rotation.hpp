@@ -20,7 +20,7 @@ class RootRotation final : public Module {
   void decide(store::Draft& draft, model::WallTime now) override;
 
  private:
-  std::set<model::NodeId> to_come_;  // empty without a rotation
+  std::set<model::NodeId> remaining_nodes_;  // empty without a rotation
 };
 
 }  // namespace skep::planner

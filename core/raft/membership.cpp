@@ -16,7 +16,7 @@ namespace skep::raft {
 namespace {
 
 // How long the leader keeps notifying a member of its removal.
-constexpr uint64_t kFarewellTicks = 2 * kElectionTicksMax;
+constexpr uint64_t kRemovalNoticeTicks = 2 * kElectionTicksMax;
 
 Status not_yet(RaftId id, const std::string& why) {
   return fail(ErrorKind::precondition, "raft member " + std::to_string(id.value) + " " + why);
@@ -107,7 +107,7 @@ void Raft::track_members(Tick now) {
     if (configuration.contains(id)) {
       member.leaves_at.reset();
     } else if (!member.leaves_at) {
-      member.leaves_at = Tick{now.value + kFarewellTicks};
+      member.leaves_at = Tick{now.value + kRemovalNoticeTicks};
     }
   }
   for (const RaftId id : configuration.members()) {

@@ -65,7 +65,7 @@ class Progress {
   // Requires: state() is snapshot.
   Transfer& transfer() { return *transfer_; }
 
-  Index commit_told;              // the commit index last sent to it
+  Index commit_sent;              // the commit index last sent to it
   std::optional<Tick> leaves_at;  // for a removed member: when to stop notifying it
 
  private:

@@ -69,7 +69,7 @@ Output Raft::step(Input input, Tick now) {
   if (broken_) return out;
   advance_election(now, out);
   advance_commit();
-  hand_out_committed(out);
+  deliver_committed(out);
   advance_membership(now, out);
   replicate(now, out);
   serve_reads(out);
@@ -329,7 +329,7 @@ bool Raft::alone() const {
   return has_majority(log_.configuration(), [&](RaftId id) { return id == options_.self; });
 }
 
-void Raft::hand_out_committed(Output& out) {
+void Raft::deliver_committed(Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   const Index end = std::min(commit_, log_.durable());
   while (handed_out_ < end) {

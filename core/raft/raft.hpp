@@ -115,7 +115,7 @@ class Raft {
   void become_follower(Term term, RaftId leader, const std::string& reason, Tick now, Output& out);
   void hear_leader(RaftId leader, Tick now, Output& out);
   void abandon_waiting(const std::string& reason, Output& out);
-  void hand_out_committed(Output& out);
+  void deliver_committed(Output& out);
   void ask_to_persist(Tick now, Output& out);
   bool disk_is_stalled(Tick now) const;
   bool arrival_is_complete() const { return arrival_ && arrival_->complete; }

@@ -76,7 +76,7 @@ void Raft::send_append(RaftId id, Progress& member, Index previous, std::vector<
   request.round = ++std::get<Leader>(role_).round;
   request.news = news;
   request.entries = std::move(entries);
-  member.commit_told = std::max(member.commit_told, request.commit);
+  member.commit_sent = std::max(member.commit_sent, request.commit);
   send(id, std::move(request), out);
 }
 
@@ -119,7 +119,7 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
   }
   // Followers serve reads too, so notify them of a commit even without entries.
   if (!told && member.state() == ProgressState::replicate &&
-      member.commit_told < std::min(commit_, member.next().previous())) {
+      member.commit_sent < std::min(commit_, member.next().previous())) {
     send_append(id, member, member.next().previous(), {}, out, true);
   }
 }

@@ -48,7 +48,7 @@ void Draft::answer(model::RequestId id, Result<std::string> outcome) {
   answer.request = std::make_shared<const AnsweredRequest>(
       AnsweredRequest{id, model::WallTime(), std::move(outcome)});
   for (; journal_answered_ < journal_.size(); ++journal_answered_) {
-    answer.rests_on.push_back(std::visit(Touched(), journal_[journal_answered_]));
+    answer.required_rows.push_back(std::visit(Touched(), journal_[journal_answered_]));
   }
   answers_.push_back(std::move(answer));
 }

@@ -58,7 +58,7 @@ class Draft final : public View, private DraftOfNouns {
   // An answer and the rows it depends on.
   struct Answer {
     Row<AnsweredRequest> request;
-    std::vector<std::pair<Kind, model::IdBits>> rests_on;
+    std::vector<std::pair<Kind, model::IdBits>> required_rows;
   };
   const std::vector<Answer>& answers() const { return answers_; }
   // The whole difference as one transaction stamped with `time` (core/store/split.hpp creates

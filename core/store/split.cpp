@@ -32,7 +32,7 @@ std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Change>
   std::vector<DueAnswer> due;
   for (const Draft::Answer& answer : draft.answers()) {
     size_t after = 0;
-    for (const KeyOf::Key& key : answer.rests_on) {
+    for (const KeyOf::Key& key : answer.required_rows) {
       const auto it = places.find(key);  // absent if created and erased in the same draft
       if (it != places.end()) after = std::max(after, it->second);
     }

@@ -83,10 +83,10 @@ class Look {
   void hold_back(Slot& slot);
   void let_take_over(Slot& slot);
   void dismiss(const Task& old);
-  bool makes_way(const Task& old, const Task& next);
-  bool one_more_without();
+  bool may_stop_old(const Task& old, const Task& next);
+  bool may_take_slot_down();
 
-  bool is_without(const Slot& slot);
+  bool is_slot_down(const Slot& slot);
   bool to_change(const Slot& slot);
   void count_progress();
   static bool waits_for_a_node(const Slot& slot, const Task& task);
@@ -97,7 +97,7 @@ class Look {
   void begin_slots(size_t due_count);
   void begin(const Slot& slot);
   void finish(size_t stuck);
-  void look_again(size_t due_count);
+  void recheck_reached(size_t due_count);
   bool keeps_running();
   void keep_status();
 
@@ -170,7 +170,7 @@ void Look::add(const TaskRow& row) {
 
 // Whether one more slot may stop serving until its next task runs. Tasks that failed at first (say,
 // during a registry outage) may all become ready at the same moment.
-bool Look::one_more_without() {
+bool Look::may_take_slot_down() {
   return config_.parallelism == 0 || without_ < config_.parallelism;
 }
 
@@ -178,13 +178,13 @@ bool Look::one_more_without() {
 bool frees_room_soon(const store::View& view, const Task& next) {
   bool soon = false;
   view.each_task_of_slot(next.service, next.slot, [&](const TaskRow& task) {
-    soon = soon || (!task->wanted() && !orchestrator::surely_over(view, *task));
+    soon = soon || (!task->wanted() && !orchestrator::presumed_stopped(view, *task));
   });
   return soon;
 }
 
 // Whether the old task may be stopped now. A task that isn't serving always may.
-bool Look::makes_way(const Task& old, const Task& next) {
+bool Look::may_stop_old(const Task& old, const Task& next) {
   if (!serves(old)) return true;
   if (next.start_at > now_) {
     earliest(watch_.time, next.start_at);
@@ -202,7 +202,7 @@ bool Look::makes_way(const Task& old, const Task& next) {
   // regardless of the current order.
   const bool held = next.desired == TaskState::ready && next.start_after == old.id;
   if (next.status.state >= TaskState::ready) {
-    if (!held || !one_more_without()) return false;
+    if (!held || !may_take_slot_down()) return false;
     ++without_;
     return true;
   }
@@ -262,7 +262,7 @@ void Look::let_take_over(Slot& slot) {
   }
   hold_back(slot);
   std::erase_if(slot.old, [&](const TaskRow& old) {
-    if (!makes_way(*old, *slot.next)) return false;
+    if (!may_stop_old(*old, *slot.next)) return false;
     dismiss(*old);
     return true;
   });
@@ -270,7 +270,7 @@ void Look::let_take_over(Slot& slot) {
 }
 
 // Whether its old task was stopped and the next one is about to run.
-bool Look::is_without(const Slot& slot) {
+bool Look::is_slot_down(const Slot& slot) {
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
   return slot.next && !serves(*slot.next) && slot.next->status.state >= TaskState::ready &&
          slot.next->start_at <= now_ && std::ranges::any_of(slot.all, is_old) &&
@@ -292,7 +292,7 @@ model::WallTime Look::free_since(const Slot& slot, const Task& task) {
   for (const TaskRow& seen : slot.all) {
     const TaskRow other = draft_.task(seen->id);
     if (!other || other->wanted() || other->id == task.id) continue;
-    if (task.start_after == other->id && !orchestrator::surely_over(draft_, *other)) return {};
+    if (task.start_after == other->id && !orchestrator::presumed_stopped(draft_, *other)) return {};
     if (other->ended()) since = std::max(since, other->status.applied_at);
   }
   return since;
@@ -424,7 +424,7 @@ void Look::begin(const Slot& slot) {
   for (const TaskRow& seen : slot.all) {
     const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
     const bool never_started = seen->desired == TaskState::ready;
-    if (!task || never_started || orchestrator::surely_over(draft_, *task)) continue;
+    if (!task || never_started || orchestrator::presumed_stopped(draft_, *task)) continue;
     if (!runs || task->wanted()) runs = task;
   }
   const bool start_first = config_.order == UpdateOrder::start_first;
@@ -485,7 +485,7 @@ bool Look::keeps_running() {
 
 // An update may complete while slots keep their old task, or before anything ran. If the service
 // converges later, the spec still counts as reached.
-void Look::look_again(size_t due_count) {
+void Look::recheck_reached(size_t due_count) {
   if (!status_ || status_->reached) return;
   watch_.tasks = true;
   const bool stuck =
@@ -506,7 +506,7 @@ Watch Look::run(const std::vector<Failure>& failures) {
   if (is_active(status_) && !status_->started_at) status_->started_at = now_;
   take_stock();
   without_ = static_cast<size_t>(std::ranges::count_if(
-      slots_, [this](const auto& entry) { return is_without(entry.second); }));
+      slots_, [this](const auto& entry) { return is_slot_down(entry.second); }));
   for (auto& [number, slot] : slots_) let_take_over(slot);
   const auto due = [this] {
     return static_cast<size_t>(std::ranges::count_if(
@@ -514,7 +514,7 @@ Watch Look::run(const std::vector<Failure>& failures) {
   };
   size_t count = due();
   if (is_paused(status_) || (!is_active(status_) && count == 0)) {
-    look_again(count);
+    recheck_reached(count);
     keep_status();
     return watch_;
   }

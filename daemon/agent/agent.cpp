@@ -63,7 +63,7 @@ class Agent::Core {
         paths_(loop),
         events_(options_.clock),
         table_(loop, events_),
-        runtime_back_(loop),
+        runtime_recovered_(loop),
         tasks_changed_(loop),
         swept_(loop),
         group_(loop),
@@ -117,7 +117,7 @@ class Agent::Core {
   PathProbes paths_;
   NodeEvents events_;
   ContainerTable table_;
-  async::Signal runtime_back_;
+  async::Signal runtime_recovered_;
   async::Signal tasks_changed_;
   async::Signal swept_;
   std::optional<TaskNetworks> networks_;
@@ -156,7 +156,7 @@ asio::awaitable<Status> Agent::Core::start() {
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
   context_.emplace(TaskContext{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
-                               *db_, table_, events_, group_, runtime_back_,
+                               *db_, table_, events_, group_, runtime_recovered_,
                                [this] { return runtime_status_.trouble; },
                                [this](TaskReport report) { collect(report); }});
   containers_ =
@@ -211,7 +211,7 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
   Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   while (!all && lost) {
     volumes_->set_wait_reason("who has which volume can't be found out: " + all.error().message);
-    co_await runtime_back_.changed_within(options_.retry_max);
+    co_await runtime_recovered_.changed_within(options_.retry_max);
     all = co_await runtime_.list();
   }
   if (all) {
@@ -369,7 +369,7 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   }
   runtime_status_.trouble = trouble;
   if (!health.version.empty()) runtime_status_.version = name + " " + health.version;
-  if (health.healthy) runtime_back_.notify();
+  if (health.healthy) runtime_recovered_.notify();
 }
 
 asio::awaitable<void> Agent::Core::follow_health() {
@@ -390,7 +390,7 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
     co_await images_->recount();
     co_await checkpoint_database();
     // Also wake when the runtime recovers, to check what it could not list before.
-    co_await runtime_back_.changed_within(options_.sweep_period);
+    co_await runtime_recovered_.changed_within(options_.sweep_period);
   }
 }
 
@@ -479,7 +479,7 @@ asio::awaitable<netcheck::NodeReport> Agent::check_networks() {
   return core_->audit().report();
 }
 
-void Agent::take(const NetworkNews& news) {
+void Agent::take(const NetworkChanges& news) {
   core_->networks().take(news);
 }
 

@@ -56,7 +56,7 @@ class Agent {
   // Sets the full desired state. Requires: start() has succeeded.
   void assign(const AssignmentSet& wanted);
   // Applies network changes. Requires: start() has succeeded.
-  void take(const NetworkNews& news);
+  void take(const NetworkChanges& news);
   // Audits the networks now and starts repairing them. Requires: start() has succeeded.
   boost::asio::awaitable<netcheck::NodeReport> check_networks();
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the

@@ -36,7 +36,7 @@ struct AssignmentSet {
 };
 
 // Network changes. They are delivered before the tasks that depend on them.
-struct NetworkNews {
+struct NetworkChanges {
   model::NodeId self;                      // this node
   std::set<endpoints::Topic> followed;     // all topics that the managers keep up to date here
   std::vector<endpoints::Change> changes;  // in order; a topic's first one is full

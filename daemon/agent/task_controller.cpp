@@ -447,7 +447,7 @@ asio::awaitable<void> TaskController::describe() {
 }
 
 asio::awaitable<void> TaskController::background_pause(std::chrono::milliseconds delay) {
-  co_await (context_.runtime_back.changed_within(delay) || removed_.changed());
+  co_await (context_.runtime_recovered.changed_within(delay) || removed_.changed());
 }
 
 asio::awaitable<void> TaskController::running_step() {
@@ -624,7 +624,7 @@ asio::awaitable<void> TaskController::pause() {
   delay_ = delay_.count() == 0 ? context_.options.retry_first
                                : std::min(delay_ * 2, context_.options.retry_max);
   // Wait until the delay passes, the runtime recovers or the desired state changes.
-  co_await (context_.runtime_back.changed_within(delay_) || changed_.changed());
+  co_await (context_.runtime_recovered.changed_within(delay_) || changed_.changed());
 }
 
 }  // namespace skep::agent

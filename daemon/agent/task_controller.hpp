@@ -57,7 +57,7 @@ struct TaskContext {
   ContainerTable& table;
   NodeEvents& events;
   async::CoroutineGroup& background;
-  async::Signal& runtime_back;                   // notified when the runtime recovers
+  async::Signal& runtime_recovered;              // notified when the runtime recovers
   std::function<std::string()> runtime_problem;  // "" if healthy
   std::function<void(TaskReport)> report;
 };

@@ -99,7 +99,7 @@ Result<const store::View*> need_store(const Context& context) {
   const manager::Membership membership = context.control.membership();
   if (membership.log_lost) return fail(ErrorKind::unavailable, membership.error);
   if (membership.state == manager::LocalState::locked) {
-    text = manager::kLockedSentence;
+    text = manager::kLockedMessage;
   } else if (membership.state == manager::LocalState::inactive) {
     text +=
         "Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try "

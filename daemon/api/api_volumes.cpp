@@ -113,18 +113,18 @@ struct Pruned {
   std::vector<std::string> warnings;
 };
 
-// A failure on one volume doesn't block the others. `may_go` is checked again after measuring the
+// A failure on one volume doesn't block the others. `may_remove` is checked again after measuring the
 // size, which can be slow: the volume may have been removed and recreated meanwhile.
 asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
-                                const std::function<bool(const agent::Volume&)>& may_go,
+                                const std::function<bool(const agent::Volume&)>& may_remove,
                                 Pruned& pruned) {
   const std::string& name = volume.name;
   const Result<int64_t> used = co_await context.volumes.usage(name);
-  if (!may_go(volume)) co_return;
+  if (!may_remove(volume)) co_return;
   const Status gone = co_await context.volumes.remove(name, /*force=*/false);
   if (!gone) {
     // Otherwise it has just been mounted or removed, which needs no warning.
-    if (may_go(volume)) pruned.warnings.push_back(gone.error().message);
+    if (may_remove(volume)) pruned.warnings.push_back(gone.error().message);
     co_return;
   }
   if (!used) {
@@ -140,12 +140,12 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
   SKEP_CO_TRY_ASSIGN(const bool named_too, takes_named(filters, request));
   Pruned pruned;
   const std::vector<agent::Volume> volumes = context.volumes.list();
-  const std::function<bool(const agent::Volume&)> may_go = [&](const agent::Volume& seen) {
+  const std::function<bool(const agent::Volume&)> may_remove = [&](const agent::Volume& seen) {
     const Result<agent::Volume> now = context.volumes.find(seen.name);
     return now && now->created_at == seen.created_at && may_be_pruned(*now, filters, named_too);
   };
   for (const agent::Volume& volume : volumes) {
-    if (may_go(volume)) co_await prune_one(context, volume, may_go, pruned);
+    if (may_remove(volume)) co_await prune_one(context, volume, may_remove, pruned);
   }
   for (const std::string& warning : pruned.warnings)
     base::log_warning("api", "volume prune: " + warning);

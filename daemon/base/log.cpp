@@ -29,9 +29,9 @@ void set_log_level(std::string_view level) {
   spdlog::set_level(spdlog::level::from_str(std::string(level)));
 }
 
-void log(LogLevel level, std::string_view room, std::string_view message) {
+void log(LogLevel level, std::string_view module, std::string_view message) {
   // Messages quote peers, users and drivers, none of which may forge a log line.
-  spdlog::log(to_spdlog(level), "[{}] {}", room, model::printable(message));
+  spdlog::log(to_spdlog(level), "[{}] {}", module, model::printable(message));
 }
 
 void log_plugin_line(LogLevel level, std::string_view line) {

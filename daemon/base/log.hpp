@@ -18,22 +18,22 @@ enum class LogLevel : uint8_t { debug, info, warning, error };
 // "debug", "info", "warning" or "error".
 void set_log_level(std::string_view level);
 
-void log(LogLevel level, std::string_view room, std::string_view message);
+void log(LogLevel level, std::string_view module, std::string_view message);
 
 // Writes a plugin's line regardless of set_log_level(): each plugin has a level of its own.
 void log_plugin_line(LogLevel level, std::string_view line);
 
-inline void log_debug(std::string_view room, std::string_view m) {
-  log(LogLevel::debug, room, m);
+inline void log_debug(std::string_view module, std::string_view m) {
+  log(LogLevel::debug, module, m);
 }
-inline void log_info(std::string_view room, std::string_view m) {
-  log(LogLevel::info, room, m);
+inline void log_info(std::string_view module, std::string_view m) {
+  log(LogLevel::info, module, m);
 }
-inline void log_warning(std::string_view room, std::string_view m) {
-  log(LogLevel::warning, room, m);
+inline void log_warning(std::string_view module, std::string_view m) {
+  log(LogLevel::warning, module, m);
 }
-inline void log_error(std::string_view room, std::string_view m) {
-  log(LogLevel::error, room, m);
+inline void log_error(std::string_view module, std::string_view m) {
+  log(LogLevel::error, module, m);
 }
 
 }  // namespace skep::base

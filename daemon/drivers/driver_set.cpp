@@ -91,9 +91,9 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   // Whether the driver is serving and hasn't been probed since it started.
   bool needs_probe() const;
 
-  asio::awaitable<Status> open(PluginConfig config, PluginPlace place,
+  asio::awaitable<Status> open(PluginConfig config, PluginEnvironment place,
                                std::function<void()> changed);
-  asio::awaitable<void> begin(PluginConfig config, PluginPlace place,
+  asio::awaitable<void> begin(PluginConfig config, PluginEnvironment place,
                               std::function<void()> changed);
   // Waits until the driver is accepted or rejected, and starts its probe in `probes`.
   asio::awaitable<void> await_start(std::optional<WaitGroup::TimePoint> until, WaitGroup probes);
@@ -102,7 +102,7 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   void end();
 };
 
-asio::awaitable<Status> DriverSet::Member::open(PluginConfig config, PluginPlace place,
+asio::awaitable<Status> DriverSet::Member::open(PluginConfig config, PluginEnvironment place,
                                                 std::function<void()> changed) {
   SKEP_CO_TRY_ASSIGN(
       plugin, co_await Plugin::begin(std::move(config), std::move(place), std::move(changed)));
@@ -113,7 +113,7 @@ asio::awaitable<Status> DriverSet::Member::open(PluginConfig config, PluginPlace
   co_return one_kind(*plugin);
 }
 
-asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginPlace place,
+asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnvironment place,
                                                std::function<void()> changed) {
   const std::shared_ptr<Member> self = shared_from_this();
   state.name = config.name;
@@ -202,7 +202,7 @@ DriverSet::~DriverSet() {
 }
 
 asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginConfig> configs,
-                                                            PluginPlace place,
+                                                            PluginEnvironment place,
                                                             DriverSetOptions options) {
   std::unique_ptr<DriverSet> set(new DriverSet(std::move(options)));
   set->place_ = place;

@@ -76,7 +76,7 @@ class DriverSet {
   // outcomes in order. Blocks the loop while checking files and linking libraries, so call it only
   // at startup.
   static boost::asio::awaitable<std::unique_ptr<DriverSet>> load(
-      std::vector<PluginConfig> configs, PluginPlace place,
+      std::vector<PluginConfig> configs, PluginEnvironment place,
       DriverSetOptions options = DriverSetOptions());
   // Stops every driver; see Plugin's destructor. Kernel state and containers remain.
   ~DriverSet();
@@ -141,7 +141,7 @@ class DriverSet {
   DriverSetOptions options_;
   std::vector<std::shared_ptr<Member>> members_;
   std::shared_ptr<Member> newest_;  // of add_volume_driver(); not in members_ while it starts
-  PluginPlace place_;
+  PluginEnvironment place_;
   LbChoice lb_choice_;
   std::weak_ptr<LbChoice> lb_swap_;  // the choice to return to, while a swap runs
 };

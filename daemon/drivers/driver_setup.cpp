@@ -96,7 +96,7 @@ Status check_config(const PluginConfig& config, const std::string& schema) {
 }
 
 asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, PluginConfig config,
-                                         PluginPlace place, std::string schema) {
+                                         PluginEnvironment place, std::string schema) {
   SKEP_CO_TRY(check_config(config, schema));
   const std::string run_dir = place.run_dir + "/plugins/" + config.name;
   const std::string data_dir = place.data_dir + "/plugins/" + config.name;

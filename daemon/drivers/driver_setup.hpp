@@ -31,7 +31,7 @@ Status check_config(const PluginConfig& config, const std::string& schema);
 
 // Creates the driver's folders, validates the configuration and passes it to the driver.
 boost::asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table,
-                                                PluginConfig config, PluginPlace place,
+                                                PluginConfig config, PluginEnvironment place,
                                                 std::string schema);
 
 // skep.base/1 reconfigure. ErrorKind::precondition and unimplemented mean that the driver must be

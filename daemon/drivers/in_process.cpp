@@ -106,7 +106,7 @@ void InProcess::stop() {
   static_cast<void>(workers_.release());
 }
 
-asio::awaitable<Status> InProcess::configure(PluginPlace place) {
+asio::awaitable<Status> InProcess::configure(PluginEnvironment place) {
   std::string schema = facts_.config_schema;
   return configure_driver(shared_from_this(), table_, config_, std::move(place), std::move(schema));
 }

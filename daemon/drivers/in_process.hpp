@@ -29,7 +29,7 @@ class InProcess final : public DriverHost, public std::enable_shared_from_this<I
                                                  std::shared_ptr<CallTable> table);
   ~InProcess() override;
 
-  boost::asio::awaitable<Status> configure(PluginPlace place);
+  boost::asio::awaitable<Status> configure(PluginEnvironment place);
 
   // The driver is up once it is configured.
   boost::asio::awaitable<Status> await_first_start(

@@ -32,7 +32,7 @@ bool names(const PluginIdentity& identity, std::string_view interface) {
 
 // Whether a library may be mapped into this process. Its flags are known only once it is mapped, so
 // they are read in a disposable process.
-asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginPlace* place,
+asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginEnvironment* place,
                                          const CheckedFile* file, const PluginIdentity* identity,
                                          std::shared_ptr<CallTable> table) {
   host::HelperOptions options;
@@ -64,7 +64,7 @@ asio::awaitable<Status> check_in_process(const PluginConfig* config, const Plugi
 }
 
 asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
-    PluginConfig config, PluginPlace place, CheckedFile file, PluginIdentity identity,
+    PluginConfig config, PluginEnvironment place, CheckedFile file, PluginIdentity identity,
     std::shared_ptr<CallTable> table) {
   if (!config.shipped) {
     SKEP_CO_TRY(co_await check_in_process(&config, &place, &file, &identity, table));
@@ -104,7 +104,7 @@ Plugin::Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> dri
     : table_(std::move(table)), host_(std::move(driver_host)), isolation_(isolation) {}
 
 asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::open(PluginConfig config,
-                                                              PluginPlace place,
+                                                              PluginEnvironment place,
                                                               std::function<void()> changed) {
   SKEP_CO_TRY_ASSIGN(std::unique_ptr<Plugin> plugin,
                      co_await begin(std::move(config), std::move(place), std::move(changed)));
@@ -113,7 +113,7 @@ asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::open(PluginConfig confi
 }
 
 asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::begin(PluginConfig config,
-                                                               PluginPlace place,
+                                                               PluginEnvironment place,
                                                                std::function<void()> changed) {
   SKEP_CO_TRY_ASSIGN(CheckedFile file, open_file(config));
   SKEP_CO_TRY_ASSIGN(PluginIdentity identity, host::read_note(file));

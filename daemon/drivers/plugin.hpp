@@ -47,11 +47,11 @@ class Plugin {
   // is restarted. `changed` is called on the loop when report()'s state changes. Blocks the loop
   // while the file is copied and, if in-process, linked.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> open(
-      PluginConfig config, PluginPlace place, std::function<void()> changed = {});
+      PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
 
   // The same, but a process of the driver's own is begun and not waited for: await_first_start() does.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
-      PluginConfig config, PluginPlace place, std::function<void()> changed = {});
+      PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the
   // plugin unusable. Reaching `until` is not an error: startup continues, calls wait for it, and a
   // later rejection appears in report() as an ordinary loss.

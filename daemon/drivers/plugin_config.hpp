@@ -33,7 +33,7 @@ struct PluginConfig {
 
 // The node's name and the locations that its drivers use. Each driver gets a plugins/NAME subfolder
 // in both of the daemon's folders.
-struct PluginPlace {
+struct PluginEnvironment {
   std::string run_dir;                // absolute; emptied by a reboot
   std::string data_dir;               // absolute; kept
   std::string node;                   // name of this node

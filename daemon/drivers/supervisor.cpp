@@ -30,7 +30,7 @@ constexpr size_t kWaitingMax = 4096;          // calls that wait for a driver to
 
 }  // namespace
 
-Supervisor::Supervisor(asio::any_io_executor loop, PluginConfig config, PluginPlace place,
+Supervisor::Supervisor(asio::any_io_executor loop, PluginConfig config, PluginEnvironment place,
                        std::shared_ptr<CallTable> table, std::function<void()> changed)
     : loop_(loop),
       place_(std::move(place)),

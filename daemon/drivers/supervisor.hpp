@@ -32,7 +32,7 @@ namespace skep::drivers {
 class Supervisor final : public DriverHost, public std::enable_shared_from_this<Supervisor> {
  public:
   // `changed` is called on the loop whenever report()'s state changes.
-  Supervisor(boost::asio::any_io_executor loop, PluginConfig config, PluginPlace place,
+  Supervisor(boost::asio::any_io_executor loop, PluginConfig config, PluginEnvironment place,
              std::shared_ptr<CallTable> table, std::function<void()> changed);
   ~Supervisor() override;
 
@@ -88,7 +88,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   void try_in(std::chrono::milliseconds wait);
 
   boost::asio::any_io_executor loop_;
-  PluginPlace place_;
+  PluginEnvironment place_;
   std::shared_ptr<CallTable> table_;
   std::function<void()> changed_;
   PluginConfig config_;                          // until begin()

@@ -30,7 +30,7 @@ namespace skep::manager {
 namespace asio = boost::asio;
 
 // Docker's error message for any cluster operation on a locked manager.
-inline constexpr std::string_view kLockedSentence =
+inline constexpr std::string_view kLockedMessage =
     "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm "
     "unlock\" to unlock it.";
 

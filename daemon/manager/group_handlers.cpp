@@ -143,7 +143,7 @@ asio::awaitable<Result<std::string>> GroupHandlers::join_raft(transport::Caller 
 
 asio::awaitable<Result<std::string>> GroupHandlers::managers(transport::Caller, std::string) {
   rpc::ManagersReply reply;
-  for (const PeerPlace& manager : roster_.managers()) {
+  for (const PeerAddress& manager : roster_.managers()) {
     rpc::Manager* out = reply.add_managers();
     out->set_node(codec::id_bytes(manager.node.bits));
     out->set_address(manager.address);

@@ -253,7 +253,7 @@ asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey
 // Maps each raft id to its node, using the rows.
 void Manager::note_members() {
   roster_->refresh();
-  peers_->set_places(roster_->peers());
+  peers_->set_addresses(roster_->peers());
   if (members_) members_->look();
 }
 

@@ -122,7 +122,7 @@ class Manager {
   bool alone() const;
   // A warning that the log's disk, though not failed, is nearly full or unresponsive. Empty if it
   // is healthy.
-  std::string disk_complaint() const { return queue_->member().disk_complaint(); }
+  std::string disk_warning() const { return queue_->member().disk_warning(); }
   raft::Generation generation() const { return queue_->member().identity().generation; }
   // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }

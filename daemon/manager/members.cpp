@@ -20,7 +20,7 @@ using model::NodeRole;
 using model::Reachability;
 using raft::RaftId;
 
-constexpr std::chrono::milliseconds kLookPeriod{500};
+constexpr std::chrono::milliseconds kPollPeriod{500};
 // Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
 constexpr std::chrono::milliseconds kAfterFailure{200};
@@ -94,7 +94,7 @@ asio::awaitable<void> Members::Loop::run() {
     if (did_something || stopped_) continue;
     // No event reports that a learner has caught up.
     const bool has_learners = !queue_.member().raft().configuration().learners.empty();
-    co_await wake_.changed_within(has_learners ? kTick : kLookPeriod);
+    co_await wake_.changed_within(has_learners ? kTick : kPollPeriod);
   }
 }
 
@@ -156,7 +156,7 @@ asio::awaitable<bool> Members::Loop::take_out(const model::Node& node, RaftId me
     if (wanted.voters.size() < 2) co_return false;  // no other voter could take over
     base::log_info("manager", "handing over: this node is to be a worker");
     queue_.member().transfer(RaftId{});
-    co_await wake_.changed_within(kLookPeriod);
+    co_await wake_.changed_within(kPollPeriod);
     co_return true;
   }
   drop(wanted.voters, member);

@@ -66,7 +66,7 @@ struct Peers::Shared {
 
 class Peers::Lane : public std::enable_shared_from_this<Lane> {
  public:
-  Lane(std::shared_ptr<Shared> shared, raft::RaftId member, PeerPlace place, Method method)
+  Lane(std::shared_ptr<Shared> shared, raft::RaftId member, PeerAddress place, Method method)
       : shared_(std::move(shared)),
         member_(member),
         place_(std::move(place)),
@@ -111,7 +111,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   asio::awaitable<Status> deliver();
   asio::awaitable<void> ask(std::shared_ptr<transport::RpcClient> client, std::string batch);
   bool may_deliver() const {
-    return (!queue_.empty() || probing_) && (!asking_ || told_bytes_ < kUnansweredBytesMax);
+    return (!queue_.empty() || probing_) && (!asking_ || unacked_bytes_ < kUnansweredBytesMax);
   }
   std::string take_batch();
   void note(Status outcome);
@@ -120,14 +120,14 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
 
   std::shared_ptr<Shared> shared_;
   raft::RaftId member_;
-  PeerPlace place_;
+  PeerAddress place_;
   Method method_;
   async::Signal wake_;
   std::deque<std::string> queue_;
   size_t queued_ = 0;
   std::shared_ptr<transport::RpcClient> client_;
   std::chrono::nanoseconds asked_at_{};               // time of the last ack request
-  size_t told_bytes_ = 0;                             // since then
+  size_t unacked_bytes_ = 0;                          // since then
   bool asking_ = false;                               // an ack is outstanding
   std::optional<Error> lost_;                         // why the connection is unusable
   std::optional<std::chrono::nanoseconds> answered_;  // last batch's ack time; empty if none
@@ -193,7 +193,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
 asio::awaitable<Status> Peers::Lane::deliver() {
   std::string batch = take_batch();
   const auto client = client_;
-  const bool due = probing_ || told_bytes_ >= kAskBytes ||
+  const bool due = probing_ || unacked_bytes_ >= kAskBytes ||
                    base::mono_now() - asked_at_ >= kAskPeriod || !reachable();
   probing_ = false;
   if (method_ == Method::snapshot) {
@@ -201,14 +201,14 @@ asio::awaitable<Status> Peers::Lane::deliver() {
     note({});
     co_return Status{};
   }
-  told_bytes_ += batch.size();
+  unacked_bytes_ += batch.size();
   if (asking_ || !due) {
     client->tell(method_, std::move(batch));
     co_return Status{};
   }
   asking_ = true;
   asked_at_ = base::mono_now();
-  told_bytes_ = 0;
+  unacked_bytes_ = 0;
   asio::co_spawn(
       shared_->loop,
       [self = shared_from_this(), client, batch = std::move(batch)]() mutable
@@ -278,7 +278,7 @@ void Peers::Lane::note(Status outcome) {
 }
 
 struct Peers::Link {
-  PeerPlace place;
+  PeerAddress place;
   std::shared_ptr<Lane> messages;
   std::shared_ptr<Lane> snapshots;
   ~Link() {
@@ -300,7 +300,7 @@ void Peers::stop() {
   links_.clear();
 }
 
-void Peers::set_places(std::map<raft::RaftId, PeerPlace> places) {
+void Peers::set_addresses(std::map<raft::RaftId, PeerAddress> places) {
   places_ = std::move(places);
   for (const auto& [member, place] : places_) learnt_.erase(member);
   std::erase_if(links_, [this](const auto& entry) {
@@ -327,7 +327,7 @@ void Peers::learn(raft::RaftId member, const std::string& address) {
 
 Peers::Link* Peers::link_to(raft::RaftId member) {
   if (const auto link = links_.find(member); link != links_.end()) return link->second.get();
-  PeerPlace place;
+  PeerAddress place;
   if (const auto known = places_.find(member); known != places_.end()) {
     place = known->second;
   } else if (const auto learnt = learnt_.find(member); learnt != learnt_.end()) {

@@ -31,10 +31,10 @@ struct PeersOptions {
 };
 
 // The node and address behind a raft id, as far as known.
-struct PeerPlace {
+struct PeerAddress {
   model::NodeId node;   // none: any authenticated manager of the cluster
   std::string address;  // host:port
-  bool operator==(const PeerPlace&) const = default;
+  bool operator==(const PeerAddress&) const = default;
 };
 
 class Peers {
@@ -46,7 +46,7 @@ class Peers {
   Peers& operator=(const Peers&) = delete;
 
   // Sets the complete member list from the rows. These addresses take precedence over learnt ones.
-  void set_places(std::map<raft::RaftId, PeerPlace> places);
+  void set_addresses(std::map<raft::RaftId, PeerAddress> places);
   // Records the reply address from a member's message, in case the rows don't have it yet. The
   // member is evidently alive, so if it was unreachable it is redialled immediately.
   void learn(raft::RaftId member, const std::string& address);
@@ -70,7 +70,7 @@ class Peers {
   Link* link_to(raft::RaftId member);
 
   std::shared_ptr<Shared> shared_;
-  std::map<raft::RaftId, PeerPlace> places_;    // from the rows
+  std::map<raft::RaftId, PeerAddress> places_;  // from the rows
   std::map<raft::RaftId, std::string> learnt_;  // addresses
   std::map<raft::RaftId, std::unique_ptr<Link>> links_;
 };

@@ -44,7 +44,7 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
       raft_(std::move(raft)),
       events_(std::move(events)),
       persister_(loop, std::move(log),
-                 [this, alive = std::weak_ptr(alive_)](const storage::DiskRoom& room) {
+                 [this, alive = std::weak_ptr(alive_)](const storage::DiskSpace& room) {
                    if (alive.expired()) return;
                    if (room.read_only && !read_only_) {
                      base::log_warning("manager", room.read_only->message);
@@ -275,7 +275,7 @@ void RaftMember::heard_disk() {
   }
 }
 
-std::string RaftMember::disk_complaint() const {
+std::string RaftMember::disk_warning() const {
   if (disk_silent_) return kSilent;
   return read_only_ ? read_only_->message : std::string();
 }

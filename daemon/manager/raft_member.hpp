@@ -93,7 +93,7 @@ class RaftMember {
   // Set while the disk is nearly full and nothing new should be proposed.
   const std::optional<Error>& read_only() const { return read_only_; }
   // A warning that the disk is nearly full or unresponsive. Empty if it is healthy.
-  std::string disk_complaint() const;
+  std::string disk_warning() const;
   const storage::Identity& identity() const { return identity_; }
   bool saving_snapshot() const { return saving_; }
   // Whether a received snapshot is loading. Later entries are committed but not yet delivered.

@@ -86,7 +86,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   self.id = survivor.node;
   self.manager = model::ManagerStatus{loaded->identity.member.value, survivor.address,
                                       model::Reachability::reachable};
-  SKEP_TRY(planner::found_anew(draft, std::move(self)));
+  SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
   std::vector<std::string> after;
   for (store::Part& part : store::split(draft, now, raft::kEntryBytesMax)) {
     after.push_back(std::move(part.bytes));
@@ -96,7 +96,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
                   raft::force_group_of_one(loaded->restored(), self_disk, std::move(after)));
   const raft::Generation generation =
       raft::next_generation(loaded->identity.generation, static_cast<uint32_t>(random));
-  SKEP_TRY(log.persist_anew(generation, batch));
+  SKEP_TRY(log.persist_with_generation(generation, batch));
   return generation;
 }
 
@@ -128,7 +128,7 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
       model::ManagerStatus{member.value, survivor.address, model::Reachability::reachable};
   self.certificate_expires_at = made.credentials.identity.expires_at;
   store::Draft draft(rows);
-  SKEP_TRY(planner::found_anew(draft, std::move(self)));
+  SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
   const raft::Index index = manifest.index.next();
   rows.apply(index.value, draft.transaction(std::max(now, manifest.saved_at)));
 

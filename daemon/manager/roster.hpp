@@ -25,9 +25,9 @@ class Roster {
   // The node with this raft id; none if no row has it.
   model::NodeId node_of(raft::RaftId member) const;
   // All managers, in the order of their rows.
-  const std::vector<PeerPlace>& managers() const { return managers_; }
+  const std::vector<PeerAddress>& managers() const { return managers_; }
   // All managers but this one.
-  const std::map<raft::RaftId, PeerPlace>& peers() const { return peers_; }
+  const std::map<raft::RaftId, PeerAddress>& peers() const { return peers_; }
   // The leader's node; none if it is unknown.
   model::NodeId leader() const;
   // The leader's host:port; empty if it is unknown or is this manager.
@@ -36,9 +36,9 @@ class Roster {
  private:
   const Queue& queue_;
   model::NodeId self_;
-  std::vector<PeerPlace> managers_;
+  std::vector<PeerAddress> managers_;
   std::map<raft::RaftId, model::NodeId> nodes_;
-  std::map<raft::RaftId, PeerPlace> peers_;
+  std::map<raft::RaftId, PeerAddress> peers_;
 };
 
 }  // namespace skep::manager

@@ -52,7 +52,7 @@ struct Session {
   AssignmentFeed feed;
   bool first_item = true;
   bool row_dirty = false;
-  std::string told_roots;  // the trusted roots and wanted issuer last sent to the node
+  std::string sent_roots;  // the trusted roots and wanted issuer last sent to the node
   std::string told_wanted;
   bool managers_dirty = true;        // the node's manager list is out of date
   std::optional<std::string> ended;  // why

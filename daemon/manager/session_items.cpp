@@ -50,11 +50,11 @@ std::string SessionItems::redirect(model::NodeId node) const {
 // Lists all managers, leader first. A manager's own node gets a local address for it.
 void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) const {
   item->set_has_managers(true);
-  std::vector<PeerPlace> managers = roster_.managers();
+  std::vector<PeerAddress> managers = roster_.managers();
   const model::NodeId leader = roster_.leader();
-  const auto first = std::ranges::find(managers, leader, &PeerPlace::node);
+  const auto first = std::ranges::find(managers, leader, &PeerAddress::node);
   if (first != managers.end()) std::rotate(managers.begin(), first, first + 1);
-  for (const PeerPlace& manager : managers) {
+  for (const PeerAddress& manager : managers) {
     const bool own = manager.node == node && node == local_.id;
     rpc::Manager* out = item->add_managers();
     out->set_node(codec::id_bytes(manager.node.bits));
@@ -69,7 +69,7 @@ void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t se
   if (!cluster) return;
   const std::string roots = identity::trusted_roots(*cluster);
   const std::string& wanted = identity::wanted_root(*cluster);
-  if (session.told_roots == roots && session.told_wanted == wanted) return;
+  if (session.sent_roots == roots && session.told_wanted == wanted) return;
   const Result<model::Issuer> issuer = transport::issuer_info(wanted);
   if (!issuer) {
     base::log_error("manager", "the cluster's root can't be read: " + issuer.error().message);
@@ -79,7 +79,7 @@ void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t se
   codec::encode(*issuer, item->mutable_wanted_issuer());
   const std::chrono::milliseconds within = kRenewalSpread * session_count;
   item->set_renew_within_ms(static_cast<uint32_t>(std::min(within, kRenewalSpreadMax).count()));
-  session.told_roots = roots;
+  session.sent_roots = roots;
   session.told_wanted = wanted;
 }
 

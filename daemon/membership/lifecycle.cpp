@@ -127,7 +127,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
   addresses_.set(std::move(addresses));
   const auto founding = [cluster = made.cluster, node = made.node,
                          ingress = made.ingress](store::Draft& draft) {
-    if (!draft.cluster()) planner::found_cluster(draft, cluster, node, ingress);
+    if (!draft.cluster()) planner::bootstrap_cluster(draft, cluster, node, ingress);
     return Status{};
   };
   SKEP_CO_TRY(manager_.start(made.credentials, founding));

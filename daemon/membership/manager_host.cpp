@@ -30,7 +30,7 @@ ManagerHost::ManagerHost(asio::io_context& loop, std::filesystem::path data_dir,
       loops_(loops) {}
 
 Status ManagerHost::require() const {
-  if (state_.locked()) return fail(ErrorKind::precondition, std::string(manager::kLockedSentence));
+  if (state_.locked()) return fail(ErrorKind::precondition, std::string(manager::kLockedMessage));
   if (manager_) return {};
   if (log_health_.failed()) return fail(ErrorKind::unavailable, log_health_.message());
   if (state_.member()) {

@@ -32,7 +32,7 @@ manager::Membership NodeControl::membership() const {
   }
   if (state_.locked()) {
     out.state = LocalState::locked;
-    out.error = manager::kLockedSentence;
+    out.error = manager::kLockedMessage;
     out.node = state_.identity().node;
     out.cluster = state_.identity().cluster;
     return out;
@@ -49,8 +49,8 @@ manager::Membership NodeControl::membership() const {
     out.state = LocalState::error;
     out.error = manager_.log_health().message();
     out.log_lost = true;
-  } else if (manager_.running() && !manager_->disk_complaint().empty()) {
-    out.error = manager_->disk_complaint();
+  } else if (manager_.running() && !manager_->disk_warning().empty()) {
+    out.error = manager_->disk_warning();
   } else if (!manager_.running() && !state_.was_connected()) {
     out.state = LocalState::pending;
     out.error = "no manager of the swarm has answered yet";

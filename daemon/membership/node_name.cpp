@@ -8,7 +8,7 @@
 
 namespace skep::membership {
 
-Result<std::string> lasting_name(const std::string& file, const std::string& hostname) {
+Result<std::string> persistent_name(const std::string& file, const std::string& hostname) {
   std::string kept;
   if (std::getline(std::ifstream(file), kept) && !kept.empty()) return kept;
   const auto files = storage::machine_files();

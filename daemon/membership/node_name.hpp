@@ -10,6 +10,6 @@ namespace skep::membership {
 
 // Returns the name stored in `file`, storing `hostname` there on first use, so a renamed machine
 // still finds its containers. Blocks for a flush. Errors: internal, with the path.
-Result<std::string> lasting_name(const std::string& file, const std::string& hostname);
+Result<std::string> persistent_name(const std::string& file, const std::string& hostname);
 
 }  // namespace skep::membership

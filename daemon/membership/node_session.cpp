@@ -95,7 +95,7 @@ agent::SessionEvents NodeSession::session_events() {
   events.on_assignments = [this](const agent::AssignmentSet& wanted) {
     host_.agent().assign(wanted);
   };
-  events.on_networks = [this](const agent::NetworkNews& news) { host_.agent().take(news); };
+  events.on_networks = [this](const agent::NetworkChanges& news) { host_.agent().take(news); };
   events.check_networks = [this] { return host_.agent().check_networks(); };
   events.on_node = [this](const model::Node& row) {
     state_.member()->row = row;

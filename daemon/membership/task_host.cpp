@@ -44,7 +44,7 @@ TaskHost::TaskHost(asio::any_io_executor loop, const base::Config& config, Event
 
 asio::awaitable<Status> TaskHost::start() {
   const std::string name_file = std::filesystem::path(config_.data_dir) / "node-name";
-  SKEP_CO_TRY_ASSIGN(name_, lasting_name(name_file, hostname_));
+  SKEP_CO_TRY_ASSIGN(name_, persistent_name(name_file, hostname_));
   SKEP_CO_TRY(co_await start_drivers());
   co_await discovery_.scan();
   co_return co_await start_agent();
@@ -53,7 +53,7 @@ asio::awaitable<Status> TaskHost::start() {
 asio::awaitable<Status> TaskHost::start_drivers() {
   std::vector<drivers::PluginConfig> configs;
   for (const auto& [name, section] : config_.plugins) configs.push_back(plugin_config(section));
-  drivers::PluginPlace place;
+  drivers::PluginEnvironment place;
   place.run_dir = config_.run_dir;
   place.data_dir = config_.data_dir;
   place.node = name_;

@@ -5,7 +5,7 @@
 
 namespace skep::storage {
 
-Ballast::Ballast(FileSystem& files, std::string folder, RoomLimits limits)
+Ballast::Ballast(FileSystem& files, std::string folder, SpaceLimits limits)
     : files_(files),
       folder_(std::move(folder)),
       path_(folder_ + "/raft.ballast"),

@@ -14,13 +14,13 @@
 
 namespace skep::storage {
 
-struct RoomLimits {
+struct SpaceLimits {
   uint64_t ballast_bytes = 64 << 20;  // zero: no ballast
   // The store becomes read-only below this, until free space is 25% above it.
   uint64_t low_bytes = 128 << 20;
 };
 
-struct DiskRoom {
+struct DiskSpace {
   uint64_t free_bytes = 0;
   // Why nothing should be proposed (ErrorKind::exhausted).
   std::optional<Error> read_only;
@@ -30,14 +30,14 @@ struct DiskRoom {
 class Ballast {
  public:
   // `files` must outlive this object.
-  Ballast(FileSystem& files, std::string folder, RoomLimits limits);
+  Ballast(FileSystem& files, std::string folder, SpaceLimits limits);
 
   // Checks free space, and creates the ballast if it is missing and fits. Cheap. If the query
   // fails, the last result is kept; the next write reveals any problem.
   void check();
   // Deletes the ballast. Returns true if that freed space.
   bool give_up();
-  const DiskRoom& room() const { return room_; }
+  const DiskSpace& room() const { return room_; }
 
  private:
   bool enough(uint64_t bytes) const { return room_.free_bytes >= bytes + bytes / 4; }
@@ -46,8 +46,8 @@ class Ballast {
   FileSystem& files_;
   std::string folder_;
   std::string path_;
-  RoomLimits limits_;
-  DiskRoom room_;
+  SpaceLimits limits_;
+  DiskSpace room_;
   bool there_ = false;
 };
 

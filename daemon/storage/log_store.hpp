@@ -68,7 +68,8 @@ class LogStore {
   virtual Status persist(const raft::Persist& batch) = 0;
   // Like persist(), and sets the log's generation in the same transaction. Call only while the
   // member isn't running.
-  virtual Status persist_anew(raft::Generation generation, const raft::Persist& batch) = 0;
+  virtual Status persist_with_generation(raft::Generation generation,
+                                         const raft::Persist& batch) = 0;
 
   // Writes a local snapshot in pieces of any size. It takes effect only at finish_snapshot, which
   // replaces the previous one. Entries remain until `compact`, so the snapshot is durable before
@@ -91,7 +92,7 @@ class LogStore {
   // it between other operations, when nothing is waiting for the disk. A failure breaks the store.
   virtual Status tidy() = 0;
   // As of the last tidy().
-  virtual DiskRoom room() const = 0;
+  virtual DiskSpace room() const = 0;
 
   // The swarm lock. While locked(), only unlock(), locked() and room() may be called, and load()
   // fails.

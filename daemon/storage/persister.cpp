@@ -22,10 +22,10 @@ Result<bool> load_some(LogStore& store, Snapshot& to) {
 }  // namespace
 
 Persister::Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store,
-                     RoomChanged room_changed)
+                     SpaceChanged space_changed)
     : loop_(loop),
       store_(std::move(store)),
-      room_changed_(std::move(room_changed)),
+      space_changed_(std::move(space_changed)),
       thread_([this] { run(); }) {}
 
 Persister::~Persister() {
@@ -241,7 +241,7 @@ bool Persister::wait(Step* urgent, bool* slice) {
     const auto long_ready = [this] {
       return !long_.empty() && (!long_.front().ready || long_.front().ready());
     };
-    changed_.wait_for(lock, kRoomPeriod,
+    changed_.wait_for(lock, kSpaceCheckPeriod,
                       [&] { return stopping_ || !jobs_.empty() || long_ready(); });
     if (stopping_) given_up = std::exchange(long_, {});
     if (!jobs_.empty()) {
@@ -285,11 +285,11 @@ void Persister::run_slice() {
 void Persister::look_around() {
   // The store latches a failure, and the next persist reports it.
   const Status tidied = store_->tidy();
-  if (!tidied || !room_changed_) return;
-  const DiskRoom room = store_->room();
+  if (!tidied || !space_changed_) return;
+  const DiskSpace room = store_->room();
   if (read_only_ == room.read_only.has_value()) return;
   read_only_ = room.read_only.has_value();
-  post([this_room = room, tell = room_changed_] { tell(this_room); });
+  post([this_room = room, tell = space_changed_] { tell(this_room); });
 }
 
 }  // namespace skep::storage

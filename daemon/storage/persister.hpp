@@ -30,11 +30,11 @@ namespace skep::storage {
 class Persister {
  public:
   // Called on the loop at startup and whenever `read_only` is set or cleared.
-  using RoomChanged = std::function<void(const DiskRoom&)>;
+  using SpaceChanged = std::function<void(const DiskSpace&)>;
 
   // Takes ownership of the store. `loop` must outlive the persister.
   Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store,
-            RoomChanged room_changed = nullptr);
+            SpaceChanged space_changed = nullptr);
   ~Persister();
   Persister(const Persister&) = delete;
   Persister& operator=(const Persister&) = delete;
@@ -85,7 +85,7 @@ class Persister {
   // Exceeding this means that a caller isn't waiting for completions.
   static constexpr size_t kJobsMax = 1024;
   // How often to check whether other writers have filled the disk.
-  static constexpr std::chrono::seconds kRoomPeriod{5};
+  static constexpr std::chrono::seconds kSpaceCheckPeriod{5};
 
   void add(Step job);
   void add_long(Long job);
@@ -104,7 +104,7 @@ class Persister {
 
   boost::asio::io_context& loop_;
   std::unique_ptr<LogStore> store_;  // storage thread only
-  RoomChanged room_changed_;
+  SpaceChanged space_changed_;
   std::optional<bool> read_only_;  // last reported; storage thread only
   std::mutex mutex_;
   std::condition_variable changed_;

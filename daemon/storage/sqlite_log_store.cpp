@@ -35,7 +35,7 @@ class SqliteLogStore final : public LogStore {
   Status initialise(const Identity& identity, const raft::Configuration& first) override;
   Result<std::optional<Loaded>> load() override;
   Status persist(const raft::Persist& batch) override;
-  Status persist_anew(raft::Generation generation, const raft::Persist& batch) override;
+  Status persist_with_generation(raft::Generation generation, const raft::Persist& batch) override;
   Status begin_snapshot(const raft::SnapshotPointer& at) override;
   Status append_snapshot(std::string_view bytes) override;
   Status finish_snapshot() override;
@@ -43,7 +43,7 @@ class SqliteLogStore final : public LogStore {
   Result<raft::ChunkRead> read_chunk(const raft::ReadChunk& read) override;
   Result<raft::ChunkStored> store_chunk(const raft::StoreChunk& chunk) override;
   Status tidy() override;
-  DiskRoom room() const override { return ballast_.room(); }
+  DiskSpace room() const override { return ballast_.room(); }
   bool locked() const override { return keys_ && keys_->locked(); }
   Status unlock(const UnlockKey& key) override;
   Status set_unlock_key(const std::optional<UnlockKey>& key) override;
@@ -61,7 +61,7 @@ class SqliteLogStore final : public LogStore {
   Status attempt(Write write);
   Status latch(const Error& error);
   // Frees space if the error is a full disk, and returns the same error.
-  tl::unexpected<Error> short_of_room(const Error& error);
+  tl::unexpected<Error> free_space_if_full(const Error& error);
   template <class More>
   Status persist_with(const raft::Persist& batch, More more);
   Status write_batch(const raft::Persist& batch, raft::Index* last);
@@ -174,7 +174,7 @@ Status SqliteLogStore::latch(const Error& error) {
   return fail(*broken_);
 }
 
-tl::unexpected<Error> SqliteLogStore::short_of_room(const Error& error) {
+tl::unexpected<Error> SqliteLogStore::free_space_if_full(const Error& error) {
   if (error.kind == ErrorKind::exhausted) ballast_.give_up();
   return fail(error);
 }
@@ -217,7 +217,8 @@ Status SqliteLogStore::persist(const raft::Persist& batch) {
   return persist_with(batch, [] { return Status(); });
 }
 
-Status SqliteLogStore::persist_anew(raft::Generation generation, const raft::Persist& batch) {
+Status SqliteLogStore::persist_with_generation(raft::Generation generation,
+                                               const raft::Persist& batch) {
   return persist_with(batch, [&] { return tables_->put_generation(generation); });
 }
 
@@ -315,7 +316,7 @@ Status SqliteLogStore::begin_snapshot(const raft::SnapshotPointer& at) {
   const Status begun = making_->begin();
   if (begun) return {};
   making_.reset();
-  return short_of_room(begun.error());
+  return free_space_if_full(begun.error());
 }
 
 Status SqliteLogStore::append_snapshot(std::string_view bytes) {
@@ -326,14 +327,14 @@ Status SqliteLogStore::append_snapshot(std::string_view bytes) {
   const Status appended = making_->append(bytes);
   if (appended) return {};
   making_.reset();
-  return short_of_room(appended.error());
+  return free_space_if_full(appended.error());
 }
 
 Status SqliteLogStore::finish_snapshot() {
   SKEP_TRY(append_snapshot({}));
   const Result<SnapshotFile> made = making_->finish();
   making_.reset();
-  if (!made) return short_of_room(made.error());
+  if (!made) return free_space_if_full(made.error());
   if (made->at.index < snapshot_.at.index || made->at.index > last_) {
     drop(*made);
     return fail(ErrorKind::conflict, "a snapshot up to entry " +
@@ -383,7 +384,7 @@ Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& ch
     const Status begun = incoming_->begin();
     if (!begun) {
       incoming_.reset();
-      return short_of_room(begun.error());
+      return free_space_if_full(begun.error());
     }
   }
   raft::ChunkStored answer{chunk.at.index, incoming_->bytes(), false};
@@ -408,7 +409,7 @@ Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& ch
   answer.complete = chunk.last;
   // Data from a failed flush can't be trusted, so the transfer restarts.
   if (!stored || chunk.last) incoming_.reset();
-  if (!stored) return short_of_room(stored.error());
+  if (!stored) return free_space_if_full(stored.error());
   return answer;
 }
 

@@ -19,7 +19,7 @@
 namespace skep::storage {
 
 struct StoreOptions {
-  RoomLimits room;
+  SpaceLimits room;
   // For tests: a registered SQLite VFS name, and a file system for the other files, which must
   // outlive the store. Empty and null select the real ones.
   std::string vfs;

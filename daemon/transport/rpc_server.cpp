@@ -62,7 +62,7 @@ class CountedConnection final : public Connection {
 class RpcServer::State : public std::enable_shared_from_this<State> {
  public:
   State(asio::any_io_executor loop, ServerOptions options)
-      : room(std::make_shared<ServerRoom>(std::move(options))),
+      : room(std::make_shared<ServerContext>(std::move(options))),
         loop_(std::move(loop)),
         acceptor_(loop_),
         handshake_slots_(room->options.handshakes),
@@ -75,7 +75,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   void stop();
   uint16_t port() const { return port_; }
 
-  std::shared_ptr<ServerRoom> room;
+  std::shared_ptr<ServerContext> room;
 
  private:
   // The stream of a handshake in progress, so that its timer or stop() can abort it.

@@ -78,7 +78,7 @@ class ServerPeer::StreamSink : public ItemSink {
   Method method_;
 };
 
-ServerPeer::ServerPeer(std::shared_ptr<ServerRoom> room, std::shared_ptr<Connection> connection,
+ServerPeer::ServerPeer(std::shared_ptr<ServerContext> room, std::shared_ptr<Connection> connection,
                        Caller caller, asio::any_io_executor loop)
     : room_(std::move(room)),
       connection_(std::move(connection)),

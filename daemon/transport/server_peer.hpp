@@ -18,8 +18,8 @@
 namespace skep::transport {
 
 // State shared by all peers of one server.
-struct ServerRoom {
-  explicit ServerRoom(ServerOptions given) : options(std::move(given)) {}
+struct ServerContext {
+  explicit ServerContext(ServerOptions given) : options(std::move(given)) {}
   ServerOptions options;
   // Two limits, so that anonymous peers can't suppress the lines about members.
   LimitedLog anonymous_log{options.log};
@@ -37,7 +37,7 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   static constexpr size_t kManagerCallsMax = 16'384;
   static constexpr size_t kAnonymousCallsMax = 64;
 
-  ServerPeer(std::shared_ptr<ServerRoom> room, std::shared_ptr<Connection> connection,
+  ServerPeer(std::shared_ptr<ServerContext> room, std::shared_ptr<Connection> connection,
              Caller caller, asio::any_io_executor loop);
 
   // `on_gone` is called once, when the connection has ended.
@@ -65,7 +65,7 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   void log(const std::string& sentence) const;
   std::string who() const;
 
-  std::shared_ptr<ServerRoom> room_;
+  std::shared_ptr<ServerContext> room_;
   std::shared_ptr<Connection> connection_;
   Caller caller_;
   asio::any_io_executor loop_;

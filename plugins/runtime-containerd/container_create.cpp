@@ -88,7 +88,7 @@ bool Containers::has_task(const std::string& id) {
   return status.ok();
 }
 
-void Containers::await_cleaning(const std::set<std::string>& ids) {
+void Containers::await_cleanup(const std::set<std::string>& ids) {
   end_strays(config_, ids, [this](const std::string& id) { return has_task(id); });
 }
 
@@ -112,7 +112,7 @@ std::optional<json> Containers::existing(const json& request) {
   if (!is_ours(old, config_.node)) {
     throw Failure(SKEP_E_EXISTS, "the id " + id + " is in use by somebody else");
   }
-  if (!asks_the_same(request_of(old), request)) {
+  if (!is_same_request(request_of(old), request)) {
     throw Failure(SKEP_E_EXISTS, "container " + id + " exists with other arguments");
   }
   tasks::GetRequest get;
@@ -137,14 +137,14 @@ json Containers::create(const json& request) {
     const std::lock_guard lock(mutex_);
     creating_.erase(id);
   });
-  if (std::optional<json> answer = create_unless_remains(request)) return *answer;
+  if (std::optional<json> answer = try_create_container(request)) return *answer;
   // This container's leftovers from a crash have now been removed.
-  if (std::optional<json> answer = create_unless_remains(request)) return *answer;
+  if (std::optional<json> answer = try_create_container(request)) return *answer;
   throw Failure(SKEP_E_BUSY, "the remains of an earlier container with the id " + id +
                                  " come back after they were removed");
 }
 
-std::optional<json> Containers::create_unless_remains(const json& request) {
+std::optional<json> Containers::try_create_container(const json& request) {
   Draft draft(request);
   const std::string uri = log_uri(request);
   draft.under_lease.lease = Leases::name_for_container(draft.id);
@@ -152,7 +152,7 @@ std::optional<json> Containers::create_unless_remains(const json& request) {
   try {
     draft.image = images_.find(text_of(request, "image"));
     // An existing lease is reused. It shows that an earlier create crashed.
-    if (draft.leased.get()) await_cleaning({draft.id});
+    if (draft.leased.get()) await_cleanup({draft.id});
     prepare_snapshot(draft);
     populate_mounts(draft);
     create_record(draft);
@@ -246,11 +246,11 @@ void Containers::create_task(Draft& draft) {
   };
   RpcStatus status = attempt();
   const auto patient_until = std::chrono::steady_clock::now() + kRemainsPatience;
-  while ((status.code == RpcCode::already_exists || says_remains(status.message)) &&
+  while ((status.code == RpcCode::already_exists || mentions_leftovers(status.message)) &&
          std::chrono::steady_clock::now() < patient_until) {
     // containerd is still cleaning up after an interrupted create with the same id.
     std::this_thread::sleep_for(kRemainsInterval);
-    await_cleaning({draft.id});
+    await_cleanup({draft.id});
     status = attempt();
   }
   if (status.ok()) return;

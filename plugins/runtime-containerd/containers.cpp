@@ -66,7 +66,7 @@ json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf
 
 // Identifies this boot of the machine: the boot id plus PID 1's start time, because a machine that
 // is itself a container shares its host's boot id. Empty if either can't be read.
-std::string machine_life() {
+std::string machine_boot_id() {
   std::string boot;
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
   std::ifstream file("/proc/1/stat");
@@ -107,7 +107,7 @@ std::string Containers::lost_reason(const std::string& id) const {
   std::string started_at;
   std::string life;
   in >> started_at >> life;
-  const std::string now = machine_life();
+  const std::string now = machine_boot_id();
   if (life.empty() || now.empty()) {
     return "the node was restarted, or the container's shim was killed, while the task ran";
   }
@@ -148,7 +148,7 @@ json Containers::start(const json& request) {
   const std::string now = now_rfc3339();
   std::error_code ignored;  // without the file started_at is absent later on, which is allowed
   fs::create_directories(config_.data_dir / "started", ignored);
-  std::ofstream(start_file(id)) << now << " " << machine_life() << "\n";
+  std::ofstream(start_file(id)) << now << " " << machine_boot_id() << "\n";
   tasks::StartRequest start;
   start.set_container_id(id);
   CallOptions options;
@@ -396,7 +396,7 @@ json Containers::remove(const json& request) {
   }
   // Force it even if it was only created: a process that is waiting to start must be killed.
   delete_task(id, true);
-  await_cleaning({id});  // if task creation was interrupted
+  await_cleanup({id});  // if task creation was interrupted
   delete_snapshot(id);
   remove_cgroup(cgroup_path(request_of(known)));
   std::error_code ignored;
@@ -544,7 +544,7 @@ std::vector<std::string> Containers::own_snapshots() {
 // creates, then the records.
 void Containers::clean_up() {
   const Leases::Remains remains = leases_.remains();
-  await_cleaning({remains.containers.begin(), remains.containers.end()});
+  await_cleanup({remains.containers.begin(), remains.containers.end()});
   const std::vector<std::string> snapshots = own_snapshots();
   std::set<std::string> needed;
   {

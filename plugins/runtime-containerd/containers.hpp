@@ -62,7 +62,7 @@ class Containers {
 
   std::optional<sdk::json> existing(const sdk::json& request);
   // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
-  std::optional<sdk::json> create_unless_remains(const sdk::json& request);
+  std::optional<sdk::json> try_create_container(const sdk::json& request);
   void prepare_snapshot(Draft& draft);
   void populate_mounts(const Draft& draft);
   void create_record(Draft& draft);
@@ -76,7 +76,7 @@ class Containers {
   bool has_task(const std::string& id);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.
-  void await_cleaning(const std::set<std::string>& ids);
+  void await_cleanup(const std::set<std::string>& ids);
   sdk::json describe(const ContainerRecord& record, const ProcessRecord* process) const;
   void await_end(HeldPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);

@@ -58,7 +58,7 @@ Monitor::Health Monitor::health() const {
 
 void Monitor::connect() {
   ++generation_;
-  standing_ = false;
+  subscribed_ = false;
   const uint64_t generation = generation_;
   CallOptions options;
   options.timeout_ms = 5'000;
@@ -107,7 +107,7 @@ void Monitor::publish_proof(int attempt) {
       "/containerd.services.events.v1.Events/Publish", request, {},
       [this, generation, attempt](RpcStatus, google::protobuf::Empty&) {
         rpc_.after(kProofIntervalMs, [this, generation, attempt] {
-          if (generation == generation_ && !standing_) publish_proof(attempt + 1);
+          if (generation == generation_ && !subscribed_) publish_proof(attempt + 1);
         });
       });
 }
@@ -116,7 +116,7 @@ void Monitor::on_envelope(std::string_view bytes) {
   events::Envelope envelope;
   if (!envelope.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return;
   if (envelope.topic() == proof_topic_) {
-    if (!std::exchange(standing_, true)) on_standing();
+    if (!std::exchange(subscribed_, true)) on_standing();
     return;
   }
   on_task_event(envelope.topic(), envelope.event().value(), rfc3339(envelope.timestamp()));
@@ -152,7 +152,7 @@ void Monitor::on_standing() {
 
 void Monitor::on_broken(const std::string& reason) {
   ++generation_;
-  standing_ = false;
+  subscribed_ = false;
   set_health(false, "containerd at " + config_.address + " does not answer: " + reason);
   const int doubled = kPauseMinMs << std::min(failures_++, 5);
   const int pause_ms = std::min(doubled, kPauseMaxMs);

@@ -80,7 +80,7 @@ class Monitor {
   std::minstd_rand random_;
   int failures_ = 0;
   uint64_t generation_ = 0;
-  bool standing_ = false;
+  bool subscribed_ = false;
   std::string proof_topic_;
   CallHandlePtr subscription_;
 };

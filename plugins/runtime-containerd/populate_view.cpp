@@ -66,7 +66,7 @@ void set_mount_flags(const fs::path& path, unsigned flags, uint64_t set, uint64_
 }
 
 // Reads the program's output until it exits. Kills it when `stop` is signalled.
-std::string hear_out(int said, pid_t child, const Stop& stop) {
+std::string read_child_output(int said, pid_t child, const Stop& stop) {
   std::string text;
   char bytes[512];
   for (;;) {
@@ -104,7 +104,7 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
     if (child < 0) throw filling_failed(words[0]);
   }
   told.reset();
-  std::string text = hear_out(said.number(), child, stop);
+  std::string text = read_child_output(said.number(), child, stop);
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
   }

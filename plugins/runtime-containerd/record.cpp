@@ -63,7 +63,7 @@ std::string id_of(const json& request, const char* member) {
   return id;
 }
 
-bool asks_the_same(const json& one, const json& other) {
+bool is_same_request(const json& one, const json& other) {
   return std::ranges::all_of(kRecordMembers, [&](const char* member) {
     return one.value(member, json()) == other.value(member, json());
   });

@@ -24,7 +24,7 @@ std::string text_of(const sdk::json& request, const char* member);
 // Like text_of, for an object id: 1 to 128 bytes.
 std::string id_of(const sdk::json& request, const char* member = "id");
 // Whether two create requests ask for the same container.
-bool asks_the_same(const sdk::json& one, const sdk::json& other);
+bool is_same_request(const sdk::json& one, const sdk::json& other);
 // The request that the container was created with; an empty object when it is not there.
 sdk::json request_of(const ContainerRecord& record);
 // Whether this node's driver created it.

@@ -27,7 +27,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr auto kStrayLookInterval = 50ms;
+constexpr auto kStrayPollInterval = 50ms;
 constexpr auto kCleaningTime = 5s;  // containerd's timeout for each cleanup step
 constexpr auto kPatience = 3 * kCleaningTime;
 
@@ -133,7 +133,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
   if (ids.empty()) return;
   while (look_once(config, ids, has_task, std::chrono::steady_clock::now() > deadline)) {
     if (std::chrono::steady_clock::now() > deadline) break;
-    std::this_thread::sleep_for(kStrayLookInterval);
+    std::this_thread::sleep_for(kStrayPollInterval);
   }
   // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
   const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;
@@ -144,7 +144,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
     const fs::path bundle = bundle_of(id, config);
     if (!fs::exists(bundle, ignored) || has_task(id)) continue;
     while (fs::exists(bundle, ignored) && std::chrono::steady_clock::now() < cleaned) {
-      std::this_thread::sleep_for(kStrayLookInterval);
+      std::this_thread::sleep_for(kStrayPollInterval);
     }
     if (fs::exists(bundle, ignored) && !has_task(id)) remove_bundle(bundle);
   }

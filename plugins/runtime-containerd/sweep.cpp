@@ -13,7 +13,7 @@ namespace skep::containerd {
 using sdk::Failure;
 
 namespace {
-constexpr std::chrono::seconds kLookInterval{1};
+constexpr std::chrono::seconds kPollInterval{1};
 }  // namespace
 
 Sweep::Sweep(std::function<void()> clean_up, std::function<bool()> answers,
@@ -49,7 +49,7 @@ void Sweep::run() {
 
 void Sweep::keep_trying() {
   std::unique_lock lock(mutex_);
-  while (!changed_.wait_for(lock, kLookInterval, [this] { return stopping_; })) {
+  while (!changed_.wait_for(lock, kPollInterval, [this] { return stopping_; })) {
     lock.unlock();
     const bool over = answers_() && try_once();
     lock.lock();

@@ -166,7 +166,7 @@ bool says_not_executable(std::string_view text) {
          contains(text, "chdir to cwd");
 }
 
-bool says_remains(std::string_view text) {
+bool mentions_leftovers(std::string_view text) {
   return (contains(text, "mkdir ") && text.ends_with("file exists")) ||
          contains(text, "container with given ID already exists");
 }

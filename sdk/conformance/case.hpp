@@ -99,14 +99,14 @@ class Kind {
   // Cleans up after a case that failed or crashed: removes objects whose requests named a path
   // under run.scratch(). Runs with its own driver, in its own process. For kinds whose leftovers
   // would disturb later cases.
-  virtual Status take_leavings_away(Run& run) const;
+  virtual Status remove_leftovers(Run& run) const;
   // Problems with an object at this point of its lifecycle: "the mount of c1 is there twice". The
   // crash matrix calls this after each restart.
   virtual std::vector<std::string> wrong_with(Run& run, Driver& driver, const Object& object,
                                               const std::vector<std::string>& done) const;
   // Whether the host replays all up steps, in order, after a restart. If so, restore doesn't report
   // whether the driver has the object.
-  virtual bool told_again() const { return false; }
+  virtual bool replayed_after_restart() const { return false; }
   // Whether two instances with separate directories share no state. False if their objects live in
   // the kernel or in a service on the node.
   virtual bool separate(Run& run, Driver& driver) const;

@@ -207,14 +207,14 @@ constexpr int kLeavingsLimitS = 60;
 // Runs the case in a child. Returns its result, or how the child died.
 Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch);
 
-void take_leavings_away(const Plugin& plugin, const Case& about, const std::string& scratch,
-                        Ended& ended) {
+void remove_leftovers(const Plugin& plugin, const Case& about, const std::string& scratch,
+                      Ended& ended) {
   if (ended.verdict != Verdict::failed || about.kind == nullptr) return;
   Case leavings;
   leavings.name = about.name + ".leavings";
   leavings.kind = about.kind;
   leavings.limit_s = kLeavingsLimitS;
-  leavings.run = [kind = about.kind](Run& run) { return kind->take_leavings_away(run); };
+  leavings.run = [kind = about.kind](Run& run) { return kind->remove_leftovers(run); };
   const Ended taken = in_child(plugin, leavings, scratch);
   if (taken.verdict == Verdict::failed) {
     ended.text += "\nand what it left could not be taken away:\n" + taken.text;
@@ -230,10 +230,10 @@ Ended run_here(const Plugin& plugin, const Case& about, const std::string& scrat
   return ended;
 }
 
-Ended run_apart(const Plugin& plugin, const Case& about, const std::string& scratch) {
+Ended run_in_child(const Plugin& plugin, const Case& about, const std::string& scratch) {
   std::filesystem::create_directories(scratch);
   Ended ended = in_child(plugin, about, scratch);
-  take_leavings_away(plugin, about, scratch, ended);
+  remove_leftovers(plugin, about, scratch, ended);
   take_away(scratch);
   return ended;
 }

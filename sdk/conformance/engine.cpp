@@ -15,7 +15,7 @@ namespace skep::conformance {
 namespace {
 
 constexpr size_t kWorkersMax = 32;
-constexpr std::chrono::milliseconds kEndPatience = std::chrono::seconds(10);
+constexpr std::chrono::milliseconds kExitTimeout = std::chrono::seconds(10);
 constexpr size_t kTextKept = 200;  // of a driver's text in an observation, bytes
 
 // The host reports a driver's violations in the driver's own log, with this prefix.
@@ -263,7 +263,7 @@ Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptio
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
                   host::Instance::load(std::move(file), plugin.identity, *ear, options.shape));
   const auto patience =
-      plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : kEndPatience;
+      plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : kExitTimeout;
   return std::make_unique<InProcess>(std::move(instance), ledger, patience);
 }
 

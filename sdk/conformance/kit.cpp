@@ -271,7 +271,7 @@ Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress) {
     } else if (one.run) {
       const std::string scratch = root + "/" + one.name;
       progress.flush();
-      Ended ended = apart ? run_apart(selection.plugin, one, scratch)
+      Ended ended = apart ? run_in_child(selection.plugin, one, scratch)
                           : run_here(selection.plugin, one, scratch);
       result.verdict = ended.verdict;
       result.text = std::move(ended.text);

@@ -54,7 +54,7 @@ std::vector<std::string> Kind::wrong_with(Run&, Driver&, const Object&,
   return {};
 }
 
-Status Kind::take_leavings_away(Run&) const {
+Status Kind::remove_leftovers(Run&) const {
   return {};
 }
 

@@ -33,11 +33,11 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t kTurnMax = size_t{1} << 20;         // bytes read from a socket in one turn
-constexpr size_t kPrintedTurnMax = 64u << 10;        // bytes read from a pipe in one turn
-constexpr size_t kLastWordsMax = size_t{128} << 20;  // bytes read from a dead process
-constexpr uint32_t kTakenEvery = 64;                 // items per acknowledgement
-constexpr int64_t kClosedPatienceNs = 200'000'000;   // from socket EOF to process exit
+constexpr size_t kTurnMax = size_t{1} << 20;           // bytes read from a socket in one turn
+constexpr size_t kPrintedTurnMax = 64u << 10;          // bytes read from a pipe in one turn
+constexpr size_t kFinalOutputMax = size_t{128} << 20;  // bytes read from a dead process
+constexpr uint32_t kTakenEvery = 64;                   // items per acknowledgement
+constexpr int64_t kClosedPatienceNs = 200'000'000;     // from socket EOF to process exit
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));
@@ -106,7 +106,7 @@ struct Helper::Parts {
   void handle(const Frame& frame);
   // These return false for a frame that a correct helper never sends.
   bool handle_reply(const Frame& frame);
-  bool handle_first_word(const Frame& frame);
+  bool handle_handshake(const Frame& frame);
   bool handle_item(const Frame& frame);
   void await_end();
   void finish();
@@ -238,7 +238,7 @@ void Helper::Parts::handle(const Frame& frame) {
     sound = handle_reply(frame);
   } else if (!introduced) {
     introduced = true;
-    sound = handle_first_word(frame);
+    sound = handle_handshake(frame);
   }
   if (!sound) give_up("broke the protocol with its host");
 }
@@ -254,7 +254,7 @@ bool Helper::Parts::handle_reply(const Frame& frame) {
   return true;
 }
 
-bool Helper::Parts::handle_first_word(const Frame& frame) {
+bool Helper::Parts::handle_handshake(const Frame& frame) {
   const FrameHead& head = frame.head;
   Ready ready;
   if (head.kind == FrameKind::ready && from_body(frame.rest, ready)) {
@@ -342,8 +342,8 @@ void Helper::Parts::finish() {
     return;
   }
   // Read the remaining output, up to a limit: a child of the dead process may keep writing.
-  if (socket) read_socket(kLastWordsMax);
-  if (printed) read_printed(kLastWordsMax);
+  if (socket) read_socket(kFinalOutputMax);
+  if (printed) read_printed(kFinalOutputMax);
   lines.end();
   done = true;
   socket.reset();

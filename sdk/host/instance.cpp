@@ -60,7 +60,7 @@ std::string thrown_by(const Function& function) {
 
 // The library and its file stay mapped and open forever. They are leaked on purpose, because
 // neither Boost.DLL nor the C++ runtime guarantees a safe dlclose.
-struct LoadedForEver {
+struct LeakedLibrary {
   CheckedFile file;
   boost::dll::shared_library library;
 };
@@ -68,7 +68,7 @@ struct LoadedForEver {
 // Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
 // removed, and the list outlives static destructors. [any thread]
 template <class T>
-T& keep_for_ever(std::unique_ptr<T> thing) {
+T& keep_forever(std::unique_ptr<T> thing) {
   static std::mutex mutex;
   static auto* const kept = new std::vector<std::unique_ptr<T>>;
   const std::lock_guard lock(mutex);
@@ -296,7 +296,7 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
 
 // Maps the file and queries its descriptor.
 Result<const skep_plugin*> query(CheckedFile file) {
-  auto loaded = std::make_unique<LoadedForEver>(LoadedForEver{std::move(file), {}});
+  auto loaded = std::make_unique<LeakedLibrary>(LeakedLibrary{std::move(file), {}});
   const std::string path = loaded->file.path();
   boost::dll::fs::error_code error;
   const std::string thrown = thrown_by([&] {  // by a constructor in the library
@@ -308,7 +308,7 @@ Result<const skep_plugin*> query(CheckedFile file) {
     const char* reason = dlerror();
     return fail(link_error(path, reason != nullptr ? reason : "no reason given"));
   }
-  const LoadedForEver& library = keep_for_ever(std::move(loaded));
+  const LeakedLibrary& library = keep_forever(std::move(loaded));
   if (!library.library.has("skep_plugin_query")) {
     return fail(ErrorKind::invalid,
                 "missing_symbol: " + path +
@@ -383,7 +383,7 @@ Result<std::unique_ptr<Instance>> Instance::load(CheckedFile file, PluginIdentit
   auto parts = std::make_unique<Parts>();
   SKEP_TRY_ASSIGN(parts->descriptor, query(std::move(file)));
   SKEP_TRY(compare(*parts->descriptor, identity, path));
-  parts->host = &keep_for_ever(std::make_unique<HostSide>(identity.id, listener, shape));
+  parts->host = &keep_forever(std::make_unique<HostSide>(identity.id, listener, shape));
   parts->identity = std::move(identity);
   const std::string thrown = thrown_by([&] {
     parts->instance = parts->descriptor->create(parts->host->table());
@@ -421,7 +421,7 @@ namespace {
 
 // The contract violation in returning this status without completing the call. Empty if there is
 // none.
-std::string broken_word(skep_status returned) {
+std::string contract_violation(skep_status returned) {
   if (returned == SKEP_OK) return "said that the call is done, but gave no reply";
   if (returned > SKEP_PENDING || returned <= SKEP_E_PLUGIN_LOST) {
     return "returned status " + std::to_string(returned) + ", which is none";
@@ -456,7 +456,7 @@ void Instance::call(const Operation& operation, uint64_t number, std::string_vie
     return;
   }
   if (thrown.empty() && status == SKEP_PENDING) return;
-  const std::string broken = thrown.empty() ? broken_word(status) : thrown;
+  const std::string broken = thrown.empty() ? contract_violation(status) : thrown;
   if (!broken.empty()) return end_badly(host, number, broken);
   host.listener.completed(number, status, {},
                           "the driver ended the call with an error and no reason");

@@ -28,13 +28,13 @@ void PrintedLines::take(std::string_view piece) {
 
 void PrintedLines::end() {
   if (!begun_.empty()) print(std::exchange(begun_, {}));
-  tell_dropped();
+  report_dropped();
 }
 
 void PrintedLines::print(std::string_view line) {
   const auto now = std::chrono::steady_clock::now();
   if (now - second_begin_ >= std::chrono::seconds(1)) {
-    tell_dropped();
+    report_dropped();
     second_begin_ = now;
     in_second_ = 0;
   }
@@ -45,7 +45,7 @@ void PrintedLines::print(std::string_view line) {
   }
 }
 
-void PrintedLines::tell_dropped() {
+void PrintedLines::report_dropped() {
   if (dropped_ == 0) return;
   events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
                   " further lines were dropped: it printed more than " +

@@ -27,7 +27,7 @@ class PrintedLines {
 
  private:
   void print(std::string_view line);
-  void tell_dropped();
+  void report_dropped();
 
   HelperEvents& events_;
   std::string begun_;  // the current, incomplete line

@@ -34,8 +34,8 @@ class InPlace {
 
   // How many schemas are applied to a value that is checked against `schema`. Fails if that is
   // unbounded.
-  Result<size_t> steps(const json& schema, size_t led_on = 0) {
-    if (led_on > kDepthMax) {
+  Result<size_t> steps(const json& schema, size_t ref_depth = 0) {
+    if (ref_depth > kDepthMax) {
       return fail(ErrorKind::invalid, "one value would be led on more than " +
                                           std::to_string(kDepthMax) + " times, to no end");
     }
@@ -49,7 +49,7 @@ class InPlace {
     steps_[&schema] = kUnderWay;
     size_t count = 1;
     for (const json* next : applied_with(schema)) {
-      SKEP_TRY_ASSIGN(const size_t more, steps(*next, led_on + 1));
+      SKEP_TRY_ASSIGN(const size_t more, steps(*next, ref_depth + 1));
       count += more;
       if (count > kSchemaStepsMax) {
         return fail(ErrorKind::invalid, "one value would have to meet more than " +

@@ -116,7 +116,7 @@ def complaint_if_not_whole():
     return ""
 
 
-def all_well():
+def wait_all_healthy():
     wait_until(BACK_S, "three managers that are well", lambda: tolerant(complaint_if_not_whole))
 
 
@@ -155,7 +155,7 @@ def case(victim, what):
 
 
 def finished(began, victim):
-    all_well()
+    wait_all_healthy()
     stood = writer.standstill()
     if stood > STANDSTILL_MAX_S:
         sys.exit(f"FAIL: nobody could write for {stood:.1f} s")
@@ -286,7 +286,7 @@ def flipped_in_entry():
     victim, began = killed("a bit flips in an entry")
     # Startup checkpoints the write-ahead log into the database.
     playground("start", victim)
-    all_well()
+    wait_all_healthy()
     playground("kill", victim)
     index = raft_files.flip_in_entry(os.path.join(data_of(victim), "raft.db"))
     refuses_its_log(victim, began, f"raft log on disk: entry {index} does not open with its key")
@@ -433,7 +433,7 @@ def create_web():
 
 def main():
     create_web()
-    all_well()
+    wait_all_healthy()
     before = processes()
     writer.start()
     failed_flush(a_follower(), "follower")

@@ -44,7 +44,7 @@ gone() {
 }
 skepd_pid() { playground pids "$1" | sed -n 's/^skepd //p'; }
 
-prunes_told() {
+prunes_reported() {
   [[ $(docker_at 1 events --since 10m --until 0s --filter type=volume --filter event=prune | grep -c 'reclaimed=[0-9]') == "$1" ]]
 }
 
@@ -99,7 +99,7 @@ by_hand() {
   expect more docker_at 1 volume create more
   expect 2 eval "at 1 volume prune -af | sed -n '2,3p' | wc -l"
   # Each of the four emits an event. The docker CLI only requests events before the current second.
-  wait_until 5 prunes_told 4
+  wait_until 5 prunes_reported 4
   expect "" docker_at 1 volume ls -q
   echo "by hand: ok"
 }

@@ -88,7 +88,7 @@ std::string RaftGroup::run(const std::string& command) {
     return {};
   }
   if (verb == "messages") {
-    for (const raft::Message& message : on_the_way_) rest += show(message) + "\n";
+    for (const raft::Message& message : in_flight_messages_) rest += show(message) + "\n";
     return rest;
   }
   if (verb.find_first_not_of("0123456789") == std::string::npos) {
@@ -163,11 +163,11 @@ std::string RaftGroup::step(uint64_t id, raft::Input input, Detail detail) {
 
 std::string RaftGroup::carry_out(uint64_t id, raft::Output output, Detail detail) {
   Member& member = members_.at(id);
-  std::string text = by(id, detail == Detail::news ? show_news(output) : show(output));
+  std::string text = by(id, detail == Detail::news ? show_new_output(output) : show(output));
   if (output.persist) member.asked = output.persist;
   for (raft::Message& message : output.messages) {
     if (detail == Detail::everything) text += show(message) + "\n";
-    on_the_way_.push_back(std::move(message));
+    in_flight_messages_.push_back(std::move(message));
   }
   if (output.load_snapshot) {
     member.applied.clear();
@@ -234,11 +234,11 @@ std::string RaftGroup::campaign(uint64_t id) {
 std::string RaftGroup::deliver(const std::string& pair, Detail detail) {
   std::string text;
   // Messages sent meanwhile are queued for the next command.
-  for (size_t left = on_the_way_.size(); left > 0; --left) {
-    raft::Message message = std::move(on_the_way_.front());
-    on_the_way_.pop_front();
+  for (size_t left = in_flight_messages_.size(); left > 0; --left) {
+    raft::Message message = std::move(in_flight_messages_.front());
+    in_flight_messages_.pop_front();
     if (!fits(message, pair)) {
-      on_the_way_.push_back(std::move(message));
+      in_flight_messages_.push_back(std::move(message));
       continue;
     }
     const uint64_t to = message.to.value;
@@ -249,14 +249,15 @@ std::string RaftGroup::deliver(const std::string& pair, Detail detail) {
 }
 
 std::string RaftGroup::drop(const std::string& pair) {
-  std::erase_if(on_the_way_, [&](const raft::Message& message) { return fits(message, pair); });
+  std::erase_if(in_flight_messages_,
+                [&](const raft::Message& message) { return fits(message, pair); });
   return {};
 }
 
 std::string RaftGroup::settle() {
   std::string text;
   for (bool moved = true; moved;) {
-    moved = !on_the_way_.empty();
+    moved = !in_flight_messages_.empty();
     text += deliver("", Detail::news);
     for (auto& [id, member] : members_) {
       if (!member.raft || !member.asked) continue;

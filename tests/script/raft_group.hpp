@@ -64,7 +64,7 @@ class RaftGroup {
 
   raft::Tick now_;
   std::map<uint64_t, Member> members_;
-  std::deque<raft::Message> on_the_way_;
+  std::deque<raft::Message> in_flight_messages_;
   std::set<std::pair<uint64_t, uint64_t>> cuts_;
 };
 

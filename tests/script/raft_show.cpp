@@ -160,7 +160,7 @@ std::string show(const raft::Message& message) {
          std::visit([](const auto& body) { return text_of(body); }, message.body);
 }
 
-std::string show_news(const raft::Output& out) {
+std::string show_new_output(const raft::Output& out) {
   return show_roles(out) + show_answers(out);
 }
 

@@ -37,7 +37,7 @@ using namespace skep::sim;
 
 constexpr time_t kSecondsPerSeedMax = 60;  // CPU time; a run takes tens of milliseconds
 constexpr size_t kTailLines = 60;
-constexpr int kLookEveryMs = 5;        // polls workers
+constexpr int kPollIntervalMs = 5;     // polls workers
 constexpr uint64_t kFailuresMax = 10;  // more would be repetitive
 
 struct Arguments {
@@ -194,7 +194,7 @@ void tell_progress(const Totals& totals, uint64_t failures, double seconds) {
 }
 
 // Prints event counts: a fault that never happens tests nothing.
-void tell_happened(const Totals& totals) {
+void print_event_counts(const Totals& totals) {
   std::printf("what happened:");
   for (size_t i = 0; i < totals.happened.size(); ++i) {
     const std::string_view what = name(static_cast<What>(i));
@@ -234,9 +234,9 @@ uint64_t run_all(const Arguments& arguments) {
       told = seconds();
       tell_progress(totals, failures, told);
     }
-    poll(nullptr, 0, kLookEveryMs);
+    poll(nullptr, 0, kPollIntervalMs);
   }
-  tell_happened(totals);
+  print_event_counts(totals);
   tell_progress(totals, failures, seconds());
   return failures;
 }

@@ -61,7 +61,7 @@ class Run {
       random_.per_mille(calm_ ? 20 : 60) ? disturb() : work();
       check();
     }
-    if (!failure_) end_well();
+    if (!failure_) finish_and_converge();
     return failure_;
   }
 
@@ -139,7 +139,7 @@ class Run {
     }
     if (kind == 2) {
       say("a leader decides in vain");
-      return world_.decide_in_vain();
+      return world_.plan_without_commit();
     }
     const auto row = world_.store().node(world_.node(node));
     const std::string name = "node " + std::to_string(node + 1);
@@ -294,7 +294,7 @@ class Run {
     } while (world_.entries() != entries);
   }
 
-  void end_well() {
+  void finish_and_converge() {
     for (size_t i = 0; i < world_.nodes(); ++i) {
       world_.regain(i);
       (void)world_.set_availability(i, model::NodeAvailability::active);
@@ -357,7 +357,7 @@ class Run {
 // Global, because the handler for failed assertions takes no context.
 char current_seed[64];  // NOLINT
 
-void tell_seed(int) {
+void print_seed(int) {
   [[maybe_unused]] const ssize_t written =
       write(STDERR_FILENO, current_seed, std::strlen(current_seed));
 }
@@ -386,7 +386,7 @@ int main(int argc, char** argv) {
     }
     if (!named) seeds = 1;
   }
-  std::signal(SIGABRT, tell_seed);
+  std::signal(SIGABRT, print_seed);
   for (uint64_t seed = from; seed < from + seeds; ++seed) {
     std::snprintf(current_seed, sizeof(current_seed), "skep_sim_updates %llu\n",
                   static_cast<unsigned long long>(seed));

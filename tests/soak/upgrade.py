@@ -82,7 +82,7 @@ def steady_is_there():
     return tolerant(lambda: unless(len(steady_processes()) == STEADY, "not all run"))
 
 
-def stop_in_good_order(node):
+def stop_gracefully(node):
     """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
     os.kill(pid_of(node, "skepd"), signal.SIGTERM)
     wait_until(20, f"the end of node {node}'s daemon", lambda: unless(not pid_of(node, "skepd"), "it runs"))
@@ -92,7 +92,7 @@ def restart(node, users, wanted):
     """Restarts the daemon, and checks that it runs version `wanted` and that no user saw an inconsistency."""
     asked = next(other for other in MANAGERS if other != node)
     stopped = time.monotonic()
-    stop_in_good_order(node)
+    stop_gracefully(node)
     playground("start", node)
     took = time.monotonic() - stopped
     wait_until(30, f"node {node} as {wanted}",

@@ -86,7 +86,7 @@ void ClusterNetworks::resend() {
   callbacks_.driver_started();
 }
 
-void ClusterNetworks::take(const NetworkNews& news) {
+void ClusterNetworks::take(const NetworkChanges& news) {
   informed_ = true;
   for (const endpoints::Change& change : news.changes) {
     if (change.topic != endpoints::kDirectory) continue;

@@ -41,7 +41,7 @@ class ClusterNetworks {
   // Errors: unavailable, with the reason.
   boost::asio::awaitable<Status> send_all_again();
 
-  void take(const NetworkNews& news);
+  void take(const NetworkChanges& news);
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 

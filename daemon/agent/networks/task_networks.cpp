@@ -71,7 +71,7 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
   co_await cluster_.end_restore();
 }
 
-void TaskNetworks::take(const NetworkNews& news) {
+void TaskNetworks::take(const NetworkChanges& news) {
   if (!cluster_.informed()) changed_.notify();
   cluster_.take(news);
 }

@@ -34,7 +34,7 @@ class TaskNetworks final : public Networks {
   // After starting with no stored tasks, adopts these tasks' existing resources and has all others
   // removed.
   boost::asio::awaitable<void> adopt_existing(std::vector<AssignedTask> tasks);
-  void take(const NetworkNews& news);
+  void take(const NetworkChanges& news);
   // Removes the namespaces and bridge endpoints that belong to no task.
   boost::asio::awaitable<void> sweep();
   // See Agent::swap_balancer().

@@ -54,9 +54,9 @@ Status AssignmentState::apply_topics(const rpc::AssignmentsItem& item) {
   return {};
 }
 
-std::optional<NetworkNews> AssignmentState::take_network_news(model::NodeId self) {
+std::optional<NetworkChanges> AssignmentState::take_network_changes(model::NodeId self) {
   if (!std::exchange(topics_changed_, false)) return std::nullopt;
-  NetworkNews news{self, {}, std::exchange(changes_, {})};
+  NetworkChanges news{self, {}, std::exchange(changes_, {})};
   for (const auto& [topic, generation] : topics_) news.followed.insert(topic);
   return news;
 }

@@ -30,7 +30,7 @@ class AssignmentState {
   // Whether set() may have changed since the last call.
   bool take_tasks_changed() { return std::exchange(tasks_changed_, false); }
   // The changes since the last call, or nullopt if none. Requires: complete().
-  std::optional<NetworkNews> take_network_news(model::NodeId self);
+  std::optional<NetworkChanges> take_network_changes(model::NodeId self);
 
  private:
   struct SharedSpec {

@@ -54,7 +54,8 @@ std::string hours_text(model::Nanoseconds time) {
 }
 
 // Why the certificate is outside its validity period by the local clock, or nullopt if it isn't.
-std::optional<std::string> out_of_time(const identity::CertificateLife& life, model::WallTime now) {
+std::optional<std::string> validity_error(const identity::CertificateLife& life,
+                                          model::WallTime now) {
   if (now > life.not_after) {
     return "this node's certificate ran out " + hours_text(now - life.not_after) +
            " ago; it has to leave the swarm and join it again, unless its clock is wrong";
@@ -362,7 +363,7 @@ asio::awaitable<Status> AgentSession::State::renew(LinkPtr link) {
       fresh->identity.cluster != options.credentials.identity.cluster) {
     co_return fail(ErrorKind::invalid, "the manager signed a certificate of another node");
   }
-  if (const std::optional<std::string> wrong = out_of_time(fresh->life, options.clock())) {
+  if (const std::optional<std::string> wrong = validity_error(fresh->life, options.clock())) {
     co_return fail(ErrorKind::precondition, *wrong);
   }
   co_return adopt(std::move(*fresh));
@@ -388,7 +389,7 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
 
 Error AgentSession::State::explain(Error reason) const {
   if (reason.kind != ErrorKind::unauthenticated) return reason;
-  const auto wrong = out_of_time(options.credentials.life, options.clock());
+  const auto wrong = validity_error(options.credentials.life, options.clock());
   if (wrong) reason.message = *wrong + " (" + reason.message + ")";
   return reason;
 }
@@ -448,7 +449,7 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
       if (item.ParseFromString(payload)) applied = state->apply(item);
       *again = !applied;
       if (!applied || !state->complete()) return applied;
-      const auto news = state->take_network_news(options.credentials.identity.node);
+      const auto news = state->take_network_changes(options.credentials.identity.node);
       if (news && events.on_networks && !stopped) events.on_networks(*news);
       if (state->take_tasks_changed() && events.on_assignments && !stopped) {
         events.on_assignments(state->set());

@@ -68,7 +68,7 @@ struct SessionOptions {
 
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
-  std::function<void(const NetworkNews&)> on_networks;
+  std::function<void(const NetworkChanges&)> on_networks;
   // Called when the leader requests `skep net check`. If empty, the node reports that it can't
   // answer.
   std::function<asio::awaitable<netcheck::NodeReport>()> check_networks;

@@ -21,7 +21,7 @@ class LbKind : public Kind {
   std::string_view name() const override { return "lb"; }
   bool changes_network() const override { return true; }
   Status prepare(Run&) const override { return {}; }
-  bool told_again() const override { return true; }
+  bool replayed_after_restart() const override { return true; }
 
   Result<Object> object(Run& run, int number) const override {
     SKEP_ASSERT(number < kScopesMax, "existing() looks at that many");

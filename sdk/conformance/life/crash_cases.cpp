@@ -19,13 +19,14 @@ namespace {
 constexpr int kLimitS = 300;  // runtime lifecycles are slow
 constexpr std::array<int64_t, 3> kKillAfterMs{0, 1, 5};
 
-constexpr const char* kToldAgain = "the host tells drivers of this kind everything again";
+constexpr const char* kReplayedAfterRestart =
+    "the host tells drivers of this kind everything again";
 
 enum class Moment { before, during, after };
 
 // One lifecycle in which the process dies around step `step`.
-Status life_with_a_crash(Run& run, const std::string& folder, size_t step, int number,
-                         Moment moment, int64_t delay_ms) {
+Status lifecycle_with_crash(Run& run, const std::string& folder, size_t step, int number,
+                            Moment moment, int64_t delay_ms) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started(folder));
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, number));
   const host::Operation& operation = *walk.steps()[step].operation;
@@ -75,7 +76,7 @@ Status crashes(Run& run, Moment moment) {
   int number = 1;
   for (const size_t step : plan.changes()) {
     for (const int64_t delay_ms : kKillAfterMs) {
-      SKEP_TRY(life_with_a_crash(run, "driver", step, number++, moment, delay_ms));
+      SKEP_TRY(lifecycle_with_crash(run, "driver", step, number++, moment, delay_ms));
       if (moment != Moment::during) break;
     }
   }
@@ -121,7 +122,7 @@ Status host_forgot(Run& run) {
 // The host's store is ahead: it lists an object that the driver never created.
 Status driver_forgot(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
-  if (run.kind().told_again()) return run.skip(kToldAgain);
+  if (run.kind().replayed_after_restart()) return run.skip(kReplayedAfterRestart);
   SKEP_TRY_ASSIGN(Driver* const driver, run.started("first"));
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, *driver, 0));
   SKEP_TRY(walk.take_changes(*driver, 0, first_down(walk)));
@@ -151,7 +152,8 @@ Status never_made(Run& run) {
   SKEP_TRY(run.ok(driver.configure()));
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, driver, 0));
   const Outcome restored = driver.restore(walk.restore_request());
-  if (!run.kind().told_again() || !restored.ok()) SKEP_TRY(run.fails(restored, {SKEP_E_NOTFOUND}));
+  if (!run.kind().replayed_after_restart() || !restored.ok())
+    SKEP_TRY(run.fails(restored, {SKEP_E_NOTFOUND}));
   // The host lists it anyway, because it is in the host's store.
   SKEP_TRY(run.ok(driver.restore_done({walk.object().id})));
   SKEP_TRY(driver.until_ready());
@@ -160,9 +162,9 @@ Status never_made(Run& run) {
 
 // One object is restored and the other is only listed in restore_done. Both must exist before and
 // after.
-Status nothing_goes_before_restore_done(Run& run) {
+Status nothing_removed_before_restore_done(Run& run) {
   SKEP_TRY(run.kind().prepare(run));
-  if (run.kind().told_again()) return run.skip(kToldAgain);
+  if (run.kind().replayed_after_restart()) return run.skip(kReplayedAfterRestart);
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(Walk one, Walk::begin(run, *driver, 0));
   SKEP_TRY_ASSIGN(Walk two, Walk::begin(run, *driver, 1));
@@ -237,7 +239,7 @@ std::vector<Case> crash_cases(const Kind& kind) {
       {name + ".restart.before-restore-done",
        "nothing is deleted before restore_done",
        {rule(35)},
-       nothing_goes_before_restore_done,
+       nothing_removed_before_restore_done,
        false,
        kLimitS},
       {name + ".crash.before",

@@ -91,7 +91,7 @@ Status drained(Run& run) {
 
 // Runs a lifecycle in-process, destroys the instance, and expects no more calls from it. A helper
 // would exit and hide late calls.
-Status silent_after_the_end(Run& run) {
+Status silent_after_destroy(Run& run) {
   constexpr int64_t kListenMs = 300;
   SKEP_TRY(run.kind().prepare(run));
   Driver& driver = run.driver("here", Mode::in_process);
@@ -136,7 +136,7 @@ std::vector<Case> repeat_cases(const Kind& kind) {
       {name + ".life.silent-end",
        "nothing is completed twice or after the instance's end",
        {rule(11)},
-       silent_after_the_end},
+       silent_after_destroy},
   };
   for (const Mutation mutation : mutations()) {
     all.push_back({fmt::format("{}.fuzz.{}", name, name_of(mutation)),

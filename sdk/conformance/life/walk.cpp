@@ -95,7 +95,7 @@ Status Walk::restart(Driver& driver) {
   }
   SKEP_TRY(run_->ok(driver.restore_done(ids)));
   SKEP_TRY(driver.until_ready());
-  if (!run_->kind().told_again()) return {};
+  if (!run_->kind().replayed_after_restart()) return {};
   const std::vector<std::string> told = done_;
   for (size_t i = 0; i < steps_.size(); ++i) {
     if (std::ranges::find(told, steps_[i].operation->name) == told.end()) continue;

@@ -179,7 +179,7 @@ class NetworkKind : public Kind {
   }
 
   // A restored network is recreated if the kernel no longer has it, for example after a reboot.
-  bool told_again() const override { return true; }
+  bool replayed_after_restart() const override { return true; }
   bool separate(Run&, Driver&) const override { return false; }
 
   std::vector<Case> cases() const override {

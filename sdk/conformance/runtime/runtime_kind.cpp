@@ -22,7 +22,7 @@ namespace fs = std::filesystem;
 using namespace std::chrono_literals;
 
 constexpr int64_t kMarkPatienceMs = 15'000;
-constexpr auto kLookInterval = 10ms;
+constexpr auto kPollInterval = 10ms;
 constexpr int64_t kCgroupPatienceMs =
     5'000;  // the kernel takes a while to remove a dead process from it
 constexpr int kKilled = 137;
@@ -122,7 +122,7 @@ class RuntimeKind : public Kind {
 
   // A container left by a failed case keeps its cgroup and processes, and shows up in later cases'
   // lists.
-  Status take_leavings_away(Run& run) const override {
+  Status remove_leftovers(Run& run) const override {
     SKEP_TRY(runtime_possible(run));
     SKEP_TRY_ASSIGN(Driver* const driver, run.started("leavings"));
     const Outcome listed = driver->call(runtime("list"), json::object());
@@ -220,7 +220,7 @@ Status await_mark(Run& run, int number, const std::string& name) {
   while (!fs::exists(file)) {
     SKEP_TRY(run.that(Clock::now() < until, "the container's program comes to " + name,
                       "it did not in its time"));
-    std::this_thread::sleep_for(kLookInterval);
+    std::this_thread::sleep_for(kPollInterval);
   }
   return {};
 }
@@ -260,7 +260,7 @@ Status nothing_left(Run& run, Driver& driver, const std::string& id) {
     SKEP_TRY(run.that(Clock::now() < until, "no cgroup of a removed container",
                       fmt::format("{} with {} processes", cgroups_of(run, id).front(),
                                   processes_of(run, id).size())));
-    std::this_thread::sleep_for(kLookInterval);
+    std::this_thread::sleep_for(kPollInterval);
   }
   return {};
 }

@@ -127,11 +127,11 @@ Status last_one_unmounts(Run& run) {
   const std::string path = published.text("path");
   SKEP_TRY_ASSIGN(const std::vector<std::string> mounted, mounts_below(path));
   const bool is_mount = std::ranges::find(mounted, path) != mounted.end();
-  SKEP_TRY(use.check_told_mounted(path, is_mount));
+  SKEP_TRY(use.check_reported_mounted(path, is_mount));
   SKEP_TRY(run.ok(use.unpublish("c1", {})));
   SKEP_TRY(run.ok(use.unpublish("c1", {})));
   SKEP_TRY(use.check_unmounted());
-  return use.check_told_mounted(path, false);
+  return use.check_reported_mounted(path, false);
 }
 
 Status read_only_and_writer(Run& run) {

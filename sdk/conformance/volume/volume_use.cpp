@@ -88,7 +88,7 @@ Status VolumeUse::check_unmounted() {
                     mounts.empty() ? "" : mounts.front() + " is");
 }
 
-Status VolumeUse::check_told_mounted(const std::string& path, bool mounted) {
+Status VolumeUse::check_reported_mounted(const std::string& path, bool mounted) {
   const Outcome told = driver_->call(volume("mounts"), json::object());
   SKEP_TRY(run_->ok(told));
   int count = 0;

@@ -36,7 +36,7 @@ class VolumeUse {
   // Nothing is mounted below the driver's folders.
   Status check_unmounted();
   // Checks whether the mounts operation lists the volume at this path.
-  Status check_told_mounted(const std::string& path, bool mounted);
+  Status check_reported_mounted(const std::string& path, bool mounted);
 
  private:
   Run* run_;

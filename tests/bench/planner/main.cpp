@@ -35,7 +35,7 @@ class Cluster {
       model::Node manager;
       manager.id = model::NodeId{ids_.next()};
       nodes_.push_back(manager.id);
-      planner::found_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
+      planner::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
       while (nodes_.size() < nodes) {
         nodes_.push_back(model::NodeId{ids_.next()});
         planner::admit_node(draft, nodes_.back(), model::NodeRole::worker,

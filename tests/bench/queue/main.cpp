@@ -96,7 +96,7 @@ Status found(store::Draft& draft, model::IdSource& ids) {
   cluster.id = kIdentity.cluster;
   model::Node node;
   node.id = kIdentity.node;
-  planner::found_cluster(draft, cluster, node, model::NetworkId{ids.next()});
+  planner::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
   model::NodeDescription description;
   description.hostname = "node1";
   return planner::node_ready(draft, node.id, description, "127.0.0.1");

@@ -47,7 +47,7 @@ static WriteAt real_write_at(void) {
 }
 
 // True for a raft log file. Sets `path` to its relative path.
-static bool of_the_log(int fd, char* path) {
+static bool is_log_file(int fd, char* path) {
   const char* below = getenv("SKEP_FAULT_BELOW");
   if (below == NULL) return false;
   char link[64], target[PATH_MAX];
@@ -114,7 +114,7 @@ static void settle(int fd, bool take_back) {
 
 static ssize_t write_at(int fd, const void* bytes, size_t count, off_t offset) {
   char path[PATH_MAX];
-  if (!of_the_log(fd, path)) return real_write_at()(fd, bytes, count, offset);
+  if (!is_log_file(fd, path)) return real_write_at()(fd, bytes, count, offset);
   if (asked("full", path)) {
     errno = ENOSPC;
     return -1;
@@ -129,7 +129,7 @@ static ssize_t write_at(int fd, const void* bytes, size_t count, off_t offset) {
 static int flush(int fd, const char* name) {
   const Sync real = (Sync)dlsym(RTLD_NEXT, name);
   char path[PATH_MAX];
-  if (!of_the_log(fd, path)) return real(fd);
+  if (!is_log_file(fd, path)) return real(fd);
   const struct timespec moment = {0, 20 * 1000 * 1000};
   while (asked("hang", path)) nanosleep(&moment, NULL);
   const bool fails = asked("eio", path);

@@ -53,7 +53,7 @@ AS_IT_IS int deeper(int depth) {
   return deeper(depth + 1) + frame[0];
 }
 
-void wait_for_ever() {
+void wait_forever() {
   for (;;) poll(nullptr, 0, -1);
 }
 
@@ -94,7 +94,7 @@ skep_status eats_memory(Instance&, skep_op*) {
   for (;;) eaten.push_back(std::make_unique_for_overwrite<char[]>(size_t{16} << 20));
 }
 skep_status hangs(Instance&, skep_op*) {
-  wait_for_ever();
+  wait_forever();
   return SKEP_PENDING;
 }
 skep_status spins(Instance&, skep_op*) {
@@ -161,7 +161,7 @@ skep_status forges_item(Instance& me, skep_op* op) {
 skep_status closes_socket(Instance&, skep_op*) {
   close(kHostSocket);
   // The host notices only once this end is no longer being read.
-  wait_for_ever();
+  wait_forever();
   return SKEP_PENDING;
 }
 // Forks a child that holds all descriptors, then dies. The child exits after five seconds.

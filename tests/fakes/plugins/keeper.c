@@ -198,7 +198,7 @@ static skep_status hang(void* me, skep_op* op, skep_str request) {
   for (;;) poll(NULL, 0, -1);
 }
 
-static skep_status wait_for_ever(void* me, skep_op* op, skep_str request) {
+static skep_status wait_forever(void* me, skep_op* op, skep_str request) {
   struct self* self = me;
   (void)request;
   pthread_mutex_lock(&self->mutex);
@@ -243,7 +243,7 @@ static const void* get_interface(void* me, const char* id) {
   static const skep_base_1 base = {sizeof base,  0,       nothing,   configure, probe,      restore,
                                    restore_done, nothing, shut_down, nothing,   reconfigure};
   static const skep_test_keeper keeper = {sizeof keeper, 0,    history, die, hang,
-                                          wait_for_ever, count};
+                                          wait_forever, count};
   /* An empty table is enough to count as a driver of that kind. */
   static const uint32_t empty[2] = {8, 0};
   (void)me;

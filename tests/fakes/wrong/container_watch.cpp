@@ -72,7 +72,7 @@ void Containers::events(Call call) {
   if (!wrong("events-begin-without-a-gap")) {
     call.emit({{"seq", ++seq_}, {"type", "gap"}, {"time", time_text(now())}});
   }
-  subscribers_.push_back({std::move(call), stream_under_way});
+  subscribers_.push_back({std::move(call), current_stream_op});
   wake();
 }
 
@@ -104,7 +104,7 @@ void Containers::wait(Call call) {
 
 void Containers::keep(Call call) {
   const std::scoped_lock lock(lock_);
-  streams_.push_back({std::move(call), stream_under_way});
+  streams_.push_back({std::move(call), current_stream_op});
   wake();
 }
 
@@ -191,11 +191,11 @@ void Containers::ended(const std::string& key) {
   if (found == watched_.end()) return;
   close(found->second);
   watched_.erase(found);
-  tell_end(key);
+  report_exit(key);
 }
 
 // With the lock held.
-void Containers::tell_end(const std::string& key) {
+void Containers::report_exit(const std::string& key) {
   json more = json::object();
   if (const std::optional<Exit> exit = exit_of(folder(key))) {
     if (!wrong("exit-event-without-the-code")) more["exit_code"] = exit->code;

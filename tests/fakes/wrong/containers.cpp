@@ -27,7 +27,7 @@ namespace {
 
 constexpr auto kKillPatience = std::chrono::seconds(5);
 // How long a mistake waits for the event that exposes it.
-constexpr auto kMistakePatience = milliseconds(300);
+constexpr auto kMistakeTimeout = milliseconds(300);
 
 }  // namespace
 
@@ -261,7 +261,7 @@ json Containers::start(const json& request) {
   if (first) tell(id, "start");
   if (!watch(id) && first) {
     const std::scoped_lock lock(lock_);
-    tell_end(id);
+    report_exit(id);
   }
   return {{"pid", started->pid}, {"started_at", time_text(started->at)}};
 }
@@ -455,7 +455,7 @@ std::optional<Containers::Refusal> Containers::refused(skep_op* operation,
     return Refusal{SKEP_E_INVALID, "null is no value for a member"};
   }
   if (wrong("a-cancelled-call-is-an-internal-error")) {
-    const auto until = Clock::now() + kMistakePatience;
+    const auto until = Clock::now() + kMistakeTimeout;
     while (host()->cancelled(host(), operation) == 0) {
       if (Clock::now() >= until) return std::nullopt;
       std::this_thread::sleep_for(milliseconds(1));
@@ -470,13 +470,13 @@ std::optional<Containers::Refusal> Containers::refused(skep_op* operation,
 bool Containers::take_turn() noexcept {
   std::unique_lock lock(lock_);
   if (in_turn_) {
-    turned_away_ = true;
+    call_rejected_ = true;
     changed_.notify_all();
     return false;
   }
   in_turn_ = true;
-  turned_away_ = false;
-  changed_.wait_for(lock, kMistakePatience, [this] { return turned_away_; });
+  call_rejected_ = false;
+  changed_.wait_for(lock, kMistakeTimeout, [this] { return call_rejected_; });
   return true;
 }
 

@@ -136,7 +136,7 @@ class Containers final : public skep::sdk::BaseDriver {
   void tell_locked(const std::string& key, std::string_view type, json more);
   bool watch(const std::string& key);
   void ended(const std::string& key);
-  void tell_end(const std::string& key);
+  void report_exit(const std::string& key);
   void answer_waits(const std::string& key, const Exit& exit);
   void fail_waits(const std::string& key);
   // Returns false on timeout or, if `cancellable`, on cancellation.
@@ -163,7 +163,7 @@ class Containers final : public skep::sdk::BaseDriver {
   std::set<std::string> forgotten_;
   std::set<std::string> stopping_;
   bool in_turn_ = false;
-  bool turned_away_ = false;
+  bool call_rejected_ = false;
 };
 
 // In the format of the JSON documents.
@@ -179,11 +179,11 @@ json known_of(const json& request, std::initializer_list<const char*> names);
 std::string group_of(const json& spec);
 
 // The operation that runs on this thread, for streams.
-inline thread_local skep_op* stream_under_way = nullptr;
+inline thread_local skep_op* current_stream_op = nullptr;
 // Records the operation alongside its Call.
 template <auto Method>
 skep_status stream(void* self, skep_op* operation, skep_str request) noexcept {
-  stream_under_way = operation;
+  current_stream_op = operation;
   return skep::sdk::op<Method>(self, operation, request);
 }
 

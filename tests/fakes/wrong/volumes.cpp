@@ -63,7 +63,7 @@ int depth_of(const char* at, const char* end) {
 }  // namespace
 
 // Mistakes that apply to any request.
-bool Volumes::answers_strangely(skep_op* op, skep_str text) {
+bool Volumes::misbehaves_on_request(skep_op* op, skep_str text) {
   const std::string_view request(text.ptr == nullptr ? "" : text.ptr, text.len);
   if (wrong("crashes-on-bad-utf8")) {
     const json parsed = json::parse(request, nullptr, false);

@@ -98,7 +98,7 @@ class Volumes {
   template <json (Volumes::*method)(const json&)>
   static skep_status call(void* self, skep_op* op, skep_str text) {
     auto& driver = *static_cast<Volumes*>(self);
-    if (driver.answers_strangely(op, text)) return SKEP_PENDING;
+    if (driver.misbehaves_on_request(op, text)) return SKEP_PENDING;
     if (wrong("exceptions-cross")) {
       const json request = json::parse(text.ptr, text.ptr + text.len);
       return driver.end(op, (driver.*method)(request));
@@ -139,7 +139,7 @@ class Volumes {
 
   // ---- completion
   skep_status end(skep_op* op, const json& reply);
-  bool answers_strangely(skep_op* op, skep_str text);
+  bool misbehaves_on_request(skep_op* op, skep_str text);
   void log(const std::string& line) const { host_->log(host_, nullptr, SKEP_LOG_INFO, view(line)); }
 
   // ---- requests

@@ -178,7 +178,7 @@ class Folder : public skep::testing::TemporaryFolder {
 };
 
 // Runs a volume's lifecycle on any volume driver.
-void do_volume_life(Loaded& driver) {
+void run_volume_lifecycle(Loaded& driver) {
   const Folder folder;
   driver.reply(SKEP_BASE_1, "configure",
                {{"config", json::object()},
@@ -263,7 +263,7 @@ TEST_CASE("driver binaries from earlier releases work on this host") {
     for (const auto& file : std::filesystem::directory_iterator(release)) {
       const std::string plugin = file.path().string();
       INFO(plugin << (in_helper ? " in a process of its own" : " in this process"));
-      do_volume_life(*start(plugin, in_helper));
+      run_volume_lifecycle(*start(plugin, in_helper));
       ++count;
     }
   }

@@ -101,7 +101,7 @@ void Node::start_agent() {
     config.isolation = drivers::Isolation::in_process;
     config.shipped = true;
   }
-  drivers::PluginPlace place;
+  drivers::PluginEnvironment place;
   place.run_dir = folder + "/run";
   place.data_dir = folder + "/data";
   place.node = name;

@@ -53,7 +53,7 @@ class Host {
     plugin.config = config;
     plugin.isolation = skep::drivers::Isolation::in_process;
     plugin.shipped = true;
-    skep::drivers::PluginPlace place;
+    skep::drivers::PluginEnvironment place;
     place.run_dir = folder_ + "/run";
     place.data_dir = folder_ + "/data";
     place.node = "node";
@@ -86,14 +86,14 @@ class Host {
   // Calls an operation and returns the reply. Request and reply must match the published schemas.
   json ask(const skep::host::Operation& operation, const std::string& request) {
     const std::string name = std::string(operation.interface) + " " + std::string(operation.name);
-    hold_against_schema(operation, skep::schema::Part::request, request);
+    validate_against_schema(operation, skep::schema::Part::request, request);
     const auto reply = run(plugin_->call(operation, std::string(), request, {}));
     if (!reply) FAIL(name << ": " << reply.error().message);
-    hold_against_schema(operation, skep::schema::Part::reply, *reply);
+    validate_against_schema(operation, skep::schema::Part::reply, *reply);
     return json::parse(*reply);
   }
-  void hold_against_schema(const skep::host::Operation& operation, skep::schema::Part part,
-                           const std::string& document) {
+  void validate_against_schema(const skep::host::Operation& operation, skep::schema::Part part,
+                               const std::string& document) {
     static const auto documents = skep::schema::Documents::load();
     REQUIRE(documents);
     const Status fits = documents->check(operation.interface, operation.name, part, document);

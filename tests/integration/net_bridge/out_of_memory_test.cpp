@@ -97,7 +97,8 @@ class Bare {
   }
   // Fails each of the call's allocations in turn until it succeeds. Runs `afterwards` after each
   // failure.
-  void in_want(skep_call function, const json& request, const std::function<void()>& afterwards) {
+  void with_failing_allocations(skep_call function, const json& request,
+                                const std::function<void()>& afterwards) {
     for (int refused = 0; refused < kRequestsMax; ++refused) {
       INFO("request for memory number " << refused);
       const Outcome outcome = call(function, request, refused);
@@ -136,15 +137,16 @@ TEST_CASE("the driver's records and the kernel still agree after an allocation f
   const auto complete = [&] {
     return one.run("ip -4 addr show eth0 | grep -q 172.31.5. && ip route | grep -q ^default");
   };
-  driver.in_want(driver.network->create, {{"network", "net1"}, {"name", "bridge"}}, [&] {
-    CHECK(listed("networks") == bridge());
-    CHECK(listed("networks") == rules());
-  });
+  driver.with_failing_allocations(driver.network->create, {{"network", "net1"}, {"name", "bridge"}},
+                                  [&] {
+                                    CHECK(listed("networks") == bridge());
+                                    CHECK(listed("networks") == rules());
+                                  });
   // If each failure leaked an address, the /29 would run out.
-  driver.in_want(driver.network->endpoint_create, endpoint, [&] {});
+  driver.with_failing_allocations(driver.network->endpoint_create, endpoint, [&] {});
   json join = endpoint;
   join["netns"] = one.path();
-  driver.in_want(driver.network->join, join, [&] {
+  driver.with_failing_allocations(driver.network->join, join, [&] {
     const bool inside_one = one.run("ip link show eth0 > /dev/null 2>&1");
     CHECK(inside_one == node.run("ip -o link show master skep0 | grep -q skv"));
     CHECK(inside_one == (inside_one && complete()));
@@ -153,7 +155,7 @@ TEST_CASE("the driver's records and the kernel still agree after an allocation f
   REQUIRE(driver.call(driver.network->leave, endpoint).status == SKEP_OK);
   REQUIRE(driver.call(driver.network->endpoint_remove, endpoint).status == SKEP_OK);
   // An unlisted network must be gone from the kernel too.
-  driver.in_want(driver.network->remove, named, [&] {
+  driver.with_failing_allocations(driver.network->remove, named, [&] {
     if (listed("networks")) return;
     CHECK_FALSE(bridge());
     CHECK_FALSE(rules());

@@ -47,7 +47,7 @@ Outcome Operation::finish(std::chrono::milliseconds limit) {
   return outcome_;
 }
 
-void Operation::hold_against_schema(schema::Part part, const std::string& document) {
+void Operation::validate_against_schema(schema::Part part, const std::string& document) {
   if (name_.interface.empty() || !misfit_.empty()) return;
   const Status fits = documents().check(name_.interface, name_.operation, part, document);
   if (!fits) misfit_ = fits.error().message + " (" + document.substr(0, 400) + ")";
@@ -103,8 +103,8 @@ skep_host Plugin::make_host() {
     operation.over_ = true;
     operation.outcome_ = {status, json::parse(text(reply), nullptr, false), text(error)};
     if (status == SKEP_OK) {
-      operation.hold_against_schema(schema::Part::request, operation.request_);
-      operation.hold_against_schema(schema::Part::reply, text(reply));
+      operation.validate_against_schema(schema::Part::request, operation.request_);
+      operation.validate_against_schema(schema::Part::reply, text(reply));
     }
     operation.changed_.notify_all();
   };
@@ -112,7 +112,7 @@ skep_host Plugin::make_host() {
     Operation& operation = *from(op);
     const std::lock_guard lock(operation.mutex_);
     operation.items_.push_back(json::parse(text(item)));
-    operation.hold_against_schema(schema::Part::item, text(item));
+    operation.validate_against_schema(schema::Part::item, text(item));
     operation.changed_.notify_all();
     return 0;
   };

@@ -56,7 +56,7 @@ class Operation {
  private:
   friend class Plugin;
   // Requires mutex_. Records the first mismatch.
-  void hold_against_schema(schema::Part part, const std::string& document);
+  void validate_against_schema(schema::Part part, const std::string& document);
 
   std::mutex mutex_;
   std::condition_variable changed_;

@@ -103,7 +103,7 @@ TEST_CASE("exec delivers the output, and the exit code before the streams close"
 TEST_CASE("a process does not block when its reader goes away") {
   if (!can_run()) return;
   Running node;
-  node.world.runtime.exec_goes_on = true;
+  node.world.runtime.exec_keeps_running = true;
   ExecConfig config;
   config.container_id = World::id(node.task);
   config.argv = {"yes"};
@@ -129,7 +129,7 @@ TEST_CASE("a process does not block when its reader goes away") {
 TEST_CASE("a process whose output was being read survives an agent restart") {
   if (!can_run()) return;
   Running node;
-  node.world.runtime.exec_goes_on = true;
+  node.world.runtime.exec_keeps_running = true;
   ExecConfig config;
   config.container_id = World::id(node.task);
   config.argv = {"yes"};

@@ -27,7 +27,7 @@ constexpr std::chrono::milliseconds kShort{500};
 constexpr int kAll = PathProbes::kProbesMax;
 
 // Our child processes that check paths, including zombies.
-std::set<std::string> looking_processes() {
+std::set<std::string> checker_processes() {
   std::set<std::string> found;
   for (const auto& entry : fs::directory_iterator("/proc")) {
     FILE* file = fopen((entry.path() / "stat").c_str(), "r");
@@ -52,7 +52,7 @@ class Looking {
     REQUIRE(mkdtemp(pattern.data()) != nullptr);
     folder = pattern;
     // Wait for the processes that an earlier test abandoned.
-    REQUIRE(until([] { return looking_processes().empty(); }));
+    REQUIRE(until([] { return checker_processes().empty(); }));
   }
   ~Looking() { fs::remove_all(folder); }
   Looking(const Looking&) = delete;
@@ -95,7 +95,7 @@ TEST_CASE("existing and missing paths are distinguished, and no process is left"
   CHECK_FALSE(world.exists(world.folder + "/broken").value());
   CHECK_FALSE(world.exists(world.folder + "/none/below").value());
   CHECK_FALSE(world.exists("/dev/null/below").value());
-  CHECK(looking_processes().empty());
+  CHECK(checker_processes().empty());
 }
 
 TEST_CASE("a malformed path is invalid, and a broken server is a transient error") {
@@ -119,17 +119,17 @@ TEST_CASE("a hanging path uses one process however often it is checked") {
   SilentFolder silent(world.folder + "/silent");
   world.ask(world.folder + "/silent/x");
   REQUIRE(world.until([&] { return silent.take() > 0 && !world.answers.empty(); }));
-  const std::set<std::string> first = looking_processes();
+  const std::set<std::string> first = checker_processes();
   CHECK(first.size() == 1);  // killed, but still there
   for (int count = 0; count < 3; ++count) {
     CHECK(world.exists(world.folder + "/silent/x").error() ==
           Error{ErrorKind::unavailable, "its file system does not answer"});
   }
-  CHECK(looking_processes() == first);
+  CHECK(checker_processes() == first);
   CHECK(world.exists(world.folder).value());
   silent.end();
   fs::create_directory(world.folder + "/silent/x");
-  CHECK(world.until([] { return looking_processes().empty(); }));
+  CHECK(world.until([] { return checker_processes().empty(); }));
   CHECK(world.exists(world.folder + "/silent/x").value());
 }
 
@@ -144,13 +144,13 @@ TEST_CASE("when hanging paths use up all checks, others fail until one finishes"
     REQUIRE(world.until([&] { return silent.take() == index + 1; }));
   }
   REQUIRE(world.until([&] { return world.answers.size() == PathProbes::kProbesMax; }));
-  CHECK(looking_processes().size() == PathProbes::kProbesMax);
+  CHECK(checker_processes().size() == PathProbes::kProbesMax);
   CHECK(
       world.exists(world.folder).error() ==
       Error{ErrorKind::unavailable, "it can't be looked at, because 16 other paths do not answer"});
   silent.end();
   CHECK(world.until([&] { return world.exists(world.folder).has_value(); }));
-  CHECK(world.until([] { return looking_processes().empty(); }));
+  CHECK(world.until([] { return checker_processes().empty(); }));
 }
 
 TEST_CASE("destruction waits for no check and leaks no process") {
@@ -160,11 +160,11 @@ TEST_CASE("destruction waits for no check and leaks no process") {
   SilentFolder silent(world.folder + "/silent");
   world.ask(world.folder + "/silent/x");
   REQUIRE(world.until([&] { return silent.take() > 0; }));
-  CHECK(looking_processes().size() == 1);
+  CHECK(checker_processes().size() == 1);
   world.paths.reset();
   CHECK(world.answers.empty());
   silent.end();
-  CHECK(world.until([] { return looking_processes().empty(); }));
+  CHECK(world.until([] { return checker_processes().empty(); }));
 }
 
 TEST_CASE("a check that can't be started is reported, and the next one works") {
@@ -179,7 +179,7 @@ TEST_CASE("a check that can't be started is reported, and the next one works") {
   CHECK(answer.error() ==
         Error{ErrorKind::unavailable, "can't start to look at it: Too many open files"});
   CHECK(world.exists(world.folder).value());
-  CHECK(looking_processes().empty());
+  CHECK(checker_processes().empty());
 }
 
 }  // namespace

@@ -164,7 +164,7 @@ Reply<int64_t> FakeRuntime::exec_start(std::string, std::string) {
   REQUIRE(out >= 0);
   REQUIRE(write(out, exec_output.data(), exec_output.size()) ==
           static_cast<ssize_t>(exec_output.size()));
-  if (exec_goes_on) {
+  if (exec_keeps_running) {
     exec_file = out;
   } else {
     close(out);

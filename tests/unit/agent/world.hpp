@@ -64,8 +64,8 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   bool registry_away = false;
   std::string start_error;  // empty: starts work
   std::string exec_output;
-  int exec_file = -1;  // what the process writes to, when `exec_goes_on`; the test closes it
-  bool exec_goes_on = false;
+  int exec_file = -1;  // what the process writes to, when `exec_keeps_running`; the test closes it
+  bool exec_keeps_running = false;
   int64_t exec_exit = 0;
   int exec_waits_lost = 0;        // waits lost with the driver before one succeeds
   drivers::RestoreSource source;  // as registered; empty once unregistered

@@ -282,7 +282,7 @@ struct ApiWorld::Node {
         containers(world),
         networks(world),
         events(options.now),
-        drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginPlace()))),
+        drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginEnvironment()))),
         log(loop, control, events, options.now),
         context{loop,     control,  containers, images, world.volumes,
                 networks, *drivers, log,        options} {}

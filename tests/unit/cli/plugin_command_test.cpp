@@ -15,7 +15,7 @@ using namespace skep::cli;
 namespace {
 
 // A command's stderr when there is no daemon.
-std::string said_without_daemon(Words words) {
+std::string stderr_without_daemon(Words words) {
   Session session;
   session.host = "unix:///no/daemon/here.sock";
   Grammar grammar("skep", "test", "skep version 0");
@@ -43,10 +43,11 @@ std::string said_without_daemon(Words words) {
 }  // namespace
 
 TEST_CASE("an invalid log level is rejected before contacting the daemon") {
-  CHECK(said_without_daemon({"plugin", "log-level", "my-disk", "loud"}) ==
+  CHECK(stderr_without_daemon({"plugin", "log-level", "my-disk", "loud"}) ==
         "a log level is debug, info, warning or error, not 'loud'\n");
-  CHECK(said_without_daemon({"plugin", "log-level", "my-disk", ""}) ==
+  CHECK(stderr_without_daemon({"plugin", "log-level", "my-disk", ""}) ==
         "a log level is debug, info, warning or error, not ''\n");
-  CHECK(said_without_daemon({"plugin", "log-level", "my-disk", "debug"}).find("Is skepd running") !=
-        std::string::npos);
+  CHECK(
+      stderr_without_daemon({"plugin", "log-level", "my-disk", "debug"}).find("Is skepd running") !=
+      std::string::npos);
 }

@@ -13,7 +13,7 @@ using namespace skep::cli;
 namespace {
 
 std::string words_of(const std::string& service) {
-  return service_in_words(Json::parse(service), parse_time("2026-01-01T00:01:40Z").value());
+  return pretty_service(Json::parse(service), parse_time("2026-01-01T00:01:40Z").value());
 }
 
 }  // namespace

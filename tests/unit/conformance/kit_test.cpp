@@ -58,7 +58,7 @@ class LeavingKind : public Kind {
     return std::vector<std::string>();
   }
   std::vector<Case> cases() const override { return {}; }
-  skep::Status take_leavings_away(Run& run) const override {
+  skep::Status remove_leftovers(Run& run) const override {
     std::ofstream(notes_, std::ios::app) << run.scratch() << "\n";
     const bool stuck = std::filesystem::exists(run.scratch() + "/stuck");
     return run.that(!stuck, "it can be taken away", "it is stuck");
@@ -247,7 +247,7 @@ TEST_CASE("only a failed case's leftovers are removed, before the next case") {
     one.limit_s = 1;
     one.run = std::move(body);
     const std::string scratch = folder.path() + "/" + name;
-    Ended outcome = run_apart(plugin, one, scratch);
+    Ended outcome = run_in_child(plugin, one, scratch);
     CHECK_FALSE(std::filesystem::exists(scratch));
     return outcome;
   };

@@ -65,8 +65,8 @@ inline void run(boost::asio::io_context& loop, boost::asio::awaitable<void> work
 // A temporary folder for drivers.
 class Place : public testing::TemporaryFolder {
  public:
-  drivers::PluginPlace place() const {
-    drivers::PluginPlace made;
+  drivers::PluginEnvironment place() const {
+    drivers::PluginEnvironment made;
     made.run_dir = file("run");
     made.data_dir = file("data");
     made.node = "node-1";

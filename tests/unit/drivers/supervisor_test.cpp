@@ -511,7 +511,7 @@ TEST_CASE_METHOD(Supervised, "a stopped plugin leaves no process behind") {
 }
 
 TEST_CASE_METHOD(Supervised, "a missing helper program is reported") {
-  skep::drivers::PluginPlace nowhere = place.place();
+  skep::drivers::PluginEnvironment nowhere = place.place();
   nowhere.helper = "/does/not/exist";
   const auto opened =
       run(loop, Plugin::open(plugin_config("fake", "fake-keeper", Isolation::process), nowhere));

@@ -55,7 +55,7 @@ struct FedNode {
       bytes += text->size();
     }
     REQUIRE(state.complete());
-    if (const std::optional<agent::NetworkNews> news = state.take_network_news(here.id)) {
+    if (const std::optional<agent::NetworkChanges> news = state.take_network_changes(here.id)) {
       for (const endpoints::Change& change : news->changes) tables[change.topic].apply(change);
       std::erase_if(tables, [&](const auto& one) { return !news->followed.contains(one.first); });
     }

@@ -30,7 +30,7 @@ class ManagerFixture : public transport::World {
     options_.log_path = folder_.file("raft.db");
     options_.credentials = node(1, Role::manager);
     REQUIRE(Manager::found(options_));
-    start([this](store::Draft& draft) { return found_cluster(draft); });
+    start([this](store::Draft& draft) { return bootstrap_cluster(draft); });
     REQUIRE(run(manager->ready()));
   }
   ~ManagerFixture() {
@@ -96,7 +96,7 @@ class ManagerFixture : public transport::World {
                              std::move(founding), [](const Control::ClusterEvent&) {})
                   .value();
   }
-  Status found_cluster(store::Draft& draft) const {
+  Status bootstrap_cluster(store::Draft& draft) const {
     model::Cluster founded;
     founded.id = cluster;
     founded.spec.heartbeat_period = std::chrono::minutes(1);
@@ -109,7 +109,7 @@ class ManagerFixture : public transport::World {
     first.role = first.spec.role = Role::manager;
     first.manager =
         model::ManagerStatus{1, options_.advertise_address, model::Reachability::reachable};
-    planner::found_cluster(draft, founded, first, model::NetworkId{{2, 1}});
+    planner::bootstrap_cluster(draft, founded, first, model::NetworkId{{2, 1}});
     return {};
   }
 

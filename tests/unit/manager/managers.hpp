@@ -45,7 +45,7 @@ class Managers {
       first.id = node_id(1);
       first.role = first.spec.role = model::NodeRole::manager;
       first.manager = model::ManagerStatus{1, "first", model::Reachability::reachable};
-      planner::found_cluster(draft, cluster, first, model::NetworkId{ids.next()});
+      planner::bootstrap_cluster(draft, cluster, first, model::NetworkId{ids.next()});
       return Status{};
     });
     REQUIRE(founded);

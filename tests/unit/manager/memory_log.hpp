@@ -51,7 +51,7 @@ class MemoryLog final : public storage::LogStore {
     now.entries.insert(now.entries.end(), batch.entries.begin(), batch.entries.end());
     return {};
   }
-  Status persist_anew(raft::Generation generation, const raft::Persist& batch) override {
+  Status persist_with_generation(raft::Generation generation, const raft::Persist& batch) override {
     SKEP_TRY(persist(batch));
     disk_.content.identity.generation = generation;
     return {};
@@ -99,7 +99,7 @@ class MemoryLog final : public storage::LogStore {
     return raft::ChunkStored{chunk.at.index, arriving_.state.size(), fits && chunk.last};
   }
   Status tidy() override { return {}; }
-  storage::DiskRoom room() const override { return {}; }
+  storage::DiskSpace room() const override { return {}; }
   bool locked() const override { return false; }
   Status unlock(const storage::UnlockKey&) override { return {}; }
   Status set_unlock_key(const std::optional<storage::UnlockKey>&) override { return {}; }

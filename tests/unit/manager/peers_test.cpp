@@ -38,7 +38,7 @@ struct Far {
     options.credentials = world.node(2, model::NodeRole::manager);
     return options;
   }
-  PeerPlace place() const { return {model::NodeId{{1, 2}}, world.address(server)}; }
+  PeerAddress place() const { return {model::NodeId{{1, 2}}, world.address(server)}; }
 
   World& world;
   transport::RpcServer server;
@@ -68,7 +68,7 @@ TEST_CASE("messages arrive, with snapshot chunks on a separate lane") {
   World world;
   Far far(world);
   Peers peers(world.loop.get_executor(), near(world), nullptr);
-  peers.set_places({{raft::RaftId{2}, far.place()}});
+  peers.set_addresses({{raft::RaftId{2}, far.place()}});
   for (int i = 0; i < 20; ++i) peers.send(message(2, raft::TimeoutNow{}));
   raft::SnapshotChunk piece{{{4}, {3}, {}}, 0, std::make_shared<const std::string>("x"), 1, true};
   peers.send(message(2, piece));
@@ -88,12 +88,12 @@ TEST_CASE("a peer is reachable only if the expected node answers at its address 
   Far far(world);
   int told = 0;
   Peers peers(world.loop.get_executor(), near(world), [&] { ++told; });
-  peers.set_places({{raft::RaftId{2}, {model::NodeId{{1, 8}}, world.address(far.server)}}});
+  peers.set_addresses({{raft::RaftId{2}, {model::NodeId{{1, 8}}, world.address(far.server)}}});
   peers.probe(raft::RaftId{2});
   CHECK_FALSE(reaches(
       world, [&] { return peers.reachable(raft::RaftId{2}); }, std::chrono::milliseconds(700)));
   CHECK(far.batches == 0);
-  peers.set_places({{raft::RaftId{2}, far.place()}});
+  peers.set_addresses({{raft::RaftId{2}, far.place()}});
   peers.probe(raft::RaftId{2});
   CHECK(reaches(
       world, [&] { return peers.reachable(raft::RaftId{2}) && told == 1; }, kLongWait));

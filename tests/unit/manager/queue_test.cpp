@@ -128,7 +128,7 @@ class Bench {
       model::Node node;
       node.id = disk_.content.identity.node;
       node.role = node.spec.role = model::NodeRole::manager;
-      planner::found_cluster(draft, cluster, node, model::NetworkId{ids.next()});
+      planner::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
       model::NodeDescription description;
       description.hostname = "node1";
       return planner::node_ready(draft, node.id, description, "127.0.0.1");

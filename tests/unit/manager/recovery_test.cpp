@@ -38,7 +38,7 @@ raft::Entry founding(uint64_t index) {
   self.id = kIdentity.node;
   self.role = self.spec.role = model::NodeRole::manager;
   self.manager = model::ManagerStatus{1, "10.0.0.1:2377", model::Reachability::reachable};
-  planner::found_cluster(draft, cluster, self, model::NetworkId{{5, 5}});
+  planner::bootstrap_cluster(draft, cluster, self, model::NetworkId{{5, 5}});
   self.id = kOther;
   self.manager->raft_id = 2;
   draft.put(self);

@@ -7,11 +7,11 @@
 #include "tests/unit/temporary_folder.hpp"
 
 using namespace skep;
-using membership::lasting_name;
+using membership::persistent_name;
 
 TEST_CASE("a node keeps its original name") {
   const testing::TemporaryFolder folder;
-  CHECK(lasting_name(folder.file("node-name"), "first").value() == "first");
-  CHECK(lasting_name(folder.file("node-name"), "second").value() == "first");
-  CHECK_FALSE(lasting_name(folder.file("no/such/folder"), "first"));
+  CHECK(persistent_name(folder.file("node-name"), "first").value() == "first");
+  CHECK(persistent_name(folder.file("node-name"), "second").value() == "first");
+  CHECK_FALSE(persistent_name(folder.file("no/such/folder"), "first"));
 }

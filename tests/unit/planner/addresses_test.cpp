@@ -69,7 +69,7 @@ void random_step(NetworkWorld& world, std::mt19937& random) {
     case 4:
       return world.regain(1);
     case 5:
-      return random() % 2 == 0 ? world.forget_and_replan() : world.decide_in_vain();
+      return random() % 2 == 0 ? world.forget_and_replan() : world.plan_without_commit();
     case 6:
       if (task && task->node) world.report_holding(*task, TaskState::failed);
       return;

@@ -26,7 +26,7 @@ Status begin_anew(World& world, size_t index, uint64_t raft_id) {
   return world.ask([&](store::Draft& draft) -> Status {
     model::Node self = *draft.node(world.node(index));
     self.manager = model::ManagerStatus{raft_id, "10.0.0.9:2377", model::Reachability::unknown};
-    return planner::found_anew(draft, std::move(self));
+    return planner::recover_as_sole_manager(draft, std::move(self));
   });
 }
 
@@ -76,7 +76,7 @@ TEST_CASE("a new group can't be forced without a cluster") {
   model::Node self;
   self.id = model::NodeId{{1, 1}};
   self.manager = model::ManagerStatus{1, "", model::Reachability::unknown};
-  const Status done = planner::found_anew(draft, self);
+  const Status done = planner::recover_as_sole_manager(draft, self);
   REQUIRE_FALSE(done);
   CHECK(done.error().kind == ErrorKind::precondition);
   CHECK(draft.empty());

@@ -15,7 +15,7 @@ World::World(size_t nodes) {
     manager.id = model::NodeId{ids_.next()};
     manager.role = manager.spec.role = model::NodeRole::manager;
     nodes_.push_back(manager.id);
-    planner::found_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
+    planner::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
     return 0;
   });
   for (size_t i = 1; i < nodes; ++i) {
@@ -150,7 +150,7 @@ size_t World::running(model::ServiceId service) const {
   return count;
 }
 
-void World::decide_in_vain() {
+void World::plan_without_commit() {
   store::Draft draft(store_);
   const Status planned = planner_.run(draft, now_ + std::chrono::seconds(30));
   SKEP_ASSERT(planned.has_value(), "the modules come to rest");

@@ -63,7 +63,7 @@ class World {
   uint64_t entries() const { return index_; }
   void forget_and_replan();
   // The leader plans, but is replaced before anything is committed.
-  void decide_in_vain();
+  void plan_without_commit();
 
  private:
   void commit(const store::Draft& draft);

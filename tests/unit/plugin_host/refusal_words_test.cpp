@@ -40,7 +40,7 @@ Words words_between(std::string_view text, std::string_view before, std::string_
 }
 
 // The code words that begin string literals in a folder's sources.
-Words told_in(const fs::path& folder) {
+Words code_words_in(const fs::path& folder) {
   Words words;
   for (const fs::directory_entry& entry : fs::recursive_directory_iterator(sources / folder)) {
     if (entry.path().extension() == ".cpp") words.merge(words_between(text_of(entry), "\"", ": "));
@@ -57,13 +57,13 @@ Words listed() {
 }  // namespace
 
 TEST_CASE("every refusal begins with a listed code word, and each one is used") {
-  Words told = told_in("sdk/host");
-  told.merge(told_in("daemon/drivers"));
+  Words told = code_words_in("sdk/host");
+  told.merge(code_words_in("daemon/drivers"));
   CHECK(told == listed());
 }
 
 TEST_CASE("file inspection uses the same code words, plus two for warnings") {
-  for (const std::string& word : told_in("cli/plugin")) {
+  for (const std::string& word : code_words_in("cli/plugin")) {
     INFO(word);
     CHECK((listed().contains(word) || word == "extra_symbols" || word == "unique_symbols"));
   }

@@ -77,11 +77,11 @@ TEST_CASE("in C, usage stops on cancellation and at its deadline") {
     std::ofstream(folder.path + "/v/data/" + std::to_string(file)) << "x";
   }
   const auto counted = [&] { return host.volume(&skep_volume_1::usage, {{"volume", "v"}}); };
-  host.looks_until_unwanted = 50;
+  host.checks_until_cancelled = 50;
   const Outcome cancelled = counted();
   CHECK(cancelled.status == SKEP_E_CANCELLED);
   CHECK(cancelled.error == "nobody waits for it any more");
-  host.looks_until_unwanted = -1;
+  host.checks_until_cancelled = -1;
   CHECK(counted().status == SKEP_OK);
   host.deadline = 1;  // one millisecond after boot
   CHECK(counted().status == SKEP_E_DEADLINE);

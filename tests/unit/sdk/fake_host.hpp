@@ -70,7 +70,7 @@ class FakeHost {
   // The operation's deadline, and how many cancellation checks pass before it is cancelled; -1
   // means never.
   int64_t deadline = -1;
-  int looks_until_unwanted = -1;
+  int checks_until_cancelled = -1;
 
   // Log lines, as OP:TEXT with 7 for the operation and 0 for none.
   std::vector<std::string> lines;
@@ -85,7 +85,7 @@ class FakeHost {
                              std::string(text.ptr, text.len));
   }
   static int32_t cancelled(const skep_host* host, skep_op*) {
-    int& looks = of(host).looks_until_unwanted;
+    int& looks = of(host).checks_until_cancelled;
     if (looks > 0) --looks;
     return looks == 0 ? 1 : 0;
   }

@@ -259,7 +259,7 @@ TEST_CASE("inside a method the log, the deadline and the cancellation belong to 
   Host host;
   REQUIRE(host.configure().status == SKEP_OK);
   host.deadline = 4711;
-  host.looks_until_unwanted = 0;
+  host.checks_until_cancelled = 0;
   Obedient& driver = host.driver();
   CHECK(driver.deadline_ms() == -1);
   CHECK_FALSE(driver.cancelled());

@@ -127,7 +127,7 @@ class Run {
     wanted_.entries.push_back(next.entries.back());
     wanted_.hard_state = next.hard_state;
     wanted_.identity.generation = wanted_.identity.generation.next();
-    return keep(store_->persist_anew(wanted_.identity.generation, next));
+    return keep(store_->persist_with_generation(wanted_.identity.generation, next));
   }
 
   bool snapshot() {

@@ -127,7 +127,7 @@ TEST_CASE("trap 25: stale frames in a reused log file are not read as new") {
 TEST_CASE("trap 26: the store reports read-only before the disk is full") {
   FaultyDisk disk(5);
   disk.set_capacity(40 << 20);
-  const RoomLimits limits{8 << 20, 16 << 20};
+  const SpaceLimits limits{8 << 20, 16 << 20};
   const std::unique_ptr<LogStore> store = opened_on(disk, limits);
   REQUIRE(store->initialise(kIdentity, kAlone));
   REQUIRE(store->tidy());
@@ -154,7 +154,7 @@ TEST_CASE("trap 26: the store reports read-only before the disk is full") {
 TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a restart") {
   FaultyDisk disk(6);
   disk.set_capacity(4 << 20);
-  const RoomLimits limits{1 << 20, 1 << 20};
+  const SpaceLimits limits{1 << 20, 1 << 20};
   uint64_t index = 0;
   {
     const std::unique_ptr<LogStore> store = opened_on(disk, limits);

@@ -23,7 +23,7 @@ class Loop {
       context_.get_executor()};
 };
 
-std::unique_ptr<LogStore> loaded_on(FaultyDisk& disk, RoomLimits room = {0, 0}) {
+std::unique_ptr<LogStore> loaded_on(FaultyDisk& disk, SpaceLimits room = {0, 0}) {
   std::unique_ptr<LogStore> store = opened_on(disk, room);
   REQUIRE(store->load());
   return store;
@@ -161,7 +161,7 @@ TEST_CASE("the loop is notified when disk space runs low and when it recovers") 
   Loop loop;
   std::vector<bool> told;
   Persister persister(loop.context(), loaded_on(disk, {0, 1 << 20}),
-                      [&](const DiskRoom& room) { told.push_back(room.read_only.has_value()); });
+                      [&](const DiskSpace& room) { told.push_back(room.read_only.has_value()); });
   loop.run_until([&] { return told.size() == 1; });
   disk.set_capacity(5 << 20);
   persister.persist(next_entry(4), [](Status) {});

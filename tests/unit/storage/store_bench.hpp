@@ -19,7 +19,7 @@ inline const raft::Configuration kAlone{{{1}}, {}, {}};
 inline const Identity kIdentity{{{1, 2}}, {{3, 4}}, {1}, {5}, {2}};
 inline const std::string kPath = "/d/raft.db";
 
-inline Result<std::unique_ptr<LogStore>> open_on(FaultyDisk& disk, RoomLimits room = {0, 0}) {
+inline Result<std::unique_ptr<LogStore>> open_on(FaultyDisk& disk, SpaceLimits room = {0, 0}) {
   StoreOptions options;
   options.room = room;
   options.vfs = disk.vfs();
@@ -27,7 +27,7 @@ inline Result<std::unique_ptr<LogStore>> open_on(FaultyDisk& disk, RoomLimits ro
   return open_sqlite_log_store(kPath, options);
 }
 
-inline std::unique_ptr<LogStore> opened_on(FaultyDisk& disk, RoomLimits room = {0, 0}) {
+inline std::unique_ptr<LogStore> opened_on(FaultyDisk& disk, SpaceLimits room = {0, 0}) {
   Result<std::unique_ptr<LogStore>> store = open_on(disk, room);
   if (!store) FAIL(store.error().message);
   return std::move(*store);

@@ -75,7 +75,7 @@ struct Fixture {
     return world.run(speak(world, server.port(), worker, std::move(bytes), hang_up));
   }
   // The server still serves others.
-  void still_well() {
+  void check_still_serving() {
     auto client = world.run(RpcClient::connect(world.loop.get_executor(), world.address(server),
                                                world.client_options(worker)));
     REQUIRE(client);
@@ -91,7 +91,7 @@ TEST_CASE("an oversized frame ends the connection, with the reason on both sides
   CHECK(heard.ended);
   CHECK(goodbye_of(heard.bytes).find("is over the limit") != std::string::npos);
   f.world.until([&] { return f.world.was_logged("is over the limit"); });
-  f.still_well();
+  f.check_still_serving();
 }
 
 TEST_CASE("an unauthenticated peer's frames have a smaller limit") {
@@ -106,7 +106,7 @@ TEST_CASE("garbage ends the connection, with the reason on both sides") {
   const Heard heard = f.send(std::string("\0\0\0\5", 4) + "\xff\xff\xff\xff\xff");
   CHECK(goodbye_of(heard.bytes) == "what arrived isn't a frame of this protocol");
   f.world.until([&] { return f.world.was_logged("isn't a frame of this protocol"); });
-  f.still_well();
+  f.check_still_serving();
 }
 
 TEST_CASE("a disconnect in the middle of a frame is reported") {
@@ -116,7 +116,7 @@ TEST_CASE("a disconnect in the middle of a frame is reported") {
   frame.mutable_request()->set_payload("some bytes that don't all arrive");
   f.send(frame_bytes(frame).substr(0, 12), true);
   f.world.until([&] { return f.world.was_logged("cut in the middle of a frame"); });
-  f.still_well();
+  f.check_still_serving();
 }
 
 TEST_CASE("an unknown method, version or cluster, or an oversized request, gets a specific error") {
