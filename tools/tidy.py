@@ -66,6 +66,7 @@ LAYERS = [
 # Headers that may pull in a heavy library, with the reason.
 HEAVY = re.compile(r"nlohmann/json\.hpp|boost/beast|spdlog/|grpc")
 HEAVY_ALLOWED = {
+    "cmake/common_templates.hpp": "only part of precompiled headers",
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; never included by daemon or cli",
     "sdk/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
@@ -78,6 +79,9 @@ PURE = r"core/"
 FORBIDDEN_CODE = [
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
+    # The SDK's names are part of the contract with authors of drivers.
+    (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples|abi)/",
+     "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
@@ -389,7 +393,7 @@ def check_dead_files(paths):
     for path in paths:
         if path.endswith((".cpp", ".c")) and path not in named:
             report(path, 1, "unused file: no CMakeLists.txt names it")
-        if path.endswith((".hpp", ".h")) and not path.startswith("sdk/") and path.rsplit("/", 1)[-1] not in included:
+        if path.endswith((".hpp", ".h")) and not path.startswith(("sdk/", "cmake/")) and path.rsplit("/", 1)[-1] not in included:
             report(path, 1, "unused file: nothing includes it")
 
 
