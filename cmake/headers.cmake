@@ -33,7 +33,7 @@ set(skep_test_headers ${skep_daemon_headers} catch2/catch.hpp)
 
 # Code of these kinds mostly waits for the network, the disk or containerd. It is optimised for size, which about
 # halves the time to compile it. The core and the host of plugins keep -O2. See docs/decisions/0023.
-foreach(kind json plugin daemon)
+foreach(kind json proto plugin daemon)
   set(skep_${kind}_options -Oz)
 endforeach()
 set(skep_test_options -O0)
@@ -68,6 +68,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     add_library(skep_headers_${kind} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/headers/empty.cpp)
     target_precompile_headers(skep_headers_${kind} PRIVATE ${skep_${kind}_headers}
       ${CMAKE_BINARY_DIR}/headers/packages.hpp)
+    if(skep_${kind}_headers MATCHES nlohmann)
+      target_precompile_headers(skep_headers_${kind} PRIVATE cmake/common_templates.hpp)
+    endif()
     target_compile_options(skep_headers_${kind} PRIVATE "SHELL:-Xclang -fno-pch-timestamp" ${skep_${kind}_options})
   endforeach()
   set_target_properties(skep_headers_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden)
