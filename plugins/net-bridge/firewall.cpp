@@ -48,6 +48,8 @@ Firewall::Firewall(std::string table, Forwarding forwarding)
     : table_("table ip " + std::move(table)), forwarding_(std::move(forwarding)) {}
 
 void Firewall::apply(const std::vector<Rule>& rules) {
+  // An earlier process's table also shows ownership, in case the run folder was emptied since.
+  if (applied_.empty() && dump().find("policy drop") != std::string::npos) forwarding_.adopt();
   // Adding before deleting makes the deletion succeed whether or not the table was there.
   const std::string removal = "add " + table_ + "\ndelete " + table_ + "\n";
   if (rules.empty()) {

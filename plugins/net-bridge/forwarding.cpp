@@ -32,8 +32,12 @@ bool Forwarding::owned() const {
   return access(marker_.c_str(), F_OK) == 0;
 }
 
+void Forwarding::adopt() {
+  write_value(marker_, "1");
+}
+
 bool Forwarding::claim() {
-  if (!enabled()) write_value(marker_, "1");
+  if (!enabled()) adopt();
   return owned();
 }
 

@@ -23,6 +23,8 @@ class Forwarding {
   static bool enabled();
   // Takes ownership if forwarding is off. Returns whether the driver owns the switch.
   bool claim();
+  // Takes ownership whether forwarding is on or off.
+  void adopt();
   // Turns forwarding on if the driver owns the switch.
   void enable();
   // Turns forwarding off if the driver owns the switch, and gives up ownership.

@@ -52,14 +52,15 @@ class Forwarding(unittest.TestCase):
         self.assert_connects(other, self.server)
         self.assert_dropped(other, self.task)
 
-    def test_nothing_else_is_forwarded_even_after_a_restart_with_flushed_rules(self):
+    def test_nothing_else_is_forwarded_even_after_a_restart_without_rules_or_run_folder(self):
         self.assert_connects(self.task, self.server)
         self.assert_dropped(self.client, self.server)
-        self.node.bridge.process.kill()
-        self.node.run("nft flush ruleset")
-        self.node.bridge = Driver(self.node, "net-bridge")
-        self.node.create_networks()
-        self.assert_dropped(self.client, self.server)
+        for loss in (f"rm {self.node.bridge.folder}/owns-forwarding", "nft flush ruleset"):
+            self.node.bridge.process.kill()
+            self.node.run(loss)
+            self.node.bridge = Driver(self.node, "net-bridge")
+            self.node.create_networks()
+            self.assert_dropped(self.client, self.server)
 
     def test_forwarding_is_switched_off_with_the_last_network(self):
         self.remove_network()
