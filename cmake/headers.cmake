@@ -6,7 +6,7 @@
 # changing one of ours would rebuild every module. Headers whose inclusion requires linking a library, such as
 # boost/asio/ssl, are left out.
 #
-# A precompiled header works only for files with the same visibility, optimisation (on or off) and kind of position
+# A precompiled header works only for files with the same visibility, optimisation (none, speed or size) and kind of position
 # independence. So plugins and tests have their own, and programs are compiled like libraries. It has no timestamp, or
 # ccache would never get a hit; CMakePresets.json widens ccache's sloppiness for the same reason.
 set(SKEP_HEADERS std)
@@ -71,7 +71,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     if(skep_${kind}_headers MATCHES nlohmann)
       target_precompile_headers(skep_headers_${kind} PRIVATE cmake/common_templates.hpp)
     endif()
-    target_compile_options(skep_headers_${kind} PRIVATE "SHELL:-Xclang -fno-pch-timestamp" ${skep_${kind}_options})
+    # ccache doesn't notice a changed list of headers, so its digest becomes an argument that has no other effect.
+    get_target_property(listed skep_headers_${kind} PRECOMPILE_HEADERS)
+    string(MD5 digest "${listed}")
+    target_compile_options(skep_headers_${kind} PRIVATE -frandom-seed=${digest} "SHELL:-Xclang -fno-pch-timestamp"
+      ${skep_${kind}_options})
   endforeach()
   set_target_properties(skep_headers_plugin PROPERTIES CXX_VISIBILITY_PRESET hidden)
 endif()
