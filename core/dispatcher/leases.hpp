@@ -3,7 +3,7 @@
 // A lease expires only through missed heartbeats. A refused or reset connection doesn't prove that
 // a node is dead (the daemon may be restarting while its containers run), so this class knows
 // nothing about connections. A new leader has seen no heartbeats and grants every live node one
-// full lease (architecture.md, "Time"). So does a leader that was itself stalled (a paused machine,
+// full lease. So does a leader that was itself stalled (a paused machine,
 // a hung disk), because it has not read the heartbeats that arrived in the meantime.
 //
 // The rules: docs/semantics.md#node-failure

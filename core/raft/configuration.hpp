@@ -90,7 +90,8 @@ class ConfigurationHistory {
   // Whether `id` is a voter at `index` or later. `index` must not be below the snapshot's.
   bool is_voter_since(Index index, RaftId id) const;
   // The disk most recently recorded for this member anywhere in the history, even if it has since
-  // left. Zero if there is none.
+  // left; zero if there is none. Checking only the latest configuration would let a wiped voter be
+  // elected before its removal commits.
   Incarnation disk_of(RaftId id) const;
   // Requires: index is above all earlier ones.
   void append(Index index, Configuration configuration);

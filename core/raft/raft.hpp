@@ -1,19 +1,19 @@
 // Consensus as a function: step(input, now) returns what to persist, send and apply.
 //
-// No thread, clock, disk or socket is in here; the daemon and the simulator carry out what a step
-// asks for and hand back what became of it. The rules that hold whatever the inputs are:
-//   - The own vote and the own acknowledgement count from the completion of a persist, never from
-//     its being asked for. With one voter that is all that stands between a power cut and a lie.
-//     Votes and acknowledgements for others wait for it too; only a leader's appends run ahead.
-//   - One persist is on its way at a time; what arrives meanwhile is the next batch.
-//   - An entry is handed out when it is committed and on the own disk, so that a snapshot never
-//     covers what this disk has not got.
-//   - A term begins with a no-op, and only an entry of the own term commits by being counted.
+// It uses no thread, clock, disk or socket. The daemon or the simulator performs a step's actions
+// and feeds the results back. These invariants hold for any input:
+//   - A node counts its own vote or acknowledgement only after the persist completes. With one
+//     voter, nothing else protects acknowledged writes from a power cut. Votes and acknowledgements
+//     sent to others also wait for it; only a leader's appends are sent earlier.
+//   - One persist is in flight at a time; input that arrives meanwhile forms the next batch.
+//   - An entry is delivered once it is committed and on the local disk, so a snapshot never covers
+//     entries that this disk lacks.
+//   - A term begins with a no-op. Only entries of the current term commit by counting replicas.
 //   - Configuration takes effect on append (docs/decisions/0007).
-//   - Nothing a peer sends ends the process: it is refused with a sentence. That includes a second
-//     leader in one term, which only a faulty or hostile peer can claim to be.
-//   - A persist that failed is final: the node gives up its role, says why, and acknowledges
-//     nothing any more. The process has to be started again and read its disk.
+//   - No message can crash the process; an invalid one is rejected with an error. That includes a
+//     second leader in one term, which only a faulty or hostile peer can claim to be.
+//   - A failed persist is final: the node steps down, reports why, and stops acknowledging. It must
+//     be restarted from its disk.
 //
 // One class, several files: raft.cpp (dispatch, terms, the end of a step), election.cpp, append.cpp
 // (a follower's log), replication.cpp (a leader's members), reads.cpp, snapshots.cpp,

@@ -39,7 +39,7 @@ class DraftRows : public virtual RowsOf<T> {
     own_before(nullptr);
   }
 
-  // The draft's own row of that name, else the base's unless the draft has changed that one.
+  // The draft's row with that name, or else the base's row unless the draft has changed it.
   Row<T> find_named(std::string_view name) const final {
     if constexpr (Named<T>) {
       const std::string wanted = lower_case(name);

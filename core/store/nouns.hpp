@@ -1,11 +1,11 @@
 // The single list of the cluster's "nouns": the object types that the store keeps as rows.
 //
-// State, Store, Draft and the codecs are made from `Nouns`; none of them names a
-// noun unless it has an index of its own (tasks by service, slot and node; names of nodes). Adding
-// a noun takes its struct and its id (core/model), its message and codec (core/model/codec), a
-// field in `Change` and a number in `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and
-// its place in the list. It also takes a feature level (core/model/feature_level.hpp), because an
-// older manager can't read the new rows.
+// State, Store, Draft and the codecs are generated from `Nouns`. They name a noun only if it has
+// its own index (tasks by service, slot and node; node names). A new noun needs a struct and an id
+// (core/model), a message and a codec (core/model/codec), a field in `Change` and a number in
+// `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
+// needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
+// rows.
 //
 // Service specs are not in the list: they have no id, and live as long as a service or task refers
 // to them.
@@ -42,13 +42,13 @@ enum class Kind : uint8_t {
   config = 7,
 };
 
-// What the store has to know of a noun T:
+// The traits of a noun T:
 //   kind             its table
 //   Message          its protobuf message, by which its field in a transaction is found
 //   heap_bytes(row)  size of its strings, lists and maps; bounds snapshot frames
-//   name(row)        only for nouns of which two never share a name: they are found by it
+//   name(row)        only for nouns with unique names: the lookup key
 //   same_spec(a, b)  only for nouns that clients change by quoting a version: whether two states of
-//                    one row are the same to them
+//                    one row look the same to clients
 template <class T>
 struct Noun;
 

@@ -1,10 +1,10 @@
 // The replicated state machine: tables of immutable rows, changed only by apply().
 //
-// apply() decides nothing and can't fail: it puts rows in place, stamps the raft index as their
-// version, keeps the indexes (names, tasks by service, by slot and by node), counts who refers to a
-// spec row, which goes with its last reference, and remembers which requests were answered, for as
-// long as the time in the entries says. The same entries give the same state everywhere, byte for
-// byte; dump() and load() carry all of it but the indexes.
+// apply() makes no decisions and can't fail. It stores rows with the raft index as their version,
+// and maintains the indexes (names; tasks by service, slot and node). It removes a spec row with
+// its last reference. It also records answered requests, which expire by the entries' timestamps.
+// The same entries produce byte-identical state everywhere; dump() and load() cover all of it
+// except the indexes.
 //
 // Not thread-safe; use it on its owning thread. Returned rows stay valid forever.
 // SPDX-License-Identifier: Apache-2.0
@@ -32,8 +32,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   // keeps no history. Requires: `index` is greater than every earlier one.
   Applied apply(uint64_t index, const Transaction& transaction);
 
-  // Everything as it is now, in a moment, to be read on any thread; and back. `index` is the last
-  // applied. A load forgets what was here.
+  // dump() takes a cheap snapshot that any thread may read. load() replaces the whole state;
+  // `index` is the last applied index.
   State dump() const;
   void load(uint64_t index, State state);
 

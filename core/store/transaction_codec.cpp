@@ -1,4 +1,4 @@
-// Transaction to bytes and back; see the header.
+// Encodes and decodes transactions.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/transaction_codec.hpp"
 

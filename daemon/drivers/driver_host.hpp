@@ -1,8 +1,8 @@
 // The common interface for running a driver, either in this process (in_process.hpp) or in a
 // separate one (supervisor.hpp).
 //
-// A host gets calls that are in the CallTable already, and sees to it that each of them ends there.
-// All calls: on the loop.
+// A host receives calls that are already in the CallTable, and must complete each of them there.
+// Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -61,7 +61,7 @@ class DriverHost : public Callee {
   virtual RunReport report() const = 0;
   virtual void set_log_level(int32_t level) = 0;
 
-  // Until the first start has an outcome, or `until` has come; see Plugin::await_first_start().
+  // Waits for the first start's outcome, at most until `until`; see Plugin::await_first_start().
   virtual boost::asio::awaitable<Status> await_first_start(
       std::optional<std::chrono::steady_clock::time_point> until) = 0;
   // Registers the source of the driver's objects and restores them now. Errors: whatever kept the

@@ -58,10 +58,10 @@ class DriverProcess final : public Callee,
   const std::vector<const host::Operation*>& present() const { return present_; }
   const DriverFacts& facts() const { return facts_; }
   void set_log_level(int32_t level);
-  // Until no call that reads or changes is in flight, or `timeout` is over.
+  // Waits until no reading or mutating call is in flight, or `timeout` expires.
   boost::asio::awaitable<void> quiet(std::chrono::milliseconds timeout);
-  // Asks it to end and waits for it; kills it when `timeout` is over. Calls in flight end with
-  // ErrorKind::plugin_lost and `reason`. on_lost is not told.
+  // Asks the process to exit and waits for it; kills it after `timeout`. Calls in flight fail with
+  // ErrorKind::plugin_lost and `reason`. on_lost is not called.
   boost::asio::awaitable<void> end(std::string reason, std::chrono::milliseconds timeout);
   // `reason` says why the calls in flight are lost.
   void kill(std::string reason);

@@ -65,7 +65,7 @@ class Waiting {
   std::shared_ptr<CallTable> table_;
 };
 
-// Needs neither the plugin nor its host to be alive: they may go while the coroutine sleeps.
+// The plugin and its host may be destroyed while this coroutine is suspended.
 asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
                                               std::shared_ptr<CallTable> table,
                                               std::weak_ptr<Callee> callee) {

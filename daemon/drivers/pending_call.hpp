@@ -68,7 +68,7 @@ struct PendingCall {
   std::optional<Result<std::string>> outcome;
 };
 
-// Who runs calls: a host, or one life of a helper process. On the loop.
+// Executes calls: a host, or one run of a helper process. Runs on the loop.
 class Callee {
  public:
   virtual ~Callee() = default;
@@ -99,7 +99,7 @@ class CallTable {
   int64_t deadline_ms(uint64_t number);
   // Cancels every call, wakes the waiters and returns the call numbers.
   std::vector<uint64_t> cancel_all();
-  // Waits until every call has been ended; false when that takes longer than `timeout`.
+  // Waits until all calls have completed. Returns false on timeout.
   bool wait_until_idle(std::chrono::milliseconds timeout);
 
   // Records a driver-defined metric.

@@ -75,7 +75,7 @@ asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
   co_return driver_host;
 }
 
-// Needs neither the plugin nor, once begun, its host to be alive.
+// May outlive the plugin and, once started, its host.
 asio::awaitable<Result<std::string>> call_host(std::shared_ptr<DriverHost> driver_host,
                                                std::shared_ptr<CallTable> table,
                                                const host::Operation& operation, std::string key,

@@ -49,7 +49,7 @@ class Plugin {
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> open(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
 
-  // The same, but a process of the driver's own is begun and not waited for: await_first_start() does.
+  // As above, but doesn't wait for the driver's process to start; use await_first_start() for that.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the

@@ -26,8 +26,8 @@ class RestartPolicy {
   static constexpr size_t kLossesMax = 5;  // in the window; that many open the breaker
   static constexpr Milliseconds kOpenFor{30'000};
 
-  // A life ended, or a start failed (`uptime` 0: it never served). How long to wait before the next
-  // start.
+  // Records a lost process or a failed start (`uptime` 0: it never served). Returns the delay
+  // before the next start.
   Milliseconds lost(TimePoint now, Milliseconds uptime);
   bool open() const { return open_; }
   // Records a successful start. Closes the breaker, on probation if it was open.

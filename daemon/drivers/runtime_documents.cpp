@@ -1,4 +1,4 @@
-// Member by member, in the order of skep/runtime.h.
+// Members appear in the same order as in skep/runtime.h.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_documents.hpp"
 

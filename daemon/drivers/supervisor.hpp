@@ -6,6 +6,9 @@
 // runs the exact file that was checked, which is held open and sealed. Only reload() picks up a new
 // file at that path.
 //
+// A node reports an open breaker in its description, and gets no new tasks that need the driver.
+// Running tasks continue.
+//
 // Note that a lost driver recovers automatically but its streams don't. Their readers get
 // ErrorKind::plugin_lost and must reopen them.
 // SPDX-License-Identifier: Apache-2.0

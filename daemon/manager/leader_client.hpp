@@ -4,6 +4,8 @@
 // across elections under the same request id, so it takes effect at most once. If the outcome of one
 // attempt is unknown, a later timeout never claims that nothing was written.
 //
+// A read barrier waits until the local store has everything that was committed when it was called.
+//
 // Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

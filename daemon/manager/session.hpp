@@ -1,8 +1,8 @@
 // One node's open session, as its manager sees it.
 //
-// A session is named by a random text that goes with every call of the node; a new one makes the
-// old one's calls fail, so that a daemon that was restarted and its predecessor can't both report.
-// Two streams belong to it: the node's own row, and its assignments; each has a signal here.
+// A session has a random id, which the node sends with every call. A new session makes the old
+// one's calls fail, so a restarted daemon and its predecessor can't both report. A session has two
+// streams, each with a signal here: the node's row and its assignments.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

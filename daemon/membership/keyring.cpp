@@ -46,7 +46,7 @@ void Keyring::remove_credentials() const {
   if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);
 }
 
-// A key file that can't be read is for whoever opens the log to judge (log_health.hpp).
+// An unreadable key file is handled when the log is opened (log_health.hpp).
 bool Keyring::log_is_locked() const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
   const auto keys = storage::KeyFile::open(*files, log_key_path_);

@@ -69,8 +69,8 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
     return manager::force_group_of_one(*log, survivor, base::wall_now(), ids.next().low);
   };
   const Result<raft::Generation> generation = forced();
-  // It goes on in either case: as the only one, or as it was. What keeps it from that is said and
-  // tried again (log_health.hpp).
+  // Restart the manager either way: as the sole member, or unchanged. A failed start is reported
+  // and retried (log_health.hpp).
   const Status started = manager_.start_without_events(state_.credentials());
   if (!generation) return fail(generation.error());
   SKEP_TRY(started);

@@ -45,7 +45,7 @@ asio::awaitable<void> RoleKeeper::run() {
 
 asio::awaitable<Status> RoleKeeper::reconcile() {
   if (!state_.member() || state_.entering() || state_.leaving()) co_return Status{};
-  // The session updates the certificate to match the row (agent/session.hpp). Everything else
+  // The session updates the certificate to match the row (agent/session/). Everything else
   // follows the certificate.
   if (state_.identity().role == NodeRole::worker) {
     if (manager_.running() || manager_.log_health().failed() || manager_.superseded()) {

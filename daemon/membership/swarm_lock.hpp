@@ -9,6 +9,9 @@
 // The cluster's row holds the authoritative key. Each manager syncs with it independently,
 // including after each start. A manager that was down during a key change therefore needs its old
 // key one more time.
+//
+// A locked manager still serves the API and reports that it is locked; its containers keep running.
+// A newly promoted manager receives the key with its raft id.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -45,7 +45,7 @@ class TaskHost {
   agent::Agent& agent() { return *agent_; }
   drivers::DriverSet& driver_set() { return *drivers_; }
   const std::string& hostname() const { return hostname_; }
-  // What the scheduler is told about this node.
+  // This node's description, for the scheduler.
   model::NodeDescription description() const;
 
  private:

@@ -105,6 +105,7 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
   LogTables tables;
   SKEP_TRY_ASSIGN(tables.connection_, Connection::open(path, vfs));
   Connection& connection = tables.connection_;
+  // This also keeps the WAL index in memory. A mapped index file raises SIGBUS on a full disk.
   SKEP_TRY(connection.execute("PRAGMA locking_mode=EXCLUSIVE"));
   SKEP_TRY(connection.execute("PRAGMA journal_mode=WAL"));
   SKEP_TRY(connection.execute("PRAGMA synchronous=FULL"));

@@ -1,9 +1,9 @@
 // The managers' server for the node RPC.
 //
-// Accepts TLS connections, learns from the certificate who is there, and hands each request to the
-// handler of its method, after it has checked, in this order: protocol version, cluster, method,
-// removal, access table, size. A handler therefore never sees a caller that may not call it.
-// A method without a handler answers "unimplemented".
+// Accepts TLS connections, identifies each peer by its certificate, and dispatches requests to
+// their handlers. It first checks, in this order: protocol version, cluster, method, removal,
+// access table, size. A handler therefore never sees an unauthorized caller. A method without a
+// handler returns "unimplemented".
 //
 // Handshakes, anonymous connections (no certificate) and members' connections are limited
 // separately, so a flood of one kind doesn't use up the slots of another.

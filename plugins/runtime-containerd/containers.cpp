@@ -52,7 +52,7 @@ const char* state_name(types::Status status) {
 }
 
 // containerd and the shim get the same deadline as we do. They may time out first, and report it
-// with their own message.
+// with their own message, sometimes under the code "unknown".
 bool ran_out_of_time(const RpcStatus& status) {
   return status.code == RpcCode::deadline_exceeded ||
          status.message.find("context deadline exceeded") != std::string::npos;

@@ -1,4 +1,5 @@
 # Benchmarks; none runs as a test. `./dev bench` builds the one it needs. A check-only build builds them all.
+# On a busy machine, tail latency shows the scheduler's time slice: a preempted thread looks like a slow disk.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ${SKEP_OPTIMIZE})
 set(SKEP_HEADERS std)
 add_compile_options(-O2)

@@ -8,9 +8,9 @@
 // read() waits for readiness and then reads without blocking: racing two real reads could lose the
 // bytes of the one that is cancelled.
 //
-// Whoever lets go of the streams early (a detached exec, a client that went away) must not stop the
-// process, which would block once the FIFO is full. So the destructor hands what is still open to
-// `on_detach`, and somebody who lives longer reads it to its end. On the loop.
+// Dropping the streams early (a detached exec, a disconnected client) must not stall the process,
+// which would block once the FIFO is full. So the destructor passes the open streams to
+// `on_detach`, and a longer-lived owner drains them. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -5,10 +5,9 @@
 // from exiting and releasing its locks and ports. So each check runs in a separate process that
 // holds none of our resources. It can be abandoned, and we never block on it.
 //
-// Such a process is killed after some seconds, and the question is answered with `unavailable`. One
-// that can't be killed keeps its path's place: whoever asks again joins the same look, so a path
-// costs at most one process, and there are at most kProbesMax of them. When they are used up, other
-// paths are answered with `unavailable` too.
+// A stuck process is killed after a few seconds, and the check fails with `unavailable`. If it
+// can't be killed, later checks of that path share it, so a path costs at most one process. Once
+// kProbesMax processes exist, checks of other paths fail with `unavailable` too.
 //
 // Note that the child is a fork without exec, so it may only make raw system calls. Starting one
 // blocks the loop for 0.5 ms, plus about 40 ms per gigabyte of this process's memory.

@@ -1,10 +1,10 @@
 // Runs work that blocks on the disk or the kernel on dedicated threads, so that the loop never
 // blocks.
 //
-// With one thread the pieces run one after the other, in the order they were given. They must not
-// touch anything of the loop; what they need goes into the function by value. Whoever waits, waits
-// to the end, cancelled or not: nothing of a coroutine is ever touched from another thread. So
-// nothing that may never end goes in here; for paths that users named there is path_probes.hpp.
+// With one thread, jobs run in submission order. They must not touch the loop's state, so they
+// capture by value. The caller waits for completion even if cancelled, and no other thread touches
+// its coroutine. So never submit work that may hang forever; use path_probes.hpp for user-supplied
+// paths.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -45,7 +45,7 @@ TEST_CASE_METHOD(ManagerFixture, "a manager that repeats its own demotion gets t
   CHECK(call(client, Method::forward, leave));
 }
 
-// Its role used to stay "manager", so it could renew a manager's certificate for ever.
+// Its role used to stay "manager", so it could renew a manager's certificate forever.
 TEST_CASE_METHOD(ManagerFixture,
                  "a node that is demoted before it joins the raft group becomes a worker") {
   put_node(2, Role::manager);

@@ -33,7 +33,7 @@ bool model_majority(const Configuration& configuration, uint64_t yes) {
 }  // namespace
 
 // Fails if `>` in half_says_yes becomes `>=`, or if the outgoing half is ignored.
-TEST_CASE("a majority is more than half of each half, whoever the members are") {
+TEST_CASE("a majority is more than half of each half, for any set of members") {
   for (uint64_t in = 2; in < 2u << kIds; in += 2) {
     for (uint64_t out = 0; out < 2u << kIds; out += 6) {
       const Configuration configuration{members_of(in), {}, members_of(out)};
