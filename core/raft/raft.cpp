@@ -194,7 +194,7 @@ Status Raft::admit(const Message& message) {
     return fail(ErrorKind::denied, "meant for " + member(message.to));
   }
   SKEP_TRY(check_shape(message));
-  SKEP_TRY(check_leader_claim(message));
+  SKEP_TRY(check_term(message));
   // The log records the incarnations of voters, including outgoing ones. Others are kept in memory,
   // so they can be logged on promotion and a learner can't change its disk before then.
   const Incarnation logged = log_.disk_of(message.from);
@@ -218,7 +218,12 @@ Status Raft::admit(const Message& message) {
 }
 
 // A term has one leader. hear_leader() relies on this check.
-Status Raft::check_leader_claim(const Message& message) const {
+Status Raft::check_term(const Message& message) const {
+  // Decades of elections. A leap to the highest term would make any further election impossible.
+  constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
+  if (message.term.value > hard_state_.term.value + kTermLeapMax) {
+    return fail(ErrorKind::denied, "its term is implausibly far ahead");
+  }
   if (!only_leaders_send(message.body) || message.term != hard_state_.term) return {};
   if (!leader() || leader() == message.from) return {};
   return fail(ErrorKind::denied, "it claims to lead term " + std::to_string(message.term.value) +

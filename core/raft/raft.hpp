@@ -110,7 +110,7 @@ class Raft {
   void on(const ChunkStored& chunk, Tick now, Output& out);
   void on(Message message, Tick now, Output& out);
   Status admit(const Message& message);
-  Status check_leader_claim(const Message& message) const;
+  Status check_term(const Message& message) const;
   bool settle_term(const Message& message, Tick now, Output& out);
   void become_follower(Term term, RaftId leader, const std::string& reason, Tick now, Output& out);
   void hear_leader(RaftId leader, Tick now, Output& out);

@@ -103,6 +103,14 @@ TEST_CASE("a second leader in one term is refused (trap 11)") {
   CHECK(group.raft(to).leader() == RaftId{1});
 }
 
+TEST_CASE("a message can't use up the terms") {
+  Group group(voters({1, 2, 3}), 3);
+  REQUIRE(group.elect(1));
+  group.step(2, message(3, 2, uint64_t{1} << 62, AppendRequest{{}, {}, {}, {}, 1}));
+  CHECK(group.member(2).refused.size() == 1);
+  CHECK(group.raft(2).leader() == RaftId{1});
+}
+
 // Regression: once elected, the receiver added its own disk and asserted on the result.
 TEST_CASE("a configuration with too many members in total is refused") {
   Group group(voters({1, 2}), 2);
