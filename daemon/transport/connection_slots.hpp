@@ -42,6 +42,7 @@ class ConnectionSlots {
   std::optional<Id> acquire(const std::string& source, TimePoint now, std::function<void()> evict);
   // Does nothing if the slot was evicted.
   void release(Id id);
+  size_t held_by(const std::string& source) const;
 
  private:
   struct Slot {
@@ -50,7 +51,6 @@ class ConnectionSlots {
     std::function<void()> evict;
   };
 
-  size_t held_by(const std::string& source) const;
   std::optional<Id> victim_for(const std::string& source, TimePoint now) const;
 
   SlotLimits limits_;

@@ -217,7 +217,13 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
     log("connection from " + caller.remote_address + " refused: too many without a certificate");
     return;
   }
-  if (!anonymous && !connection->acquire_slot(member_slots_, caller.identity->node.str())) {
+  const auto worker_at_limit = [&] {
+    return caller.identity->role == model::NodeRole::worker &&
+           member_slots_->held_by(caller.identity->node.str()) >=
+               room->options.connections_per_worker;
+  };
+  if (!anonymous && (worker_at_limit() ||
+                     !connection->acquire_slot(member_slots_, caller.identity->node.str()))) {
     room->member_log.write("connection of node " + caller.identity->node.str() +
                            " refused: too many are open");
     return;

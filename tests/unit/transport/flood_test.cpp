@@ -142,6 +142,12 @@ TEST_CASE("one member can't take the connections of all") {
   flood.world.until([&] { return flood.serves_worker(2); });
 }
 
+TEST_CASE("a worker gets eight connections") {
+  Flood flood;
+  for (int open = 0; open < 8; ++open) REQUIRE(flood.serves_worker(2));
+  CHECK_FALSE(flood.serves_worker(2));
+}
+
 TEST_CASE("an anonymous peer can't flood the log or suppress lines about members") {
   Flood flood;
   flood.read_answers(flood.request(Method::heartbeat, 1000), 1000);
