@@ -7,6 +7,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/raft/codec/message_codec.hpp"
+#include "daemon/manager/raft_senders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -62,7 +63,9 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
       return fail(ErrorKind::denied,
                   "raft member " + std::to_string(message.from.value) + " is another node");
     }
-    peers_.learn(message.from, request.address());
+    if (check_raft_sender(message.from, queue_.member().raft(), queue_.store())) {
+      peers_.learn(message.from, request.address());
+    }
     queue_.member().receive(std::move(message));
     if (alive.expired()) return manager_stopping();
   }
