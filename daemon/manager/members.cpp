@@ -230,7 +230,10 @@ asio::awaitable<bool> Members::Loop::promote_learners() {
       others_joining = true;
     }
   });
-  if (names.empty()) co_return false;
+  if (names.empty()) {
+    ready_since_.reset();
+    co_return false;
+  }
   if (!ready_since_) ready_since_ = base::mono_now();
   const bool even = wanted.voters.size() % 2 == 0;
   if (even && others_joining && base::mono_now() - *ready_since_ < joiner_wait_) co_return false;
