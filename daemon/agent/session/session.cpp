@@ -198,7 +198,9 @@ asio::awaitable<void> AgentSession::State::run() {
     reason = explain(std::move(reason));
     log("no session with the manager at " + address + ": " + reason.message);
     if (stood && events.on_connected) events.on_connected(false, reason.message);
-    if (reason.kind == ErrorKind::unauthenticated && !refused && !stopped) {
+    const bool lasting =
+        reason.kind == ErrorKind::unauthenticated || reason.kind == ErrorKind::too_large;
+    if (lasting && !refused && !stopped) {
       refused = true;
       if (events.on_refused) events.on_refused(reason);
     }

@@ -78,7 +78,7 @@ struct SessionEvents {
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
   // Called when the managers have a newer generation. Must persist it before returning.
   std::function<Status(raft::Generation)> on_generation;
-  // Called when a manager rejects this node because it was removed or its certificate isn't
+  // Called when a manager rejects this node because it was removed, its description is too large, or its certificate isn't
   // accepted. Not called again until a session has been established. The session keeps retrying.
   std::function<void(const Error&)> on_refused;
   // Called when the certificate or the trusted roots change. Must persist them and pass them to the
