@@ -207,7 +207,7 @@ Status Raft::admit(const Message& message) {
   }
   if (message.incarnation != (logged ? logged : heard->second)) {
     return fail(ErrorKind::denied, member(message.from) +
-                                       " came back with another disk; it has to join anew, under "
+                                       " came back with another disk; it has to join again, under "
                                        "an id of its own");
   }
   // A departing member keeps sending for a while, so remember its incarnation.

@@ -62,12 +62,12 @@ class CountedConnection final : public Connection {
 class RpcServer::State : public std::enable_shared_from_this<State> {
  public:
   State(asio::any_io_executor loop, ServerOptions options)
-      : room(std::make_shared<ServerContext>(std::move(options))),
+      : context(std::make_shared<ServerContext>(std::move(options))),
         loop_(std::move(loop)),
         acceptor_(loop_),
-        handshake_slots_(room->options.handshakes),
-        anonymous_slots_(std::make_shared<ConnectionSlots>(room->options.anonymous)),
-        member_slots_(std::make_shared<ConnectionSlots>(room->options.members)) {}
+        handshake_slots_(context->options.handshakes),
+        anonymous_slots_(std::make_shared<ConnectionSlots>(context->options.anonymous)),
+        member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 
   Status listen(const std::string& address);
   Status set_credentials(NodeCredentials credentials);
@@ -75,7 +75,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   void stop();
   uint16_t port() const { return port_; }
 
-  std::shared_ptr<ServerContext> room;
+  std::shared_ptr<ServerContext> context;
 
  private:
   // The stream of a handshake in progress, so that its timer or stop() can abort it.
@@ -92,11 +92,11 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> accept();
   asio::awaitable<void> welcome(tcp::socket socket);
   void enter(std::unique_ptr<TlsStream> stream, Caller caller, const std::string& source);
-  void log(const std::string& sentence) const { room->anonymous_log.write(sentence); }
+  void log(const std::string& sentence) const { context->anonymous_log.write(sentence); }
 
   asio::any_io_executor loop_;
   tcp::acceptor acceptor_;
-  TlsContext context_;
+  TlsContext tls_;
   uint16_t port_ = 0;
   bool stopped_ = false;
   ConnectionSlots handshake_slots_;
@@ -107,7 +107,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
 };
 
 Status RpcServer::State::listen(const std::string& address) {
-  SKEP_TRY(set_credentials(room->options.credentials));
+  SKEP_TRY(set_credentials(context->options.credentials));
   SKEP_TRY_ASSIGN(const HostPort where, parse_host_port(address));
   boost::system::error_code code;
   const asio::ip::address ip = asio::ip::make_address(where.host, code);
@@ -128,8 +128,8 @@ Status RpcServer::State::listen(const std::string& address) {
 }
 
 Status RpcServer::State::set_credentials(NodeCredentials credentials) {
-  SKEP_TRY_ASSIGN(context_, server_context(credentials));
-  room->options.credentials = std::move(credentials);
+  SKEP_TRY_ASSIGN(tls_, server_context(credentials));
+  context->options.credentials = std::move(credentials);
   return {};
 }
 
@@ -172,9 +172,9 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   const Status watched = watch_for_loss(socket);
   if (!watched) log(caller.remote_address + ": " + watched.error().message);
 
-  handshake->stream = std::make_unique<TlsStream>(std::move(socket), *context_);
+  handshake->stream = std::make_unique<TlsStream>(std::move(socket), *tls_);
   handshakes_.insert(handshake);
-  handshake->timer.expires_after(room->options.handshake_timeout);
+  handshake->timer.expires_after(context->options.handshake_timeout);
   handshake->timer.async_wait([handshake](const boost::system::error_code& late) {
     if (!late) handshake->abort();
   });
@@ -196,7 +196,8 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     co_return;
   }
   caller.identity = std::move(*identity);
-  if (caller.identity && caller.identity->cluster != room->options.credentials.identity.cluster) {
+  if (caller.identity &&
+      caller.identity->cluster != context->options.credentials.identity.cluster) {
     log("connection from " + caller.remote_address + " refused: a certificate of another cluster");
     co_return;
   }
@@ -220,19 +221,19 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
   const auto worker_at_limit = [&] {
     return caller.identity->role == model::NodeRole::worker &&
            member_slots_->held_by(caller.identity->node.str()) >=
-               room->options.connections_per_worker;
+               context->options.connections_per_worker;
   };
   if (!anonymous && (worker_at_limit() ||
                      !connection->acquire_slot(member_slots_, caller.identity->node.str()))) {
-    room->member_log.write("connection of node " + caller.identity->node.str() +
-                           " refused: too many are open");
+    context->member_log.write("connection of node " + caller.identity->node.str() +
+                              " refused: too many are open");
     return;
   }
-  const auto peer = std::make_shared<ServerPeer>(room, connection, std::move(caller), loop_);
+  const auto peer = std::make_shared<ServerPeer>(context, connection, std::move(caller), loop_);
   peers_.insert(peer);
   const auto life = std::make_shared<asio::steady_timer>(loop_);
   if (anonymous) {
-    life->expires_after(room->options.anonymous_life);
+    life->expires_after(context->options.anonymous_life);
     life->async_wait([weak = std::weak_ptr(peer)](const boost::system::error_code& code) {
       const std::shared_ptr<ServerPeer> held = weak.lock();
       if (code || !held) return;
@@ -269,16 +270,18 @@ RpcServer::~RpcServer() {
   state_->stop();
 }
 void RpcServer::handle(Method method, UnaryHandler handler) {
-  SKEP_ASSERT(!state_->room->streams.contains(method), "a method is unary or a stream, not both");
-  state_->room->unary[method] = std::move(handler);
+  SKEP_ASSERT(!state_->context->streams.contains(method),
+              "a method is unary or a stream, not both");
+  state_->context->unary[method] = std::move(handler);
 }
 void RpcServer::handle_promptly(Method method, PromptHandler handler) {
-  SKEP_ASSERT(!state_->room->streams.contains(method), "a method is unary or a stream, not both");
-  state_->room->prompt[method] = std::move(handler);
+  SKEP_ASSERT(!state_->context->streams.contains(method),
+              "a method is unary or a stream, not both");
+  state_->context->prompt[method] = std::move(handler);
 }
 void RpcServer::handle_stream(Method method, StreamHandler handler) {
-  SKEP_ASSERT(!state_->room->unary.contains(method), "a method is unary or a stream, not both");
-  state_->room->streams[method] = std::move(handler);
+  SKEP_ASSERT(!state_->context->unary.contains(method), "a method is unary or a stream, not both");
+  state_->context->streams[method] = std::move(handler);
 }
 Status RpcServer::listen(const std::string& address) {
   return state_->listen(address);

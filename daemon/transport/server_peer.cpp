@@ -78,9 +78,10 @@ class ServerPeer::StreamSink : public ItemSink {
   Method method_;
 };
 
-ServerPeer::ServerPeer(std::shared_ptr<ServerContext> room, std::shared_ptr<Connection> connection,
-                       Caller caller, asio::any_io_executor loop)
-    : room_(std::move(room)),
+ServerPeer::ServerPeer(std::shared_ptr<ServerContext> context,
+                       std::shared_ptr<Connection> connection, Caller caller,
+                       asio::any_io_executor loop)
+    : context_(std::move(context)),
       connection_(std::move(connection)),
       caller_(std::move(caller)),
       loop_(std::move(loop)) {}
@@ -104,7 +105,7 @@ std::string ServerPeer::who() const {
 }
 
 void ServerPeer::log(const std::string& sentence) const {
-  (caller_.identity ? room_->member_log : room_->anonymous_log).write(sentence);
+  (caller_.identity ? context_->member_log : context_->anonymous_log).write(sentence);
 }
 
 void ServerPeer::on_frame(const rpc::Frame& frame) {
@@ -136,7 +137,7 @@ void ServerPeer::on_request(uint64_t stream, const rpc::Request& request) {
     return;
   }
   const std::optional<PeerIdentity>& identity = caller_.identity;
-  if (identity && room_->options.removed && room_->options.removed(identity->node)) {
+  if (identity && context_->options.removed && context_->options.removed(identity->node)) {
     close(Error{ErrorKind::unauthenticated,
                 "node " + identity->node.str() + " was removed from the cluster"});
     return;
@@ -148,7 +149,7 @@ void ServerPeer::on_request(uint64_t stream, const rpc::Request& request) {
     return;
   }
   const auto method = static_cast<Method>(request.method());
-  if (const auto prompt = room_->prompt.find(method); prompt != room_->prompt.end()) {
+  if (const auto prompt = context_->prompt.find(method); prompt != context_->prompt.end()) {
     return run_prompt(prompt->second, stream, request);
   }
   begin(stream, request, method);
@@ -179,7 +180,7 @@ Status ServerPeer::admit(const rpc::Request& request) {
   }
   const std::string name(method->name);
   if (!request.cluster().empty()) {
-    const model::ClusterId ours = room_->options.credentials.identity.cluster;
+    const model::ClusterId ours = context_->options.credentials.identity.cluster;
     std::string bytes;
     for (const uint64_t word : {ours.bits.high, ours.bits.low}) {
       for (int shift = 56; shift >= 0; shift -= 8) {
@@ -208,8 +209,8 @@ Status ServerPeer::admit(const rpc::Request& request) {
     return fail(ErrorKind::unavailable,
                 std::to_string(calls_max) + " calls run on this connection already");
   }
-  if (!room_->unary.contains(method->method) && !room_->prompt.contains(method->method) &&
-      !room_->streams.contains(method->method)) {
+  if (!context_->unary.contains(method->method) && !context_->prompt.contains(method->method) &&
+      !context_->streams.contains(method->method)) {
     return fail(ErrorKind::unimplemented, name + " isn't built yet");
   }
   return {};
@@ -221,7 +222,7 @@ void ServerPeer::begin(uint64_t stream, const rpc::Request& request, Method meth
   Caller caller = caller_;
   caller.request_id = request.request_id();
   const std::shared_ptr<ServerPeer> self = shared_from_this();
-  if (const auto found = room_->streams.find(method); found != room_->streams.end()) {
+  if (const auto found = context_->streams.find(method); found != context_->streams.end()) {
     const auto sink = std::make_shared<StreamSink>(connection_, call, stream, method);
     asio::co_spawn(loop_, run_stream(found->second, std::move(caller), request.payload(), sink),
                    asio::bind_cancellation_slot(
@@ -240,7 +241,7 @@ void ServerPeer::begin(uint64_t stream, const rpc::Request& request, Method meth
       self->cancel(call);
     });
   }
-  UnaryHandler& handler = room_->unary.find(method)->second;
+  UnaryHandler& handler = context_->unary.find(method)->second;
   asio::co_spawn(loop_, run_unary(handler, std::move(caller), request.payload()),
                  asio::bind_cancellation_slot(call->signal.slot(),
                                               [self, call, stream](const std::exception_ptr& thrown,

@@ -37,7 +37,7 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   static constexpr size_t kManagerCallsMax = 16'384;
   static constexpr size_t kAnonymousCallsMax = 64;
 
-  ServerPeer(std::shared_ptr<ServerContext> room, std::shared_ptr<Connection> connection,
+  ServerPeer(std::shared_ptr<ServerContext> context, std::shared_ptr<Connection> connection,
              Caller caller, asio::any_io_executor loop);
 
   // `on_gone` is called once, when the connection has ended.
@@ -65,7 +65,7 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   void log(const std::string& sentence) const;
   std::string who() const;
 
-  std::shared_ptr<ServerContext> room_;
+  std::shared_ptr<ServerContext> context_;
   std::shared_ptr<Connection> connection_;
   Caller caller_;
   asio::any_io_executor loop_;
