@@ -126,7 +126,8 @@ form_the_cluster() {
 
 publish_and_change() {
   step "Publish a web server"
-  show skep service create -q --name web --replicas 3 --publish 8080:80 --update-parallelism 2 httpd:2.4.34
+  show skep service create -q --name web --replicas 3 --publish 8080:80 --update-parallelism 2 \
+    --update-monitor 2s httpd:2.4.34
   show skep service ls
   start_client
   step "Scale to six replicas"
