@@ -2,7 +2,7 @@
 """Measures container start and stop times in a cluster, against plain containerd on the same machine.
 
 Uses a temporary playground of three nodes. Requests go over one persistent connection to node1's Engine API socket,
-and /tasks is polled at most every 2 ms. The baseline is `ctr run -d`, timed by a shell inside node1 so that entering
+and /tasks is polled at most every 2 ms. The baseline is `ctr run -d --seccomp`, timed inside node1 so that entering
 the node isn't counted. The two alternate, so background load affects both. Prints medians and spread, since a mean
 hides one slow flush. skep's time includes work that `ctr` doesn't do: placement, commit to disk, naming, networking
 and logging.
@@ -128,7 +128,7 @@ def remove(engine, name):
 CTR_START = """
 ctr() { command ctr -n k8s.io "$@"; }
 a=$(date +%s%N); i=0
-while [ $i -lt COUNT ]; do i=$((i+1)); ctr run -d --cgroup /skep/node1/b$i IMAGE b$i & done; wait
+while [ $i -lt COUNT ]; do i=$((i+1)); ctr run -d --seccomp --cgroup /skep/node1/b$i IMAGE b$i & done; wait
 b=$(date +%s%N); echo $((b-a))
 i=0; while [ $i -lt COUNT ]; do i=$((i+1)); { ctr task kill -s KILL b$i; ctr task rm -f b$i; ctr container rm b$i; } >/dev/null 2>&1 & done; wait
 """
