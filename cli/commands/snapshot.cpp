@@ -176,7 +176,7 @@ Result<int> save(const SecretOptions& options, const std::string& path, const Se
   SKEP_TRY(file.keep());
   std::printf("Saved the cluster to %s (%llu bytes%s).\n", path.c_str(),
               static_cast<unsigned long long>(size),
-              options.plain ? ", not sealed: whoever reads it has the cluster's root key" : "");
+              options.plain ? ", not sealed: anyone who reads it has the cluster's root key" : "");
   return 0;
 }
 
@@ -231,7 +231,7 @@ void add_snapshot_commands(Command root, const Session& session) {
   saving.text("--passphrase-file", secret.passphrase_file, "string",
               "Take the passphrase from the first line of this file (- for standard input)");
   saving.flag("--plain", secret.plain,
-              "Don't seal the file: whoever reads it has the cluster's root key");
+              "Don't seal the file: anyone who reads it has the cluster's root key");
   saving.run([&](const Words& words) { return save(secret, words[0], session); });
 
   const Command restoring =

@@ -346,7 +346,7 @@ class Console {
     show_new_output();
     if (!outcome.answered) {
       holds_a_call_ = true;
-      return complain("error: no answer, not even to the cancel; \"restart\" starts it anew");
+      return complain("error: no answer, not even to the cancel; \"restart\" starts it again");
     }
     show(outcome);
     if (outcome.ok()) note(*called.operation, called.request, outcome.reply_text);

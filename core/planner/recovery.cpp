@@ -10,7 +10,7 @@ using model::NodeRole;
 
 Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
   const store::Row<model::Cluster> present = draft.cluster();
-  if (!present) return fail(ErrorKind::precondition, "there is no cluster to be begun anew");
+  if (!present) return fail(ErrorKind::precondition, "there is no cluster to recover");
   SKEP_ASSERT(survivor.manager.has_value(), "the survivor has a raft id");
   model::Cluster cluster = *present;
   cluster.last_raft_id = std::max(cluster.last_raft_id, survivor.manager->raft_id);

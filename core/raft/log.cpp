@@ -97,7 +97,7 @@ void Log::append(Entry entry) {
   SKEP_ASSERT(!installing(), "the log takes nothing on while a snapshot takes its place");
   if (entry.kind == EntryKind::configuration) {
     Result<Configuration> configuration = decode_configuration(*entry.bytes);
-    SKEP_ASSERT(configuration.has_value(), "checked by whoever received or made the entry");
+    SKEP_ASSERT(configuration.has_value(), "checked when the entry was received or created");
     configurations_.append(entry.index, std::move(*configuration));
   }
   entries_.push_back(std::move(entry));

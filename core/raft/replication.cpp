@@ -151,7 +151,7 @@ void Raft::receive(const Sender& from, AppendReply& reply, Tick now, Output& out
   member.give_up();
   refuse(from.id, ErrorKind::denied,
          "it has lost entries up to " + std::to_string(had.value) +
-             " that it had acknowledged; it has to join anew, under an id of its own",
+             " that it had acknowledged; it has to join again, under an id of its own",
          out);
 }
 

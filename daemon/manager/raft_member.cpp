@@ -44,12 +44,12 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
       raft_(std::move(raft)),
       events_(std::move(events)),
       persister_(loop, std::move(log),
-                 [this, alive = std::weak_ptr(alive_)](const storage::DiskSpace& room) {
+                 [this, alive = std::weak_ptr(alive_)](const storage::DiskSpace& space) {
                    if (alive.expired()) return;
-                   if (room.read_only && !read_only_) {
-                     base::log_warning("manager", room.read_only->message);
+                   if (space.read_only && !read_only_) {
+                     base::log_warning("manager", space.read_only->message);
                    }
-                   read_only_ = room.read_only;
+                   read_only_ = space.read_only;
                    if (events_.settled) events_.settled();
                  }),
       tick_timer_(loop),

@@ -103,14 +103,14 @@ std::optional<json> Containers::existing(const json& request) {
   const RpcStatus exists = found.status();
   if (exists.code == RpcCode::not_found) {
     if (!delete_own_snapshot(id)) {  // left by a crash between snapshot and record
-      throw Failure(SKEP_E_EXISTS, "the snapshot " + id + " belongs to somebody else");
+      throw Failure(SKEP_E_EXISTS, "the snapshot " + id + " belongs to another client");
     }
     return std::nullopt;
   }
   throw_if_failed(exists);
   const ContainerRecord& old = found.reply().container();
   if (!is_ours(old, config_.node)) {
-    throw Failure(SKEP_E_EXISTS, "the id " + id + " is in use by somebody else");
+    throw Failure(SKEP_E_EXISTS, "the id " + id + " is in use by another client");
   }
   if (!is_same_request(request_of(old), request)) {
     throw Failure(SKEP_E_EXISTS, "container " + id + " exists with other arguments");

@@ -130,7 +130,7 @@ int check(const char* path) {
   std::ostringstream there;
   there << file.rdbuf();
   if (file && there.str() == page()) return 0;
-  std::cerr << path << " is not what the catalog and the schemas say; write it anew with"
+  std::cerr << path << " is not what the catalog and the schemas say; write it again with"
             << " out/bin/operations_table > docs/drivers/operations.md\n";
   return 1;
 }

@@ -122,7 +122,7 @@ old=$key
 key=$(at 2 swarm unlock-key --rotate -q)
 [[ $key != "$old" ]] || fail "the key did not change"
 changed() { sealed "$1" && [[ $(md5sum <"$(disk "$1")/pki/node.pem") != "${file_before[$1]}" ]]; }
-changed 2 || fail "the manager that was asked is not sealed anew"
+changed 2 || fail "the manager that was asked is not sealed again"
 for node in 1 3; do wait_until 10 changed $node; done
 containers_before=$(for node in 1 2 3; do here $node; done)
 for node in 1 2 3; do playground kill $node; done
@@ -216,7 +216,7 @@ expect "$(name 3)" at 3 node ls --format '{{.Hostname}}'
 wait_until 10 ready 3 1
 # The log stays encrypted after --force-new-cluster.
 at 3 swarm init --force-new-cluster >/dev/null
-sealed 3 || fail "a group that was begun anew is not sealed"
+sealed 3 || fail "a forced new cluster is not sealed"
 wait_until 10 ready 3 1
 restart 3
 expect locked state 3

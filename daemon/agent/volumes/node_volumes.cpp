@@ -357,7 +357,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     SKEP_CO_TRY(co_await ready(*owner, name));
     co_return fail(ErrorKind::not_found, where +
                                              " has lost its data; remove the volume to begin "
-                                             "anew: " +
+                                             "again: " +
                                              path.error().message);
   }
   if (!path) co_return fail(path.error().within(where));

@@ -41,7 +41,7 @@ Status release_leaves_nothing(Run& run) {
     SKEP_TRY(run.ok(balancer.driver().call(lb("release"), {{"scope", balancer.scope()}})));
     SKEP_TRY(run.fails(balancer.dump(), {SKEP_E_NOTFOUND}));
   }
-  run.when("the scope begins anew");
+  run.when("the scope begins again");
   SKEP_TRY(run.fails(balancer.apply(5, 6, two()), {SKEP_E_PRECONDITION}));
   SKEP_TRY(run.ok(balancer.apply(0, 1, two())));
   return balancer.check_in_force(1, two());
@@ -117,7 +117,7 @@ std::vector<Case> lb_scope_cases() {
        {kScopeRule},
        scopes_are_independent},
       {"lb.scope.release",
-       "release leaves nothing, and the scope can begin anew",
+       "release leaves nothing, and the scope can begin again",
        {kReleaseRule},
        release_leaves_nothing},
       {"lb.scope.unknown",

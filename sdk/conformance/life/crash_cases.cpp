@@ -227,7 +227,7 @@ std::vector<Case> crash_cases(const Kind& kind) {
        false,
        kLimitS},
       {name + ".restart.unknown",
-       "an object that the driver lost is NOTFOUND and can be made anew",
+       "an object that the driver lost is NOTFOUND and can be made again",
        {rule(35)},
        driver_forgot,
        false,

@@ -53,10 +53,10 @@ Status data_stays_until_removed(Run& run) {
   SKEP_TRY(run.ok(use.unpublish("c2", {})));
   SKEP_TRY(run.ok(use.remove()));
   run.when("removed and made again under its name");
-  SKEP_TRY_ASSIGN(VolumeUse anew, VolumeUse::create(run));
-  const Outcome empty = anew.publish("c1", {});
-  SKEP_TRY(anew.check_folder(empty));
-  return run.that(!anew.check_data(empty.text("path"), "a").has_value(), "an empty volume",
+  SKEP_TRY_ASSIGN(VolumeUse fresh, VolumeUse::create(run));
+  const Outcome empty = fresh.publish("c1", {});
+  SKEP_TRY(fresh.check_folder(empty));
+  return run.that(!fresh.check_data(empty.text("path"), "a").has_value(), "an empty volume",
                   "it has the data of the one that was removed", empty);
 }
 

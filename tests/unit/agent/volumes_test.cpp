@@ -279,7 +279,7 @@ TEST_CASE("a volume whose data is lost is not silently recreated") {
   world.assign({task});
   REQUIRE(world.is(task, TaskState::rejected));
   CHECK(world.last(task).error ==
-        "volume data: driver local has lost its data; remove the volume to begin anew: no volume "
+        "volume data: driver local has lost its data; remove the volume to begin again: no volume "
         "data");
   CHECK(world.local.volumes.empty());
 }

@@ -273,7 +273,7 @@ TEST_CASE("a volume of unknown size counts as zero bytes, is removed, and is rep
 
 TEST_CASE("a volume that changes while others are measured is rechecked before removal") {
   ApiWorld world;
-  for (const char* name : {"a1", "anew", "kept", "used", "z1"}) world.volumes.add(name);
+  for (const char* name : {"a1", "again", "kept", "used", "z1"}) world.volumes.add(name);
   world.volumes.while_counted = [&](const std::string& name) {
     if (name == "a1") {
       world.volumes.volumes.erase("z1");
@@ -281,11 +281,11 @@ TEST_CASE("a volume that changes while others are measured is rechecked before r
       world.volumes.volumes["used"].holders = {"c0ffee"};
     }
     // Another client removes and recreates it.
-    if (name == "anew") world.volumes.add("anew").created_at.unix_ns += 1;
+    if (name == "again") world.volumes.add("again").created_at.unix_ns += 1;
   };
   CHECK(pruned(world, R"({"all":["1"],"label!":["keep"]})") == Names{"a1"});
   CHECK(world.volumes.volumes.size() == 3);
-  CHECK(world.volumes.calls == Names{"usage a1", "remove a1", "usage anew"});
+  CHECK(world.volumes.calls == Names{"usage a1", "remove a1", "usage again"});
 }
 
 TEST_CASE("an empty prune returns Docker's two members and still emits an event") {

@@ -299,7 +299,7 @@ TEST_CASE("a voter's disk identity survives leader changes (trap 12)") {
   group.run(kElectionTicksMin + 1);
   REQUIRE_FALSE(group.member(2).refused.empty());
   CHECK(group.member(2).refused[0].why.message ==
-        "raft member 3 came back with another disk; it has to join anew, under an id of its own");
+        "raft member 3 came back with another disk; it has to join again, under an id of its own");
   CHECK_FALSE(group.raft(2).progress(group.now())[2].active);
 
   // Entries sent to the wiped disk may name its id as a voter. It must not act as that voter.

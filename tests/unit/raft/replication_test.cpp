@@ -216,9 +216,10 @@ TEST_CASE("a member that lost acknowledged entries is refused permanently (trap 
   group.restart(3);
   group.run(5);
   REQUIRE(group.member(1).refused.size() == 1);
-  CHECK(group.member(1).refused[0].why.message ==
-        "it has lost entries up to 4 that it had acknowledged; it has to join anew, under an id of "
-        "its own");
+  CHECK(
+      group.member(1).refused[0].why.message ==
+      "it has lost entries up to 4 that it had acknowledged; it has to join again, under an id of "
+      "its own");
   const auto progress = group.raft(1).progress(group.now());
   CHECK(progress[2].state == ProgressState::refused);
   CHECK_FALSE(progress[2].active);
@@ -239,7 +240,7 @@ TEST_CASE("a member that comes back with another disk is refused (trap 12)") {
   REQUIRE_FALSE(group.member(1).refused.empty());
   CHECK(group.member(1).refused[0].from == RaftId{3});
   CHECK(group.member(1).refused[0].why.message ==
-        "raft member 3 came back with another disk; it has to join anew, under an id of its own");
+        "raft member 3 came back with another disk; it has to join again, under an id of its own");
   CHECK(group.raft(1).is_leader());
 }
 

@@ -123,7 +123,7 @@ class Run {
     next.hard_state = wanted_.hard_state;
     next.hard_state.term = next.hard_state.term.next();
     next.hard_state.commit = {last + 1};
-    next.entries.push_back(entry(next.hard_state.term.value, last + 1, "anew"));
+    next.entries.push_back(entry(next.hard_state.term.value, last + 1, "again"));
     wanted_.entries.push_back(next.entries.back());
     wanted_.hard_state = next.hard_state;
     wanted_.identity.generation = wanted_.identity.generation.next();
