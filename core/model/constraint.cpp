@@ -15,8 +15,6 @@ namespace {
 
 constexpr std::string_view kNodeLabels = "node.labels.";
 constexpr std::string_view kEngineLabels = "engine.labels.";
-constexpr std::array<std::string_view, 6> kPlainKeys = {
-    "node.id", "node.hostname", "node.ip", "node.role", "node.platform.os", "node.platform.arch"};
 
 char lower(char c) {
   return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
@@ -137,13 +135,28 @@ std::string_view label(const Labels& labels, std::string_view key) {
   return found == labels.end() ? std::string_view{} : std::string_view(found->second);
 }
 
+// The keys other than labels. A new key needs only a line here, and one in docs/semantics.md.
+struct ConstraintKey {
+  std::string_view name;
+  std::string (*read)(const Node&);
+};
+constexpr ConstraintKey kPlainKeys[] = {
+    {"node.id", [](const Node& node) { return node.id.str(); }},
+    {"node.hostname", [](const Node& node) { return node.description.hostname; }},
+    {"node.ip", [](const Node& node) { return std::string(host_of(node.status.address)); }},
+    {"node.role",
+     [](const Node& node) {
+       return std::string(node.role == NodeRole::manager ? "manager" : "worker");
+     }},
+    {"node.platform.os", [](const Node& node) { return node.description.platform.os; }},
+    {"node.platform.arch", [](const Node& node) { return node.description.platform.architecture; }},
+};
+
 std::string property(const Constraint& constraint, const Node& node) {
   const std::string_view key = constraint.key;
-  if (key == "node.id") return node.id.str();
-  if (key == "node.hostname") return node.description.hostname;
-  if (key == "node.role") return node.role == NodeRole::manager ? "manager" : "worker";
-  if (key == "node.platform.os") return node.description.platform.os;
-  if (key == "node.platform.arch") return node.description.platform.architecture;
+  for (const ConstraintKey& plain : kPlainKeys) {
+    if (key == plain.name) return plain.read(node);
+  }
   if (key.starts_with(kNodeLabels)) {
     return std::string(label(node.spec.labels, key.substr(kNodeLabels.size())));
   }
@@ -155,7 +168,7 @@ bool same(const Constraint& constraint, const Node& node) {
     return equal_ignoring_case(property(constraint, node), constraint.value);
   }
   const std::optional<AddressBlock> block = parse_block(constraint.value);
-  const std::optional<AddressBytes> address = parse_address(host_of(node.status.address));
+  const std::optional<AddressBytes> address = parse_address(property(constraint, node));
   return block && address && contains(*block, *address);
 }
 
@@ -165,8 +178,8 @@ tl::unexpected<Error> refuse_constraint(std::string_view text, std::string_view 
 
 // The key in its canonical case, or nothing. A label's own name keeps its case.
 std::optional<std::string> canonical_key(std::string_view key) {
-  for (const std::string_view plain : kPlainKeys) {
-    if (equal_ignoring_case(key, plain)) return std::string(plain);
+  for (const ConstraintKey& plain : kPlainKeys) {
+    if (equal_ignoring_case(key, plain.name)) return std::string(plain.name);
   }
   for (const std::string_view prefix : {kNodeLabels, kEngineLabels}) {
     if (key.size() > prefix.size() && equal_ignoring_case(key.substr(0, prefix.size()), prefix)) {
@@ -189,10 +202,9 @@ Result<Constraint> parse_constraint(std::string_view text) {
   const std::string_view value = trimmed(text.substr(at + 2));
   std::optional<std::string> canonical = canonical_key(key);
   if (!canonical) {
-    return refuse_constraint(
-        text, "unknown key '" + std::string(key) +
-                  "', expected node.id, node.hostname, node.ip, node.role, node.platform.os, "
-                  "node.platform.arch, node.labels.NAME or engine.labels.NAME");
+    std::string why = "unknown key '" + std::string(key) + "', expected ";
+    for (const ConstraintKey& plain : kPlainKeys) why += std::string(plain.name) + ", ";
+    return refuse_constraint(text, why + "node.labels.NAME or engine.labels.NAME");
   }
   if (value.empty()) return refuse_constraint(text, "the value is empty");
   if (*canonical == "node.ip" && !parse_block(value)) {
