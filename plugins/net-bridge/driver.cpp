@@ -29,6 +29,7 @@
 #include "firewall.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
+#include "sdk/net/sysctl.hpp"
 #include "sdk/net/veth_pairs.hpp"
 #include "skep/abi.h"
 #include "skep/cpp/driver.hpp"
@@ -288,11 +289,17 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
   return entry;
 }
 
+// Follows the global switch, but can be turned off alone.
+net::Sysctls bridge_forwarding(const NetworkEntry& network) {
+  return {{"ipv4/conf/" + network.device + "/forwarding", 1}};
+}
+
 void BridgeDriver::raise(const NetworkEntry& network) {
   Netlink& netlink = node().netlink;
   netlink.make_bridge(network.device, mac_of(network.gateway), alias_of(network.id));
   net::correct_link(netlink, bridge_spec(network));
   apply_firewall();
+  net::write_sysctls(bridge_forwarding(network));
 }
 
 void BridgeDriver::apply_firewall() {
@@ -460,7 +467,11 @@ json BridgeDriver::check(const json& request) {
     links.compare(bridge_spec(network), "bridge " + network.device, found);
     for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
   });
-  if (!Forwarding::enabled()) drift.push_back(std::string(kForwardingSwitch) + " is 0");
+  if (!Forwarding::enabled()) {
+    drift.push_back(std::string(kForwardingSwitch) + " is 0");
+  } else if (drift.empty()) {  // a missing bridge has no settings
+    drift = net::sysctl_drift(bridge_forwarding(network));
+  }
   if (!node().firewall.intact())
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
   return {{"drift", drift}};

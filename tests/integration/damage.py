@@ -69,6 +69,7 @@ KINDS = {
     "tunnel's table deleted": ("nft delete $(table vxlan)", "table inet skep_vxlan"),
     "tunnel's nodes flushed": ("set -- $(table vxlan); nft flush set $2 $3 nodes", "table inet skep_vxlan"),
     "tunnel's table extended": ("set -- $(table vxlan); nft add chain $2 $3 stray", "table inet skep_vxlan"),
+    "bridge's forwarding off": ("echo 0 >/proc/sys/net/ipv4/conf/skep0/forwarding", "skep0/forwarding is not 1"),
     "forwarding off": ("echo 0 >/proc/sys/net/ipv4/ip_forward", "ip_forward is 0"),
     "loopback's switch off": ("echo 0 >/proc/sys/net/ipv4/conf/lo/route_localnet", "route_localnet is 0"),
     "frontends flushed": ("flush $(mesh_map frontends)", "map skep_frontends has missing"),
