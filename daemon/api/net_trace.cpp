@@ -332,6 +332,7 @@ class Tracer {
 Result<Trace> trace_connection(const store::View& store, TraceRequest request) {
   if (request.from.empty()) return fail(ErrorKind::invalid, "a trace needs a place to start from");
   SKEP_TRY_ASSIGN(Destination to, parse_destination(request.to));
+  if (to.host.size() > 1 && to.host.ends_with('.')) to.host.pop_back();  // as the resolver does
   return Tracer(store, std::move(to)).run(request.from);
 }
 

@@ -92,6 +92,7 @@ TEST_CASE_METHOD(TracedCluster, "a name leads through a virtual IP and a balance
             "  web.1 at 10.0.1.3:80/tcp on the same node",
             "  web.2 at 10.0.1.4:80/tcp on n2, through the tunnel to 192.0.2.2:4789/udp"});
   ends({"web.2", "tasks.web.front"}, Outcome::arrives, "web.1 at 10.0.1.3 on n1");
+  ends({"web", "web.:80"}, Outcome::arrives, "web.2 at 10.0.1.4:80");
   ends({"db", "db"}, Outcome::arrives, "db.2 at 10.0.2.3 on the same node");
 }
 
