@@ -55,7 +55,10 @@ struct NetworkQuestion {
 
   void conclude(const store::View& store, const netcheck::StoreDigests& digests) {
     if (!session) return;
-    if (session->checks_answered < number) return give_up("the node didn't answer");
+    if (session->checks_answered < number) {
+      return give_up(session->ended ? "the node's session ended; check again"
+                                    : "the node didn't answer");
+    }
     report.findings = session->network_report.findings;
     for (const endpoints::Topic topic : topics) {
       if (!session->feed.follows(topic)) continue;
