@@ -21,7 +21,7 @@ namespace skep::scheduler {
 
 // Places as many of `tasks` as fit, low slots first, and sets status.error on the rest. All must be
 // unplaced and share one service and spec. `loads` is updated after each placement, since the next
-// depends on it. Skips tasks that lack their addresses. Returns the changed rows.
+// depends on it. Skips tasks that lack their addresses; core/planner/addresses.cpp gives those their reason. Returns the changed rows.
 std::vector<store::Row<model::Task>> place_group(store::Draft& draft, NodeLoads& loads,
                                                  const store::TasksBySlot& tasks,
                                                  model::WallTime now);

@@ -44,12 +44,12 @@ typedef struct skep_runtime_1 {
    *    the source is; only kept), "size_bytes"?: N, "mode"?: N (a tmpfs's; default: none, 01777)}],
    *  "labels"?: {K: V}, "log": {"dir": DIR, "max_bytes": N, "max_files": N}}
    *  -> {"handle": ANY, "image_id": "sha256:.."}.
-   * 60 s; 15 minutes with a mount that says populate, of which copying may need most. When it is cancelled, or
-   * its deadline near, the copying ends and with it create (SKEP_E_CANCELLED, SKEP_E_DEADLINE). Whatever ended
-   * it, also a crash: the next create for that folder takes away what was copied and begins anew, and never
-   * touches what others put there meanwhile. One that is filling the same folder is waited for.
-   * Nothing runs yet; after start() the main process is PID 1 of the container. Same request again: the
-   * same answer. On an error nothing is left. A missing image is SKEP_E_NOTFOUND "No such image: REF".
+   * 60 s, or 15 minutes if a mount has "populate". Cancellation or a near deadline stops the copying and fails
+   * the call (SKEP_E_CANCELLED, SKEP_E_DEADLINE). After any interruption, including a crash, the next create for
+   * that folder removes the partial copy and starts again; it never touches files that others added. A create
+   * waits for another one that is filling the same folder.
+   * Nothing runs yet; after start() the main process is PID 1 of the container. A repeated request gets the
+   * same answer. An error leaves nothing behind. A missing image is SKEP_E_NOTFOUND "No such image: REF".
    * The whole request comes back as "spec" of inspect and list. */
   skep_call create;
   /* {"id"} -> {"pid": N, "started_at": TIME}. Idempotent. A command that can't be executed is
