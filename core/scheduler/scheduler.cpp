@@ -309,7 +309,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   return demand;
 }
 
-// If `node` is none, the task stays unplaced.
+// An empty `node` leaves the task unplaced.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   Task task = before;
   task.node = node;

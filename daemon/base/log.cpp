@@ -30,7 +30,7 @@ void set_log_level(std::string_view level) {
 }
 
 void log(LogLevel level, std::string_view module, std::string_view message) {
-  // Messages quote peers, users and drivers, none of which may forge a log line.
+  // Escaping keeps text from peers, users and drivers from forging a log line.
   spdlog::log(to_spdlog(level), "[{}] {}", module, model::printable(message));
 }
 

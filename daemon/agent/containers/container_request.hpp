@@ -28,7 +28,7 @@ Result<drivers::ContainerRequest> container_request(const AssignedTask& assigned
                                                     const AgentOptions& options,
                                                     const std::string& netns_path);
 
-// Converts a spec mount and normalizes its target. A volume's source is left empty for now.
+// Converts a spec mount and normalizes its target. The caller fills in a volume's source.
 drivers::ContainerMount runtime_mount(const model::Mount& mount);
 
 // Adds the spec's mounts to the default ones. A nested mount goes after its parent, which would
