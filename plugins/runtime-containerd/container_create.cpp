@@ -130,7 +130,7 @@ std::optional<json> Containers::existing(const json& request) {
 json Containers::create(const json& request) {
   const std::string id = id_of(request);
   {
-    const std::lock_guard lock(mutex_);
+    const std::scoped_lock lock(sweep_mutex_, mutex_);
     creating_.insert(id);
   }
   const std::shared_ptr<void> done(nullptr, [this, id](void*) {

@@ -19,6 +19,7 @@
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
 #include "runtime-containerd/cgroup.hpp"
+#include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 
 namespace skep::containerd {
@@ -540,12 +541,26 @@ std::vector<std::string> Containers::own_snapshots() {
   return std::move(state->keys);
 }
 
+bool Containers::is_being_created(const std::string& id) {
+  const std::lock_guard lock(mutex_);
+  return creating_.contains(id);
+}
+
 // The order matters if a create is in progress: read the snapshots first, then the set of running
 // creates, then the records.
-void Containers::clean_up() {
+void Containers::clean_up(bool may_wait) {
   const Leases::Remains remains = leases_.remains();
-  await_cleanup({remains.containers.begin(), remains.containers.end()});
+  const std::set<std::string> interrupted(remains.containers.begin(), remains.containers.end());
+  // A repeated create cleans up for itself. It may begin or end while containerd is asked.
+  const auto in_use = [this](const std::string& id) {
+    return is_being_created(id) || has_task(id) || is_being_created(id);
+  };
+  if (!may_wait && has_strays(config_, interrupted, in_use)) {
+    throw Failure(SKEP_E_UNAVAILABLE, "containerd is still undoing an interrupted create");
+  }
+  end_strays(config_, interrupted, in_use);
   const std::vector<std::string> snapshots = own_snapshots();
+  const std::lock_guard sweeping(sweep_mutex_);
   std::set<std::string> needed;
   {
     const std::lock_guard lock(mutex_);

@@ -51,7 +51,9 @@ class Containers {
   // Throws Failure(SKEP_E_NOTFOUND) when it does not exist.
   void restore(const std::string& id);
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
-  void clean_up();
+  // It may have to wait 20 s for containerd to undo an interrupted create. Without `may_wait` it
+  // throws Failure(SKEP_E_UNAVAILABLE) instead.
+  void clean_up(bool may_wait);
 
   // The record of one of our containers. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID".
   // Blocks.
@@ -74,6 +76,7 @@ class Containers {
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();
   bool has_task(const std::string& id);
+  bool is_being_created(const std::string& id);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.
   void await_cleanup(const std::set<std::string>& ids);
@@ -93,6 +96,8 @@ class Containers {
   ImageStore& images_;
   Monitor& monitor_;
   AppArmor apparmor_{config_.data_dir};
+  // No create begins while orphaned snapshots are deleted: it could reuse the key of one.
+  std::mutex sweep_mutex_;
   std::mutex mutex_;
   std::set<std::string> creating_;  // guarded by mutex_
 };

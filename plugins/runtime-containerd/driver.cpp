@@ -44,8 +44,8 @@ struct Session {
         containers(rpc, config, leases, store, monitor),
         execs(rpc, containers),
         images(rpc, leases, store),
-        sweep([this] { containers.clean_up(); }, [this] { return monitor.health().healthy; },
-              std::move(log)) {}
+        sweep([this](bool may_wait) { containers.clean_up(may_wait); },
+              [this] { return monitor.health().healthy; }, std::move(log)) {}
   // Stop the callbacks first, because they use all the members below. Closing the connection also
   // ends a running sweep.
   ~Session() {

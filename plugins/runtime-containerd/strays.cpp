@@ -127,6 +127,15 @@ bool look_once(const Config& config, const std::set<std::string>& ids,
 
 }  // namespace
 
+bool has_strays(const Config& config, const std::set<std::string>& ids,
+                const std::function<bool(const std::string& id)>& has_task) {
+  return std::ranges::any_of(ids, [&](const std::string& id) {
+    std::error_code ignored;
+    return !has_task(id) &&
+           (fs::exists(bundle_of(id, config), ignored) || !shims_of({id}, config).empty());
+  });
+}
+
 void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
   const auto deadline = std::chrono::steady_clock::now() + kPatience;

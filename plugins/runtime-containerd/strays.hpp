@@ -18,6 +18,11 @@
 
 namespace skep::containerd {
 
+// Whether a container in `ids` has a shim or a bundle but no task, so that end_strays() would wait.
+// `has_task` may throw.
+bool has_strays(const Config& config, const std::set<std::string>& ids,
+                const std::function<bool(const std::string& id)>& has_task);
+
 // Waits until the containers in `ids` that have no task have no shim or bundle either. Kills shims
 // that are orphaned or still running after 15 s. Removes bundles that containerd left behind: it
 // gives up cleanup after 5 s, which a busy machine may exceed. `has_task` is polled and may throw.

@@ -16,7 +16,7 @@ namespace {
 constexpr std::chrono::seconds kPollInterval{1};
 }  // namespace
 
-Sweep::Sweep(std::function<void()> clean_up, std::function<bool()> answers,
+Sweep::Sweep(std::function<void(bool may_wait)> clean_up, std::function<bool()> answers,
              std::function<void(int, std::string)> log)
     : clean_up_(std::move(clean_up)), answers_(std::move(answers)), log_(std::move(log)) {}
 
@@ -33,12 +33,10 @@ void Sweep::stop() {
 
 void Sweep::run() {
   try {
-    return clean_up_();
+    return clean_up_(/*may_wait=*/false);
   } catch (const Failure& failure) {
     if (failure.code() != SKEP_E_UNAVAILABLE) throw;
-    log_(SKEP_LOG_WARNING,
-         std::string("what nobody owns is removed when containerd answers again: ") +
-             failure.what());
+    log_(SKEP_LOG_WARNING, std::string("orphans will be removed later: ") + failure.what());
   }
   const std::lock_guard lock(mutex_);
   if (stopping_ || owed_) return;
@@ -61,13 +59,13 @@ void Sweep::keep_trying() {
 
 bool Sweep::try_once() {
   try {
-    clean_up_();
-    log_(SKEP_LOG_INFO, "what nobody owned is removed");
+    clean_up_(/*may_wait=*/true);
+    log_(SKEP_LOG_INFO, "orphans were removed");
   } catch (const Failure& failure) {
     if (failure.code() == SKEP_E_UNAVAILABLE) return false;
-    log_(SKEP_LOG_ERROR, std::string("what nobody owns stays: ") + failure.what());
+    log_(SKEP_LOG_ERROR, std::string("orphans can't be removed: ") + failure.what());
   } catch (const std::exception& other) {
-    log_(SKEP_LOG_ERROR, std::string("what nobody owns stays: ") + other.what());
+    log_(SKEP_LOG_ERROR, std::string("orphans can't be removed: ") + other.what());
   }
   return true;
 }

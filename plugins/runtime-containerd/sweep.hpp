@@ -1,6 +1,5 @@
-// Removes orphaned resources for restore_done(): immediately if containerd is available, otherwise
-// as soon as it is back. So a brief outage doesn't leave an earlier run's snapshots and leases
-// behind until the driver's next start.
+// Removes orphaned resources for restore_done(). The node's start waits for that call, so the sweep
+// moves to the background if containerd is down or is still undoing an interrupted create.
 //
 // Uses at most one thread, and only while a sweep is pending. It polls once a second: containerd
 // takes longer than that to start, and no caller is waiting.
@@ -17,17 +16,17 @@ namespace skep::containerd {
 
 class Sweep {
  public:
-  // `clean_up` does the removal; it blocks and throws Failure. `answers` returns whether an attempt
-  // is worthwhile. `log` gets one line when the sweep is deferred, and one when it finishes or
-  // gives up.
-  Sweep(std::function<void()> clean_up, std::function<bool()> answers,
+  // `clean_up` does the removal; it blocks and throws Failure, with SKEP_E_UNAVAILABLE to be retried
+  // in the background, where it may wait. `answers` returns whether an attempt is worthwhile. `log`
+  // gets one line when the sweep is deferred, and one when it finishes or gives up.
+  Sweep(std::function<void(bool may_wait)> clean_up, std::function<bool()> answers,
         std::function<void(int, std::string)> log);
   // Waits for a sweep in progress, so close its connection first.
   ~Sweep();
   Sweep(const Sweep&) = delete;
   Sweep& operator=(const Sweep&) = delete;
 
-  // Blocks for the sweep if containerd is available; otherwise defers it and returns. Throws
+  // Blocks for the sweep if it can be done now; otherwise defers it and returns. Throws
   // Failure for any other error. [any-thread]
   void run();
   // Prevents further attempts. One in progress continues. [any-thread]
@@ -38,7 +37,7 @@ class Sweep {
   // Returns true on success or permanent failure.
   bool try_once();
 
-  const std::function<void()> clean_up_;
+  const std::function<void(bool may_wait)> clean_up_;
   const std::function<bool()> answers_;
   const std::function<void(int, std::string)> log_;
   std::mutex mutex_;

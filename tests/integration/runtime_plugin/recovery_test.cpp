@@ -4,6 +4,7 @@
 
 #include <catch2/catch.hpp>
 #include <csignal>
+#include <filesystem>
 #include <functional>
 #include <thread>
 
@@ -12,6 +13,14 @@
 namespace skep::test {
 
 namespace {
+void wait_until(const std::function<bool()>& holds) {
+  const auto deadline = std::chrono::steady_clock::now() + 40s;
+  while (!holds()) {
+    REQUIRE(std::chrono::steady_clock::now() < deadline);
+    std::this_thread::sleep_for(20ms);
+  }
+}
+
 json find(const json& list, const std::string& id) {
   for (const json& one : list.at("containers")) {
     if (one.at("id") == id) return one;
@@ -105,14 +114,7 @@ TEST_CASE("the next restore cleans up a pull interrupted by a containerd crash")
   const auto unpacking = [&] {
     return world.shell(ctr + "snapshots ls").find("extract-") != std::string::npos;
   };
-  const auto until = [](const std::function<bool()>& holds) {
-    const auto deadline = std::chrono::steady_clock::now() + 40s;
-    while (!holds()) {
-      REQUIRE(std::chrono::steady_clock::now() < deadline);
-      std::this_thread::sleep_for(20ms);
-    }
-  };
-  until(unpacking);
+  wait_until(unpacking);
   world.kill_containerd();
   CHECK(pull->finish().status == SKEP_E_UNAVAILABLE);
   plugin.reset();
@@ -121,7 +123,7 @@ TEST_CASE("the next restore cleans up a pull interrupted by a containerd crash")
 
   plugin = world.plugin();
   CHECK(plugin->call(plugin->base->restore_done, {{"ids", json::array()}}).ok());
-  until([&] { return !unpacking(); });
+  wait_until([&] { return !unpacking(); });
   CHECK(world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos);
 }
 
@@ -138,11 +140,25 @@ TEST_CASE("if containerd is down during restore, orphans are removed when it ret
   world.kill_containerd();
   CHECK(plugin->call(plugin->base->restore_done, {{"ids", json::array()}}).ok());
   world.start_containerd();
-  const auto deadline = std::chrono::steady_clock::now() + 30s;
-  while (there()) {
-    REQUIRE(std::chrono::steady_clock::now() < deadline);
-    std::this_thread::sleep_for(100ms);
-  }
+  wait_until([&] { return !there(); });
+}
+
+TEST_CASE("a restore does not wait for containerd to undo an interrupted create") {
+  World& world = World::get();
+  const std::string ctr = "ctr -a " + world.folder() + "/c.sock -n k8s.io ";
+  const std::string id = world.new_id();
+  const std::string bundle = "/run/containerd/io.containerd.runtime.v2.task/k8s.io/" + id;
+  world.shell(ctr + "leases create --id skep-" + id +
+              " io.skep.node=node-1 io.skep.container=" + id);
+  std::filesystem::create_directories(bundle);
+
+  const auto plugin = world.plugin();
+  CHECK(plugin->call(plugin->base->restore_done, {{"ids", json::array()}}).ok());
+  CHECK(std::filesystem::exists(bundle));
+  remove(*plugin, run(world, *plugin, "exit 0"));
+
+  wait_until([&] { return world.shell(ctr + "leases ls").find(id) == std::string::npos; });
+  CHECK_FALSE(std::filesystem::exists(bundle));
 }
 
 TEST_CASE("a container whose start was only recorded before a driver crash counts as never run") {
