@@ -322,9 +322,9 @@ def half_written_snapshot():
 
 def truncated_snapshot():
     victim, began = killed("the snapshot is cut short")
-    newest = raft_files.snapshots(data_of(victim))[-1]
-    os.truncate(newest, os.path.getsize(newest) // 2)
-    refuses_its_log(victim, began, f"of the snapshot file {newest} is cut short")
+    path = raft_files.current_snapshot(data_of(victim))
+    os.truncate(path, os.path.getsize(path) // 2)
+    refuses_its_log(victim, began, f"of the snapshot file {path} is cut short")
 
 
 # --- the full run ---------------------------------------------------------------------------

@@ -7,8 +7,10 @@ SPDX-License-Identifier: Apache-2.0
 """
 import glob
 import os
+import shutil
 import sqlite3
 import struct
+import tempfile
 
 HEADER = 32
 FRAME_HEADER = 24
@@ -77,7 +79,18 @@ def flip_in_entry(path):
 
 
 def snapshots(data):
-    return sorted(glob.glob(os.path.join(data, "snapshots", "*.snapshot")))
+    return glob.glob(os.path.join(data, "snapshots", "*.snapshot"))
+
+
+def current_snapshot(data):
+    """The snapshot file that the log refers to. A kill can leave an older or a newer one beside it."""
+    with tempfile.TemporaryDirectory() as copy:  # opening the database would checkpoint it
+        for name in ("raft.db", "raft.db-wal"):
+            shutil.copy(os.path.join(data, name), copy)
+        database = sqlite3.connect(os.path.join(copy, "raft.db"))
+        name, = database.execute("SELECT printf('%d-%016x.snapshot', idx, file) FROM snapshot").fetchone()
+        database.close()
+    return os.path.join(data, "snapshots", name)
 
 
 def unfinished_snapshots(data):
