@@ -68,6 +68,9 @@ class Containerd:
         os.makedirs(f"{self.folder}/image")
         shell(f"{script} {self.folder}/image {IMAGE}")
         self.ctr(f"images import {self.folder}/image/image.tar")
+        # Nothing refers to the archive's index. Collect it now, or it vanishes during the test.
+        self.ctr("leases create --id collect")
+        self.ctr("leases delete --sync collect")
 
     def ctr(self, words):
         return shell(f"ctr -a {self.socket} -n {SPACE} {words}")
