@@ -468,7 +468,7 @@ json BridgeDriver::check(const json& request) {
     for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
   });
   if (!Forwarding::enabled()) {
-    drift.push_back(std::string(kForwardingSwitch) + " is 0");
+    drift.push_back(std::string("/proc/sys/net/") + kForwardingSwitch + " is 0");
   } else if (drift.empty()) {  // a missing bridge has no settings
     drift = net::sysctl_drift(bridge_forwarding(network));
   }

@@ -7,25 +7,17 @@
 
 #include <fstream>
 
+#include "sdk/net/sysctl.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net_bridge {
-namespace {
-
-void write_value(const std::string& path, const char* value) {
-  if (!(std::ofstream(path) << value << std::flush)) {
-    throw sdk::Failure(SKEP_E_DENIED, path + " can't be set to " + value);
-  }
-}
-
-}  // namespace
 
 bool Forwarding::enabled() {
-  char value = 0;
-  if (!std::ifstream(kForwardingSwitch).get(value)) {
+  const std::optional<int> value = net::read_sysctl(kForwardingSwitch);
+  if (!value) {
     throw sdk::Failure(SKEP_E_UNAVAILABLE, std::string("can't read ") + kForwardingSwitch);
   }
-  return value != '0';
+  return *value != 0;
 }
 
 bool Forwarding::owned() const {
@@ -33,7 +25,7 @@ bool Forwarding::owned() const {
 }
 
 void Forwarding::adopt() {
-  write_value(marker_, "1");
+  if (!std::ofstream(marker_)) throw sdk::Failure(SKEP_E_DENIED, "can't create " + marker_);
 }
 
 bool Forwarding::claim() {
@@ -42,12 +34,12 @@ bool Forwarding::claim() {
 }
 
 void Forwarding::enable() {
-  if (owned()) write_value(kForwardingSwitch, "1");
+  if (owned()) net::write_sysctls({{kForwardingSwitch, 1}});
 }
 
 void Forwarding::release() {
   if (!owned()) return;
-  write_value(kForwardingSwitch, "0");
+  net::write_sysctls({{kForwardingSwitch, 0}});
   if (unlink(marker_.c_str()) != 0) throw sdk::Failure(SKEP_E_DENIED, "can't remove " + marker_);
 }
 

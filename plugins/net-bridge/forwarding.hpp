@@ -13,7 +13,7 @@
 
 namespace skep::net_bridge {
 
-inline constexpr const char* kForwardingSwitch = "/proc/sys/net/ipv4/ip_forward";
+inline constexpr const char* kForwardingSwitch = "ipv4/ip_forward";
 
 class Forwarding {
  public:
