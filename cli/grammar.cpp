@@ -137,6 +137,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
     known.push_back(child->name);
     known.insert(known.end(), child->aliases.begin(), child->aliases.end());
   }
+  for (const auto& [name, about] : group.library_groups) known.push_back(name);
   if (const auto near = nearest_word(word, known)) {
     sentence += "\nDid you mean '" + group.path + " " + *near + "'?";
   }
