@@ -134,19 +134,22 @@ i=0; while [ $i -lt COUNT ]; do i=$((i+1)); { ctr task kill -s KILL b$i; ctr tas
 """
 
 
-def ctr_start(count):
-    printed = inside(1, CTR_START.replace("COUNT", str(count)).replace("IMAGE", IMAGE))
+def ctr_start(count, seccomp=True):
+    script = CTR_START.replace("COUNT", str(count)).replace("IMAGE", IMAGE)
+    printed = inside(1, script if seccomp else script.replace(" --seccomp", ""))
     return int(printed.split()[-1]) / 1e9
 
 
-def start_one(engine, options):
+def start_one(engine, options, seccomp):
     """(a) create to Running, one replica, image local."""
     skep_s, ctr_s = [], []
+    container = {"Image": IMAGE} if seccomp else {"Image": IMAGE, "Privileges": {"Seccomp": {"Mode": "unconfined"}}}
     for run in range(options.runs):
         name = f"one{run}"
-        skep_s.append(timed(lambda: engine.create(name, 1), "one replica", lambda: engine.running(name) == 1))
+        skep_s.append(timed(lambda: engine.create(name, 1, ContainerSpec=container), "one replica",
+                            lambda: engine.running(name) == 1))
         remove(engine, name)
-        ctr_s.append(ctr_start(1))
+        ctr_s.append(ctr_start(1, seccomp))
     return skep_s, ctr_s
 
 
@@ -231,13 +234,15 @@ def measure(options):
     wait_for("warming up", lambda: engine.running("warm") == options.nodes * 2)
     remove(engine, "warm")
     ctr_start(1)
-    one, one_ctr = start_one(engine, options)
+    one, one_ctr = start_one(engine, options, seccomp=True)
+    unconfined, unconfined_ctr = start_one(engine, options, seccomp=False)
     plain, present, absent = start_on_overlay(engine, options)
     up, down, many_ctr = scale_many(engine, options)
     pss, rss, count = idle_memory(options.nodes, options.idle_minutes)
     print(f"\n{os.cpu_count()} cores, load {' '.join(f'{x:.1f}' for x in os.getloadavg())}, {options.nodes} nodes")
     print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'ctr run -d':>24}  ratio")
     row("create to Running, one replica", one, one_ctr)
+    row("  both without seccomp", unconfined, unconfined_ctr)
     row("  on a worker, no overlay", plain)
     row("  on an overlay that the node has", present)
     row("  on an overlay new to the node", absent)
