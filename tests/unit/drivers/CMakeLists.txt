@@ -11,6 +11,7 @@ add_dependencies(drivers_test skep-plugin-host fake-crashes fake-keeper fake-lb 
   fake-differs fake-no-note fake-undefined)
 skep_warnings(drivers_test)
 add_test(NAME drivers COMMAND drivers_test)
+set_tests_properties(drivers PROPERTIES COST 70)  # the longest suite starts first
 # Address space limits don't work with sanitizers, which reserve terabytes.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(drivers_test PRIVATE SKEP_SANITIZED)
