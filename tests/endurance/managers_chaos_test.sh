@@ -5,8 +5,7 @@
 export SKEP_PLAYGROUND_NODES=5
 source "$(dirname "$0")/../integration/lib.sh"
 playground_up --nodes 5
-# Pull first. In one run, an early power loss left an unfinished extraction and its leases in a node's containerd. An
-# interrupted pull is the likely but unconfirmed cause: docs/STATUS.md.
+# Interrupted pulls have their own tests, in integration/runtime_plugin.
 for node in 1 2 3 4 5; do at "$node" pull -q httpd:2.4.34 >/dev/null; done
 at 1 node promote "${SKEP_PLAYGROUND_PREFIX}2" "${SKEP_PLAYGROUND_PREFIX}3"
 for node in 1 2 3; do

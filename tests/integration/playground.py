@@ -156,7 +156,7 @@ class Reality:
         return {one[0]: int(one[2]) for one in parts if one[1] == "RUNNING"}
 
     def complaint_if_not_empty(self):
-        # A bundle alone is a few files in memory, which containerd removes at its next start: docs/STATUS.md.
+        # A bundle alone is a few files in memory, which containerd removes at its next start.
         left = {kind: sorted(found)[:3] for kind, found in self.found.items() if found and kind != "bundle"}
         if not left and self.kind("bundle"):
             print(f"left to containerd: {len(self.kind('bundle'))} bundles without a task")
