@@ -12,10 +12,10 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/typed_call.hpp"
-#include "daemon/drivers/wait_group.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -96,7 +96,8 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   asio::awaitable<void> begin(PluginConfig config, PluginEnvironment place,
                               std::function<void()> changed);
   // Waits until the driver is accepted or rejected, and starts its probe in `probes`.
-  asio::awaitable<void> await_start(std::optional<WaitGroup::TimePoint> until, WaitGroup probes);
+  asio::awaitable<void> await_start(std::optional<steady_clock::time_point> until,
+                                    async::CoroutineGroup& probes);
   asio::awaitable<void> probe();
   void refuse(const Error& why);
   void end();
@@ -135,8 +136,8 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnviro
   if (is_lb()) balancer = std::make_unique<BalancerDriver>(*plugin);
 }
 
-asio::awaitable<void> DriverSet::Member::await_start(std::optional<WaitGroup::TimePoint> until,
-                                                     WaitGroup probes) {
+asio::awaitable<void> DriverSet::Member::await_start(std::optional<steady_clock::time_point> until,
+                                                     async::CoroutineGroup& probes) {
   const std::shared_ptr<Member> self = shared_from_this();
   const Status there = co_await plugin->await_first_start(until);
   if (there) {
@@ -207,7 +208,7 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
   std::unique_ptr<DriverSet> set(new DriverSet(std::move(options)));
   set->place_ = place;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  WaitGroup begun(loop);
+  async::CoroutineGroup begun(loop);
   for (PluginConfig& config : configs) {
     auto member = std::make_shared<Member>();
     const bool taken =
@@ -224,7 +225,7 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
     }
     set->members_.push_back(std::move(member));
   }
-  co_await begun.end();
+  co_await begun.done();
   co_await set->await_start();
   set->tell();
   set->choose_lb();
@@ -234,9 +235,9 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
 asio::awaitable<void> DriverSet::await_start() {
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   const auto until = steady_clock::now() + options_.start_timeout;
-  WaitGroup starts(loop);
-  WaitGroup needed(loop);
-  WaitGroup others(loop);
+  async::CoroutineGroup starts(loop);
+  async::CoroutineGroup needed(loop);
+  async::CoroutineGroup others(loop);
   for (const auto& member : members_) {
     if (!member->plugin) continue;
     if (member->is_needed()) {
@@ -247,9 +248,9 @@ asio::awaitable<void> DriverSet::await_start() {
   }
   // Each start has its own timeout. A rejection destroys the member's clients, so it must not
   // happen after they have been handed out.
-  co_await starts.end();
-  co_await needed.end();
-  co_await others.end(until);
+  co_await starts.done();
+  co_await needed.done();
+  co_await others.done_by(until);
 }
 
 // Logs in configuration order, not completion order.
@@ -326,13 +327,13 @@ asio::awaitable<Result<VolumeDriver*>> DriverSet::add_volume_driver(PluginConfig
   if (find(config.name)) co_return fail(ErrorKind::conflict, "another plugin has this name");
   const std::shared_ptr<Member> member = newest_ = std::make_shared<Member>();
   const auto until = steady_clock::now() + options_.start_timeout;
-  WaitGroup probes(co_await asio::this_coro::executor);
+  async::CoroutineGroup probes(co_await asio::this_coro::executor);
   co_await member->begin(std::move(config), place_, options_.changed);
   if (member->plugin && !member->volume) {
     member->refuse({ErrorKind::invalid, "it is not a volume driver"});
   }
   if (member->plugin) co_await member->await_start(until, probes);
-  co_await probes.end(until);
+  co_await probes.done_by(until);
   if (member->state.refused) co_return fail(*member->state.refused);
   members_.push_back(member);
   co_return member->volume.get();
@@ -362,9 +363,9 @@ std::map<std::string, BalancerDriver*> DriverSet::balancers() {
 }
 
 asio::awaitable<void> DriverSet::probe() {
-  WaitGroup probes(co_await asio::this_coro::executor);
+  async::CoroutineGroup probes(co_await asio::this_coro::executor);
   for (const auto& member : members_) probes.start(member->probe());
-  co_await probes.end();
+  co_await probes.done();
   choose_lb();
 }
 
@@ -406,11 +407,11 @@ std::vector<DriverState> DriverSet::states() const {
 }
 
 asio::awaitable<void> DriverSet::shutdown() {
-  WaitGroup ends(co_await asio::this_coro::executor);
+  async::CoroutineGroup ends(co_await asio::this_coro::executor);
   for (const auto& member : members_) {
     if (member->plugin) ends.start(member->plugin->end());
   }
-  co_await ends.end();
+  co_await ends.done();
 }
 
 }  // namespace skep::drivers

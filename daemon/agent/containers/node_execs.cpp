@@ -13,6 +13,7 @@
 
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {

@@ -15,6 +15,7 @@
 
 #include "daemon/agent/networks/data_plane.hpp"
 #include "daemon/agent/networks/local_network.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 

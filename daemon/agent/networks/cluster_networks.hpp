@@ -14,6 +14,7 @@
 #include "daemon/agent/networks/cluster_network.hpp"
 #include "daemon/agent/networks/ports_in_use.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/netcheck/drift_log.hpp"
 
 namespace skep::agent {

@@ -17,6 +17,7 @@
 #include "daemon/agent/networks/cluster_networks.hpp"
 #include "daemon/agent/networks/network_namespace.hpp"
 #include "daemon/agent/networks/networks.hpp"
+#include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
 

@@ -10,6 +10,7 @@
 #include "core/model/mounts.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {

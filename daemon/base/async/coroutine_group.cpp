@@ -3,12 +3,15 @@
 #include "daemon/base/async/coroutine_group.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/system/system_error.hpp>
 #include <exception>
+#include <list>
 #include <utility>
 
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::async {
@@ -28,31 +31,48 @@ void log_unless_cancelled(const std::exception_ptr& failure) {
 
 }  // namespace
 
-CoroutineGroup::CoroutineGroup(boost::asio::any_io_executor loop) : loop_(loop), ended_(loop) {}
+struct CoroutineGroup::State {
+  explicit State(const boost::asio::any_io_executor& on) : loop(on), ended(on) {}
+
+  boost::asio::any_io_executor loop;
+  std::list<boost::asio::cancellation_signal> members;
+  Signal ended;
+  bool cancelled = false;
+};
+
+CoroutineGroup::CoroutineGroup(boost::asio::any_io_executor loop)
+    : state_(std::make_shared<State>(loop)) {}
 
 void CoroutineGroup::start(boost::asio::awaitable<void> body) {
-  if (cancelled_) return;
-  const auto member = members_.emplace(members_.end());
-  boost::asio::co_spawn(
-      loop_, std::move(body),
-      boost::asio::bind_cancellation_slot(member->slot(), [this, member](std::exception_ptr end) {
-        log_unless_cancelled(end);
-        members_.erase(member);
-        if (members_.empty()) ended_.notify();
-      }));
+  if (state_->cancelled) return;
+  const auto member = state_->members.emplace(state_->members.end());
+  auto finish = [state = state_, member](std::exception_ptr failure) {
+    log_unless_cancelled(failure);
+    state->members.erase(member);
+    if (state->members.empty()) state->ended.notify();
+  };
+  boost::asio::co_spawn(state_->loop, std::move(body),
+                        boost::asio::bind_cancellation_slot(member->slot(), std::move(finish)));
 }
 
 void CoroutineGroup::cancel() {
-  cancelled_ = true;
+  state_->cancelled = true;
   // A member may finish and leave the list during emit().
-  for (auto next = members_.begin(); next != members_.end();) {
+  for (auto next = state_->members.begin(); next != state_->members.end();) {
     const auto member = next++;
     member->emit(boost::asio::cancellation_type::terminal);
   }
 }
 
 boost::asio::awaitable<void> CoroutineGroup::done() {
-  while (!members_.empty()) co_await ended_.changed();
+  while (!state_->members.empty()) co_await state_->ended.changed();
+}
+
+boost::asio::awaitable<void> CoroutineGroup::done_by(
+    std::chrono::steady_clock::time_point deadline) {
+  while (!state_->members.empty() && std::chrono::steady_clock::now() < deadline) {
+    co_await state_->ended.changed_within(deadline - std::chrono::steady_clock::now());
+  }
 }
 
 }  // namespace skep::async

@@ -1,35 +1,35 @@
-// A group of coroutines that are cancelled together.
+// A group of coroutines that are awaited or cancelled together.
 //
 // Code that starts background coroutines owns a group for them. cancel() makes the next co_await in
 // each one throw operation_aborted, which is their normal way to exit. done() waits for all of
-// them. Any other exception is a bug; it is logged and ends only that coroutine. The group must
-// outlive its coroutines, except when the io_context is destroyed. Runs on the loop.
+// them. Any other exception is a bug; it is logged and ends only that coroutine. Destroying the
+// group leaves its coroutines running, so they must then own what they use. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
-#include <boost/asio/cancellation_signal.hpp>
-#include <list>
-
-#include "daemon/base/async/signal.hpp"
+#include <chrono>
+#include <memory>
 
 namespace skep::async {
 
 class CoroutineGroup {
  public:
   explicit CoroutineGroup(boost::asio::any_io_executor loop);
+  CoroutineGroup(const CoroutineGroup&) = delete;
+  CoroutineGroup& operator=(const CoroutineGroup&) = delete;
 
   // Starts `body`, unless cancel() was called.
   void start(boost::asio::awaitable<void> body);
   void cancel();
   boost::asio::awaitable<void> done();
+  // Like done(), but returns at `deadline` at the latest. Unfinished coroutines keep running.
+  boost::asio::awaitable<void> done_by(std::chrono::steady_clock::time_point deadline);
 
  private:
-  boost::asio::any_io_executor loop_;
-  std::list<boost::asio::cancellation_signal> members_;
-  Signal ended_;
-  bool cancelled_ = false;
+  struct State;
+  std::shared_ptr<State> state_;  // shared with the coroutines
 };
 
 }  // namespace skep::async

@@ -7,6 +7,7 @@
 #include <catch2/catch.hpp>
 #include <filesystem>
 
+#include "daemon/base/async/signal.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {

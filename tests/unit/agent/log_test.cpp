@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "daemon/agent/containers/log_reader.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {
