@@ -121,9 +121,6 @@ class View : public OfEachNoun<Showing, RowsOf> {
   void walk_networks(model::NetworkId from, const Walk<model::Network>& visit) const {
     walk(from, visit);
   }
-  void walk_configs(model::ConfigId from, const Walk<model::Config>& visit) const {
-    walk(from, visit);
-  }
 
   void each_node(const Visit<model::Node>& visit) const { each<model::Node>(visit); }
   void each_service(const Visit<model::Service>& visit) const { each<model::Service>(visit); }

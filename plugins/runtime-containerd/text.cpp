@@ -124,13 +124,6 @@ std::string registry_of(std::string_view reference) {
   return std::string(reference.substr(0, reference.find('/')));
 }
 
-std::string repository_of(std::string_view reference) {
-  reference = reference.substr(0, reference.find('@'));
-  const size_t slash = reference.rfind('/');
-  const size_t colon = reference.find(':', slash == std::string_view::npos ? 0 : slash);
-  return std::string(reference.substr(0, colon));
-}
-
 std::string useful_part(std::string_view text) {
   static constexpr std::string_view kPrefixes[] = {
       "failed to create shim task: ",

@@ -28,8 +28,6 @@ uint32_t parse_signal(std::string_view text);
 std::string normalise_reference(std::string_view reference);
 // "docker.io/library/httpd:2.4" -> "docker.io".
 std::string registry_of(std::string_view reference);
-// "docker.io/library/httpd:2.4" or "...@sha256:..." -> "docker.io/library/httpd".
-std::string repository_of(std::string_view reference);
 
 // Strips runc's and containerd's prefixes, leaving the part that tells the user what was wrong.
 std::string useful_part(std::string_view runtime_error);

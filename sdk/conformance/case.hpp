@@ -161,9 +161,6 @@ class Run {
   // Ends the case as skipped.
   Status skip(std::string reason);
 
-  // Records a violation of a rule other than the case's own.
-  void observe(int rule, std::string text);
-
   // ---- for the kit
   const std::optional<Finding>& finding() const { return finding_; }
   const std::string& circumstance() const { return when_; }

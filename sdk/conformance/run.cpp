@@ -144,10 +144,6 @@ Status Run::skip(std::string reason) {
   return fail(ErrorKind::cancelled, *skipped_);
 }
 
-void Run::observe(int rule, std::string text) {
-  observations_.push_back({rule, std::move(text)});
-}
-
 std::vector<Observation> Run::take_observations() {
   drivers_.clear();  // each flushes its observations
   return std::exchange(observations_, {});
