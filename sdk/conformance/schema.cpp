@@ -46,8 +46,10 @@ std::optional<std::string> check_item(const host::Operation& operation, std::str
   return check(operation, schema::Part::item, text);
 }
 
-std::optional<std::string> check_request(const host::Operation& operation, std::string_view text) {
-  return check(operation, schema::Part::request, text);
+std::optional<std::string> check_capabilities(std::string_view interface, std::string_view text) {
+  const Status status = documents().check_capabilities(interface, text);
+  if (status) return std::nullopt;
+  return status.error().message;
 }
 
 std::optional<std::string> check_against(std::string_view schema, const json& document) {

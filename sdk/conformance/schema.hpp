@@ -21,8 +21,9 @@ void compile_schemas();
 // document.
 std::optional<std::string> check_reply(const host::Operation& operation, std::string_view text);
 std::optional<std::string> check_item(const host::Operation& operation, std::string_view text);
-// Likewise for a request that a case is about to send. Used by the kit's own tests.
-std::optional<std::string> check_request(const host::Operation& operation, std::string_view text);
+
+// Describes how a driver's capabilities violate the schema of `interface`, or returns nullopt.
+std::optional<std::string> check_capabilities(std::string_view interface, std::string_view text);
 
 // Describes how `document` violates `schema` (a JSON Schema as text), or returns nullopt. An
 // unusable schema is reported too.

@@ -6,6 +6,7 @@
 #include "sdk/conformance/generic/fuzz.hpp"
 #include "sdk/conformance/generic/generic_cases.hpp"
 #include "sdk/conformance/generic/raw_library.hpp"
+#include "sdk/conformance/schema.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -69,6 +70,10 @@ Status capabilities_and_dump(Run& run) {
   const Outcome first = driver->call(base("capabilities"), json::object());
   const Outcome again = driver->call(base("capabilities"), json::object());
   SKEP_TRY(run.same(first, again));
+  for (const std::string& interface : run.plugin().identity.interfaces) {
+    const auto violation = check_capabilities(interface, first.reply.dump());
+    SKEP_TRY(run.that(!violation, "a reply that fits the schema", violation.value_or(""), first));
+  }
   const Outcome dumped = driver->call(base("dump"), json::object());
   return run.that(dumped.ok() || dumped.status == SKEP_E_UNIMPLEMENTED, "any JSON",
                   described(dumped), dumped);
@@ -175,7 +180,7 @@ std::vector<Case> base_cases() {
        {rule(38)},
        missing_dependency_is_named},
       {"generic.base.capabilities",
-       "capabilities are constant, and dump is JSON",
+       "capabilities are valid and constant, and dump is JSON",
        {rule(9)},
        capabilities_and_dump},
       {"generic.base.orderly-end",

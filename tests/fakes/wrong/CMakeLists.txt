@@ -62,7 +62,7 @@ foreach(mistake
     too-much-is-not-named reconfigure-takes-anything
     # base operations
     slow-probe probe-changes-its-mind probe-crashes-unconfigured exceptions-cross throws-in-one-operation
-    works-while-drained bad-metric-name dependency-is-not-named capabilities-change
+    works-while-drained bad-metric-name dependency-is-not-named capabilities-change unknown-scope
     does-not-start-after-shutdown logs-for-an-operation-that-never-was
     # requests and errors
     crashes-on-bad-utf8 crashes-on-deep-requests crashes-on-large-requests hangs-on-empty-requests

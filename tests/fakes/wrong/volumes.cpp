@@ -154,6 +154,7 @@ json Volumes::reconfigure(const json& request) {
 json Volumes::capabilities(const json&) {
   json all{{"scope", "local"}, {"sharing", {"all", "readonly", "onewriter", "none"}}};
   if (wrong("sharing-is-not-told")) all.erase("sharing");
+  if (wrong("unknown-scope")) all["scope"] = "here";
   if (wrong("capabilities-change") && ++asked_ % 2 == 0) all["sharing"] = {"all"};
   return all;
 }

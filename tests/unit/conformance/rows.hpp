@@ -102,6 +102,7 @@ inline Group configuration_group() {
 inline Group capabilities_group() {
   return {"generic.base.[co]*,generic.probe.*",
           {
+              {"volumes-unknown-scope", {"generic.base.capabilities"}, {}},
               {"volumes-capabilities-change", {"generic.base.capabilities"}, {}},
               {"volumes-does-not-start-after-shutdown", {"generic.base.orderly-end"}, {}},
               {"volumes-logs-for-an-operation-that-never-was", {"generic.watch.log"}, {}},
