@@ -130,7 +130,8 @@ std::optional<json> Containers::existing(const json& request) {
 json Containers::create(const json& request) {
   const std::string id = id_of(request);
   {
-    const std::scoped_lock lock(sweep_mutex_, mutex_);
+    std::unique_lock lock(mutex_);
+    claim_ended_.wait(lock, [&] { return !claimed_.contains(id); });
     creating_.insert(id);
   }
   const std::shared_ptr<void> done(nullptr, [this, id](void*) {

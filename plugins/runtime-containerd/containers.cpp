@@ -541,36 +541,36 @@ std::vector<std::string> Containers::own_snapshots() {
   return std::move(state->keys);
 }
 
-bool Containers::is_being_created(const std::string& id) {
+std::shared_ptr<const std::set<std::string>> Containers::claim(
+    const std::vector<std::string>& ids) {
+  const auto claimed = std::make_shared<std::set<std::string>>();
+  const auto release = [this, claimed](const void*) {
+    const std::lock_guard lock(mutex_);
+    for (const std::string& id : *claimed) claimed_.extract(id);
+    claim_ended_.notify_all();
+  };
+  std::shared_ptr<const std::set<std::string>> result(claimed.get(), release);
   const std::lock_guard lock(mutex_);
-  return creating_.contains(id);
+  for (const std::string& id : ids) {
+    if (!creating_.contains(id) && claimed->insert(id).second) claimed_.insert(id);
+  }
+  return result;
 }
 
-// The order matters if a create is in progress: read the snapshots first, then the set of running
-// creates, then the records.
+// Touches only ids that it has claimed. A create in progress cleans up for itself.
 void Containers::clean_up(bool may_wait) {
   const Leases::Remains remains = leases_.remains();
-  const std::set<std::string> interrupted(remains.containers.begin(), remains.containers.end());
-  // A repeated create cleans up for itself. It may begin or end while containerd is asked.
-  const auto in_use = [this](const std::string& id) {
-    return is_being_created(id) || has_task(id) || is_being_created(id);
-  };
-  if (!may_wait && has_strays(config_, interrupted, in_use)) {
+  const auto interrupted = claim(remains.containers);
+  if (!may_wait &&
+      has_strays(config_, *interrupted, [this](const auto& id) { return has_task(id); })) {
     throw Failure(SKEP_E_UNAVAILABLE, "containerd is still undoing an interrupted create");
   }
-  end_strays(config_, interrupted, in_use);
-  const std::vector<std::string> snapshots = own_snapshots();
-  const std::lock_guard sweeping(sweep_mutex_);
-  std::set<std::string> needed;
-  {
-    const std::lock_guard lock(mutex_);
-    needed = creating_;
-  }
+  await_cleanup(*interrupted);
+  const auto snapshots = claim(own_snapshots());
+  std::set<std::string> orphans = *snapshots;
   const json listed = list();  // named, or the loop would iterate over part of a dead temporary
-  for (const json& one : listed.at("containers")) needed.insert(one.at("id").get<std::string>());
-  for (const std::string& key : snapshots) {
-    if (!needed.contains(key)) delete_snapshot(key);
-  }
+  for (const json& one : listed.at("containers")) orphans.erase(one.at("id").get<std::string>());
+  for (const std::string& key : orphans) delete_snapshot(key);
   leases_.end_all(remains.leases);
 }
 

@@ -6,6 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <condition_variable>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -76,7 +77,9 @@ class Containers {
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();
   bool has_task(const std::string& id);
-  bool is_being_created(const std::string& id);
+  // Returns those of `ids` that no create is working on. New creates of them wait until the result
+  // is destroyed.
+  std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.
   void await_cleanup(const std::set<std::string>& ids);
@@ -96,10 +99,10 @@ class Containers {
   ImageStore& images_;
   Monitor& monitor_;
   AppArmor apparmor_{config_.data_dir};
-  // No create begins while orphaned snapshots are deleted: it could reuse the key of one.
-  std::mutex sweep_mutex_;
   std::mutex mutex_;
-  std::set<std::string> creating_;  // guarded by mutex_
+  std::set<std::string> creating_;      // guarded by mutex_
+  std::multiset<std::string> claimed_;  // guarded by mutex_
+  std::condition_variable claim_ended_;
 };
 
 }  // namespace skep::containerd

@@ -121,27 +121,30 @@ Leases::Remains Leases::remains() {
 }
 
 void Leases::end_all(const std::vector<std::string>& names) {
-  std::vector<std::string> unheld;
   std::vector<Started<Empty>> started;
   {
     const std::lock_guard lock(mutex_);
     // A create may have taken over an earlier one's lease.
     for (const std::string& name : names) {
-      if (!held_.contains(name)) unheld.push_back(name);
-    }
-    if (unheld.empty()) return;
-    for (size_t i = 0; i + 1 < unheld.size(); ++i) {
-      started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(unheld[i])));
+      if (!held_.contains(name))
+        started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(name)));
     }
   }
   for (Started<Empty>& one : started) {
     const RpcStatus status = one.status();
     if (status.code != RpcCode::not_found) throw_if_failed(status);
   }
-  // By default containerd collects after a hundred changes, which a quiet node may never reach.
-  leases::DeleteRequest last = deletion(unheld.back());
-  last.set_sync(true);
-  rpc_.async<Empty>(kDeleteMethod, last, {}, [](RpcStatus, Empty&) {});
+  if (!started.empty()) collect_garbage();
+}
+
+// By default containerd collects after a hundred changes, which a quiet node may never reach. The
+// deletion of a lease can ask for it. Nothing waits for that, so it must be a lease that no create reuses.
+void Leases::collect_garbage() {
+  const std::string name = "skep-collect-" + std::to_string(std::random_device()());
+  rpc_.call<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node));
+  leases::DeleteRequest request = deletion(name);
+  request.set_sync(true);
+  rpc_.async<Empty>(kDeleteMethod, request, {}, [](RpcStatus, Empty&) {});
 }
 
 }  // namespace skep::containerd

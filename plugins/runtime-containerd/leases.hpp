@@ -51,6 +51,8 @@ class Leases {
   void end_all(const std::vector<std::string>& names);
 
  private:
+  void collect_garbage();
+
   Rpc& rpc_;
   const Config& config_;
   std::mutex mutex_;

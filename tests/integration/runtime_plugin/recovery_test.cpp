@@ -124,7 +124,8 @@ TEST_CASE("the next restore cleans up a pull interrupted by a containerd crash")
   plugin = world.plugin();
   CHECK(plugin->call(plugin->base->restore_done, {{"ids", json::array()}}).ok());
   wait_until([&] { return !unpacking(); });
-  CHECK(world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos);
+  wait_until(
+      [&] { return world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos; });
 }
 
 TEST_CASE("if containerd is down during restore, orphans are removed when it returns") {
@@ -157,7 +158,8 @@ TEST_CASE("a restore does not wait for containerd to undo an interrupted create"
   CHECK(std::filesystem::exists(bundle));
   remove(*plugin, run(world, *plugin, "exit 0"));
 
-  wait_until([&] { return world.shell(ctr + "leases ls").find(id) == std::string::npos; });
+  wait_until(
+      [&] { return world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos; });
   CHECK_FALSE(std::filesystem::exists(bundle));
 }
 
