@@ -4,9 +4,6 @@
 source "$(dirname "$0")/lib.sh"
 
 program=docker
-command_folder=$(dirname "$(command -v docker || echo none/docker)")
-if [[ $command_folder == none ]]; then
-  command_folder=$tree/out/docker-cli/usr/bin
-  [[ -x $command_folder/docker ]] || skip "there is no docker command"
-fi
+command -v docker >/dev/null || skip "there is no docker command"
+command_folder=$(dirname "$(command -v docker)")
 source "$(dirname "$0")/walkthrough_body.sh"
