@@ -252,6 +252,8 @@ def measure(options):
     print(f"an overlay adds {added[0]:.0f} ms (goal: at most 20), and {added[1]:.0f} ms to its first task on a node")
     print(f"idle worker after {options.idle_minutes:g} min: PSS {pss / 1024:.1f} MiB, RSS {rss / 1024:.1f} MiB, "
           f"{count} processes (skepd and its helpers)")
+    if added[0] > 20:
+        sys.exit("bench: an overlay adds more than the goal allows")
 
 
 def main():

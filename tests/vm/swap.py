@@ -15,6 +15,7 @@ from playground import NODES, PREFIX, folder, pid_of, playground, wait_until
 from traffic import Load, converged, create, differs, expect, remove_everything, skep, virtual_ip, wrong_port
 
 RATE = 15  # of each load; an emulated processor manages little more
+OPEN_MAX = 2  # connections that a load has open at one moment, which is what a swap may break
 # Prints the name of each balancer that has something in any namespace of a node.
 TRACES = r"""
 for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$1/"); do
@@ -82,6 +83,7 @@ def main():
     for load in loads:
         name = "the published port" if load is port else "the virtual IP"
         load.expect_no_failure(name, excused=was_open_during_a_swap)
+        expect(f"{name}: failures beyond the open connections", load.failures[OPEN_MAX * len(swaps):], [])
         print(f"{name}: every connect succeeded; swaps ended {len(load.failures)} open connections")
     remove_everything()
 

@@ -57,6 +57,7 @@ TEST_CASE("an invalid create is rejected with Docker's message and leaves nothin
   CHECK(create(world, {"data", "ceph", {}, {}}).error().message ==
         "create data: error looking up volume plugin ceph: plugin \"ceph\" not found; this node "
         "has: local, vendor-nfs");
+  CHECK(create(world, {"data", "ceph", {}, {}}).error().kind == ErrorKind::not_found);
   CHECK(create(world, {"a", "", {}, {}}).error().message ==
         "create a: volume name is too short, names should be at least two alphanumeric characters");
   const Result<Volume> typo = create(world, {"data", "", {{"typo", "1"}}, {}});
