@@ -16,7 +16,7 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
     reserved_nano_cpus += by * spec->task.reservations->nano_cpus;
     reserved_memory_bytes += by * spec->task.reservations->memory_bytes;
   }
-  if (task.desired > TaskState::complete || task.outgoing) return;
+  if (!task.wanted() || task.outgoing) return;
   active_tasks += static_cast<size_t>(by);
   size_t& of_service = active_of_service[task.service];
   of_service += static_cast<size_t>(by);

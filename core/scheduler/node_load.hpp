@@ -5,8 +5,8 @@
 // derived state: rebuild() from a View gives the same result, which is how it recovers from a
 // dropped draft.
 //
-// A task counts as active while it is wanted (desired <= COMPLETE) and no rolling update is about
-// to stop it. It holds its reservation until it has ended, wanted or not.
+// A task counts as active while it is wanted and no rolling update is about to stop it.
+// It holds its reservation until it has ended, wanted or not.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0

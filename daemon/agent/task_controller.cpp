@@ -101,7 +101,7 @@ void TaskController::unlist() {
 }
 
 bool TaskController::unwanted() const {
-  return !listed_ || stored_.assigned.task.desired >= TaskState::shutdown;
+  return !listed_ || !stored_.assigned.task.wanted();
 }
 
 void TaskController::show_known_container() {
