@@ -101,8 +101,7 @@ FORBIDDEN_TEXT = [
     (re.compile(r"(?<![\w./-])/(work|root|home)" + r"/\w"), "a machine-specific path"),
 ]
 
-# The traps that other raft implementations fell into are numbered. A test cites one as "trap 7" and says which guard
-# makes it pass.
+# The numbers in docs/raft-traps.md. A test cites one as "trap 7" and says which guard makes it pass.
 TRAPS = range(1, 36)
 TRAPS_WITHOUT_TEST = {
     15: "lease-based reads are not implemented",
