@@ -37,7 +37,7 @@ namespace fs = std::filesystem;
 constexpr milliseconds kStartLimit{30'000};
 constexpr milliseconds kKillLimit{15'000};
 constexpr milliseconds kThawInterval{500};
-constexpr milliseconds kSignalLimit{5'000};
+constexpr milliseconds kSignalLimit{15'000};
 
 std::string base_name(const Process& process) {
   return process.arguments.empty() ? "" : fs::path(process.arguments[0]).filename().string();
@@ -104,17 +104,21 @@ Status await_program(const Node& node, const std::string& program,
               node.name + ": " + program + (died ? " ended at once" : " does not answer in time"));
 }
 
+// Parents are stopped before their children. A parent in vfork can't stop until its child has
+// called exec, which a stopped child never does.
 Status signal_all(const Layout& layout, const Node& node, int signal, bool wanted_stopped) {
   const bool done = wait_until(kSignalLimit, [&] {
     thaw_node_cgroups(node.name);
-    bool all = true;
+    std::map<pid_t, Process> remaining;
     for (const LabelledProcess& one : node_processes(layout, node)) {
-      if ((one.process.state == 'T') == wanted_stopped) continue;
-      all = false;
-      // A process that can't be signalled stays unchanged, which shows up as a timeout.
-      if (!send_signal(one.process, signal)) return false;
+      if ((one.process.state == 'T') != wanted_stopped) remaining[one.process.pid] = one.process;
     }
-    return all;
+    for (const auto& [pid, process] : remaining) {
+      if (wanted_stopped && remaining.contains(process.parent)) continue;
+      // A process that can't be signalled stays unchanged, which shows up as a timeout.
+      if (!send_signal(process, signal)) return false;
+    }
+    return remaining.empty();
   });
   if (done) return {};
   return fail(ErrorKind::deadline,

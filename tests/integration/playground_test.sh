@@ -60,6 +60,21 @@ playground cut 2
 expect_failure web 10.77.0.12/who
 playground heal 2
 wait_until 5 web 10.77.0.12/who
+# This process is nearly always in vfork, as containerd sometimes is.
+on 2 python3 -c '
+import os, sys
+open(sys.argv[1], "w").close()
+while os.path.exists(sys.argv[1]):
+    os.posix_spawn("/bin/true", ["true"], {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, "/." * 500, 0, 0)] * 50000)
+' "$SKEP_PLAYGROUND_DIR/node2/spawning" &
+spawner=$!
+wait_until 10 test -e "$SKEP_PLAYGROUND_DIR/node2/spawning"
+for _ in 1 2 3 4 5; do
+  playground pause 2
+  playground resume 2
+done
+rm "$SKEP_PLAYGROUND_DIR/node2/spawning"
+wait $spawner
 playground pause 2
 expect_failure web 10.77.0.12/who
 playground resume 2
