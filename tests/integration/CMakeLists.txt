@@ -6,7 +6,9 @@ foreach(script ${scripts})
 endforeach()
 
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
-set_tests_properties(integration_load integration_networks integration_net_repair integration_restart
-  PROPERTIES RUN_SERIAL ON)
+set_tests_properties(integration_load integration_managers integration_networks integration_net_repair
+  integration_restart PROPERTIES RUN_SERIAL ON)
+# This starts containers as fast as it can, which would starve another cluster.
+set_tests_properties(integration_chaos PROPERTIES PROCESSORS 2)
 # The first reconfigures the build folder, from which the others install.
 set_tests_properties(integration_driver_guide integration_balancer_guide PROPERTIES RESOURCE_LOCK build_folder)

@@ -5,6 +5,7 @@ source "$(dirname "$0")/lib.sh"
 library=${SKEP_FAULT_DISK:-$tree/out/build/tests/fakes/disk/skep_fault_disk.so}
 [[ -e $library ]] || skip "$library is not built"
 playground_up
+at 1 swarm update --dispatcher-heartbeat 10s >/dev/null  # a slow restart must not move a task
 
 # From here on every skepd preloads the fault library, which is inactive until a fault is requested.
 bin=$SKEP_PLAYGROUND_DIR/bin

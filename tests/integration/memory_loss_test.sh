@@ -10,6 +10,7 @@ is_running() { [[ $(at 1 service ps "$1" --filter desired-state=running --format
 addresses() { at 2 ps -q | while read -r id; do at 2 inspect "$id" | jq -r '.[0].NetworkSettings.Networks[].IPAddress'; done; }
 
 playground_up --nodes 2 >/dev/null
+at 1 swarm update --dispatcher-heartbeat 10s >/dev/null  # a slow restart must not move a task
 at 1 service create --detach --name web --replicas 3 --constraint "node.hostname==${SKEP_PLAYGROUND_PREFIX}2" httpd:2.4.34 >/dev/null
 wait_until 30 is_running web 3
 before=$(here)
