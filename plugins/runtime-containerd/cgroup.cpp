@@ -6,13 +6,15 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <system_error>
 #include <thread>
 #include <vector>
+
+#include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
 
@@ -21,8 +23,8 @@ namespace fs = std::filesystem;
 namespace {
 
 const fs::path mount_point = "/sys/fs/cgroup";
-constexpr int kFrozenTries = 100;
-constexpr std::chrono::milliseconds kFrozenInterval{10};
+constexpr std::chrono::seconds kRemovalLimit{5};
+constexpr std::chrono::milliseconds kRemovalInterval{10};
 
 std::optional<uint64_t> read_number(const fs::path& file) {
   std::ifstream in(file);
@@ -53,6 +55,25 @@ std::vector<fs::path> hierarchies() {
     if (entry.is_directory(error) && !entry.is_symlink(error)) found.push_back(entry.path());
   }
   return found;
+}
+
+// Removes a cgroup and its children. If processes prevent that, kills them and returns false.
+bool remove_or_kill(const fs::path& folder) {
+  if (rmdir(folder.c_str()) == 0 || errno != EBUSY) return true;
+  std::error_code error;
+  for (fs::directory_iterator it(folder, error), end; !error && it != end; it.increment(error)) {
+    if (it->is_directory(error)) remove_or_kill(it->path());
+  }
+  std::ifstream processes(folder / "cgroup.procs");
+  for (pid_t pid = 0; processes >> pid;) {
+    if (pid > 0) kill(pid, SIGKILL);  // 0 is a process of another PID namespace
+  }
+  // runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a frozen
+  // process. In v1 even SIGKILL has no effect on that process until it is thawed.
+  if (const fs::path state = folder / "freezer.state"; fs::exists(state, error)) {
+    std::ofstream(state) << "THAWED";
+  }
+  return false;
 }
 
 }  // namespace
@@ -89,42 +110,16 @@ bool was_oom_killed(const std::string& path) {
   return kills.value_or(0) > 0;
 }
 
-// Kills the processes of a cgroup. True if there were none, as far as this PID namespace can see.
-bool kill_processes(const fs::path& folder) {
-  std::ifstream processes(folder / "cgroup.procs");
-  bool none = true;
-  for (pid_t pid = 0; processes >> pid;) {
-    if (pid <= 0) continue;  // in another PID namespace
-    none = false;
-    kill(pid, SIGKILL);
-  }
-  return none;
-}
-
-// runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a frozen
-// process. In v1 even SIGKILL has no effect on that process until it is thawed.
-void end_frozen(const std::string& path) {
-  const fs::path folder = below(mount_point / "freezer", path);
-  for (int tries = 0; tries < kFrozenTries && !kill_processes(folder); ++tries) {
-    std::ofstream(folder / "freezer.state") << "THAWED";
-    std::this_thread::sleep_for(kFrozenInterval);
-  }
-}
-
 void remove_cgroup(const std::string& path) {
-  end_frozen(path);
-  for (const fs::path& root : hierarchies()) {
-    const fs::path folder = below(root, path);
-    std::error_code error;
-    std::vector<fs::path> inside;
-    for (fs::recursive_directory_iterator it(folder, error), end; !error && it != end;
-         it.increment(error)) {
-      if (it->is_directory(error)) inside.push_back(it->path());
+  const auto deadline = std::chrono::steady_clock::now() + kRemovalLimit;
+  while (true) {
+    bool busy = false;
+    for (const fs::path& root : hierarchies()) busy |= !remove_or_kill(below(root, path));
+    if (!busy) return;
+    if (std::chrono::steady_clock::now() > deadline) {
+      throw sdk::Failure(SKEP_E_BUSY, "cgroup " + path + " still has processes");
     }
-    // The deepest first; rmdir refuses one that still has processes, which is what we want.
-    std::reverse(inside.begin(), inside.end());
-    for (const fs::path& inner : inside) rmdir(inner.c_str());
-    rmdir(folder.c_str());
+    std::this_thread::sleep_for(kRemovalInterval);
   }
 }
 

@@ -20,7 +20,8 @@ struct CgroupUsage {
 std::optional<CgroupUsage> read_usage(const std::string& path);
 // True if the kernel OOM-killed a process in the cgroup. False if that can't be determined.
 bool was_oom_killed(const std::string& path);
-// Removes the container's cgroup and its empty children, in every hierarchy.
+// Kills what is left in the container's cgroup and removes it with its children, in every
+// hierarchy. Blocks. Throws Failure(SKEP_E_BUSY) if it still has processes after 5 s.
 void remove_cgroup(const std::string& path);
 // True on a machine whose controllers are all in cgroup v2.
 bool is_unified();

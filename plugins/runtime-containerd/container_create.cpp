@@ -279,9 +279,10 @@ void Containers::undo(const Draft& draft) {
     attempt([&] { delete_task(draft.id, true); });
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
-    attempt(
-        [&] { rpc_.call<Empty>("/containerd.services.containers.v1.Containers/Delete", request); });
-    remove_cgroup(cgroup_path(draft.request));
+    attempt([&] {
+      remove_cgroup(cgroup_path(draft.request));  // first: only the record leads to it
+      rpc_.call<Empty>("/containerd.services.containers.v1.Containers/Delete", request);
+    });
     monitor_.disown(draft.id);
   }
   if (draft.has_snapshot) attempt([&] { delete_snapshot(draft.id); });

@@ -163,6 +163,22 @@ TEST_CASE("a restore does not wait for containerd to undo an interrupted create"
   CHECK_FALSE(std::filesystem::exists(bundle));
 }
 
+TEST_CASE("remove ends a process that an interrupted runc left in the container's cgroup") {
+  World& world = World::get();
+  const auto plugin = world.plugin();
+  const std::string id = run(world, *plugin, "sleep 60");
+  world.shell("ctr -a " + world.folder() + "/c.sock -n k8s.io tasks rm -f " + id);
+  const std::string root =
+      std::filesystem::exists("/sys/fs/cgroup/pids") ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup";
+  const std::string cgroup =
+      root + world.request(id, "").at("cgroup_parent").get<std::string>() + "/" + id;
+  std::filesystem::create_directories(cgroup);
+  world.shell("sleep 60 >/dev/null 2>&1 & echo $! >" + cgroup + "/cgroup.procs");
+
+  remove(*plugin, id);
+  CHECK_FALSE(std::filesystem::exists(cgroup));
+}
+
 TEST_CASE("a container whose start was only recorded before a driver crash counts as never run") {
   World& world = World::get();
   const auto plugin = world.plugin();
