@@ -163,7 +163,7 @@ TEST_CASE("a restore does not wait for containerd to undo an interrupted create"
   CHECK_FALSE(std::filesystem::exists(bundle));
 }
 
-TEST_CASE("remove ends a process that an interrupted runc left in the container's cgroup") {
+TEST_CASE("remove succeeds only when the container's cgroup is gone") {
   World& world = World::get();
   const auto plugin = world.plugin();
   const std::string id = run(world, *plugin, "sleep 60");
@@ -173,7 +173,15 @@ TEST_CASE("remove ends a process that an interrupted runc left in the container'
   const std::string cgroup =
       root + world.request(id, "").at("cgroup_parent").get<std::string>() + "/" + id;
   std::filesystem::create_directories(cgroup);
-  world.shell("sleep 60 >/dev/null 2>&1 & echo $! >" + cgroup + "/cgroup.procs");
+
+  SECTION("a process that an interrupted runc left there is killed") {
+    world.shell("sleep 60 >/dev/null 2>&1 & echo $! >" + cgroup + "/cgroup.procs");
+  }
+  SECTION("a cgroup that stays busy is reported, and a retry still finds it") {
+    world.shell("mount --bind " + cgroup + " " + cgroup);
+    CHECK(plugin->call(plugin->runtime->remove, {{"id", id}}).status == SKEP_E_BUSY);
+    world.shell("umount " + cgroup);
+  }
 
   remove(*plugin, id);
   CHECK_FALSE(std::filesystem::exists(cgroup));
