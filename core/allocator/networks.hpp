@@ -23,7 +23,7 @@ inline constexpr uint32_t kVxlanIdMax = (1 << 24) - 1;
 Status allocate_network(store::Draft& draft, model::Network& network);
 
 // The same for the ingress network of a new cluster. It can't fail: no node configures this subnet,
-// so if all clash with a route, the first one will do.
+// so if every subnet overlaps a route, the first one is used.
 void allocate_ingress(store::Draft& draft, model::Network& ingress);
 
 // All of the network's addresses that tasks and virtual IPs may use.

@@ -9,8 +9,8 @@
 namespace skep::endpoints {
 namespace {
 
-// None while the node has no IPv4 address. A manager with several addresses is seen at a different
-// one when it leads, but its advertised address is stable.
+// None while the node has no IPv4 address. The observed address of a manager with several addresses changes when it
+// leads, but its advertised address is stable.
 model::Ipv4 tunnel_address(const model::Node& node) {
   const std::string advertised = node.manager ? node.manager->address : "";
   const model::Ipv4 seen = model::Ipv4::parse(node.status.address).value_or(model::Ipv4());

@@ -536,7 +536,7 @@ struct Task {
   std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;
 
-  // Whether the managers want it to run, now or later. It may have ended all the same.
+  // Whether the managers want it to run, now or later. A wanted task may already have ended.
   bool wanted() const { return desired <= TaskState::running; }
   bool ended() const { return status.state > TaskState::running; }
 };

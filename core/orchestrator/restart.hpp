@@ -40,7 +40,7 @@ const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 // Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
-// True when the policy lets `newest`, which has ended or must end, have a successor.
+// True if the policy allows a successor for `newest`, which has ended or must end.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 
 // Retires `task` and creates its successor, if the policy allows and a rolling update has not

@@ -1,4 +1,4 @@
-// First the index that follows the rows, then the decisions made from it.
+// First the index that tracks the rows, then the allocation decisions that use it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/addresses.hpp"
 

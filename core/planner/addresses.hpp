@@ -1,6 +1,6 @@
 // Allocates and frees task addresses and service virtual IPs.
 //
-// An address is in use exactly while a row lists it; the pools here are only an index. A task gets
+// An address is in use for exactly as long as a row lists it; the pools here are only an index. A task gets
 // all its addresses or none, so tasks that wait for two networks don't block each other. It keeps
 // them until it has terminated and its node has removed the interfaces. A service that leaves a
 // network keeps its virtual IP until its last task there is gone.
@@ -22,8 +22,7 @@
 
 namespace skep::planner {
 
-// Any positive delay separates two decisions. This value also gives nodes time to learn of the
-// first.
+// Any positive delay separates two decisions. This value also lets nodes learn of the first one.
 inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
 
 class Addresses final : public Module {

@@ -219,7 +219,7 @@ Status Raft::admit(const Message& message) {
 
 // A term has one leader. hear_leader() relies on this check.
 Status Raft::check_term(const Message& message) const {
-  // Decades of elections. A leap to the highest term would make any further election impossible.
+  // The limit equals decades of elections. A jump to the highest term would make any further election impossible.
   constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
   if (message.term.value > hard_state_.term.value + kTermLeapMax) {
     return fail(ErrorKind::denied, "its term is implausibly far ahead");
@@ -236,7 +236,7 @@ bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   const bool from_leader = only_leaders_send(message.body);
   if (message.term < hard_state_.term) {
     // Tell a stale leader or candidate the current term. Otherwise it could stay isolated forever,
-    // since we ignore its messages and it need not heed ours. The reply carries no round: if that
+    // since we ignore its messages and it may ignore ours. The reply carries no round: if that
     // member leads this term when the reply arrives, it would mistake an old round for a new one,
     // and wrongly conclude that a read was confirmed or entries were lost.
     if (from_leader) {

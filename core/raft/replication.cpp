@@ -101,7 +101,7 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
   if (member.state() == ProgressState::refused) return;
   if (member.state() == ProgressState::snapshot) return drive_transfer(id, member, now, out);
   if (!log_.reaches_back_to(member.next())) {
-    // Send no snapshot to a silent member. Its next heartbeat reply leads here again.
+    // Send no snapshot to a silent member. Its next heartbeat reply triggers this check again.
     if (!member.active(now)) return;
     member.begin_snapshot(log_.snapshot());
     return drive_transfer(id, member, now, out);

@@ -5,7 +5,7 @@
 namespace skep::raft {
 namespace {
 
-// No group lives long enough to count this far; beyond it sums could wrap.
+// No real group reaches this value. Above it, sums could overflow.
 constexpr uint64_t kCountMax = uint64_t{1} << 62;
 
 Status wrong(const std::string& what) {

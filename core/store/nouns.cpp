@@ -1,4 +1,4 @@
-// The memory that a row holds outside its struct. A new string, list or map in a row belongs here.
+// The memory that a row holds outside its struct. Count every new string, list or map of a row here.
 //
 // Counts sizes, not capacities, so that all managers get the same number for the same row.
 // SPDX-License-Identifier: Apache-2.0

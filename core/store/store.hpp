@@ -28,7 +28,7 @@ class Tables : public Rows... {};
 
 class Store final : public View, private OfEachNoun<Tables, StoredRows> {
  public:
-  // Applies a committed transaction, and returns each changed row as it was and as it is. The store
+  // Applies a committed transaction, and returns each changed row's old and new value. The store
   // keeps no history. Requires: `index` is greater than every earlier one.
   Applied apply(uint64_t index, const Transaction& transaction);
 

@@ -284,8 +284,8 @@ bool Look::to_change(const Slot& slot) {
   return match_.outdated(orchestrator::newest(slot.all));
 }
 
-// The time since which the task has depended only on its node, which excludes waiting for its
-// predecessor to stop. None: it is still waiting.
+// When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
+// it is still waiting.
 model::WallTime Look::free_since(const Slot& slot, const Task& task) {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : now_;
   model::WallTime since = std::max(made, status_->started_at);

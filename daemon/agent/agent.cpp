@@ -184,7 +184,7 @@ asio::awaitable<void> Agent::Core::restore() {
   if (!back) base::log_warning("agent", "containers are not restored yet: " + back.error().message);
 }
 
-// Includes containers that are only intended, since they may have been created.
+// Includes containers whose creation was requested but not confirmed, since they may exist.
 drivers::RestorePlan Agent::Core::known_containers() const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids;

@@ -1,4 +1,4 @@
-// Which errors of a driver the agent retries.
+// Decides which driver errors the agent retries.
 //
 // Tasks and volumes must agree on this: a volume whose creation failed temporarily is kept,
 // because its task will ask for it again.

@@ -201,7 +201,7 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
       names.push_back(network.spec.name);
       continue;
     }
-    // The leader may find it in use after all, or already removed.
+    // The leader may still find that it is in use or already removed.
     const ErrorKind kind = removed.error().kind;
     if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) {
       co_return fail(removed.error());

@@ -40,9 +40,9 @@ using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Re
 // Whether a manager's store must hold everything that any manager has acknowledged before the
 // handler runs. Catching up costs a round trip to the leader, and a quorum.
 enum class Fresh : uint8_t {
-  no,         // the handler looks nothing up in the store, or accepts what this node has
+  no,         // the handler looks nothing up in the store, or accepts this node's state
   required,   // without a leader the request fails
-  preferred,  // without a leader the handler answers from what this node has
+  preferred,  // without a leader the handler answers from this node's state
 };
 
 // A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,

@@ -2,8 +2,8 @@
 //
 // No packet is sent. The path is derived from the store by the code that feeds the nodes, and names
 // are looked up by the resolver's own table. So a trace says what should happen; add_findings()
-// adds where the nodes on the path differ from that. Whether a process listens at the end, and what
-// firewalls between the nodes do, is not known here.
+// adds where the nodes on the path differ from that. A trace can't tell whether a process listens at the destination,
+// or what firewalls between the nodes do.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

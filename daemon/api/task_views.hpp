@@ -1,9 +1,9 @@
 // The API's view of a task: its row, spec, networks and service ports.
 //
-// Two things differ from Docker, both so that `service ps` tells how a service is reached. A
+// Two things differ from Docker, both so that `service ps` shows how a service is reached. A
 // running task lists the service's ingress ports in PortStatus, where Docker lists host-mode ports
-// only. And if a process on some node holds one of those ports, the task's Err says so; its state
-// stays `running`, which is what the clients' progress displays count. Neither is stored.
+// only. And if a process on some node holds one of those ports, the task's Err reports it. Its state stays `running`,
+// because the clients' progress displays count that state. Neither is stored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

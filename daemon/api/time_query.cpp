@@ -18,7 +18,7 @@ std::optional<int64_t> parse_seconds(std::string_view text) {
   int64_t seconds = 0;
   const char* const end = text.data() + text.size();
   const auto [at, error] = std::from_chars(text.data(), end, seconds);
-  constexpr int64_t kSecondsMax = 9'000'000'000;  // what 64 bits of nanoseconds hold
+  constexpr int64_t kSecondsMax = 9'000'000'000;  // the range of 64-bit nanoseconds
   if (error != std::errc() || seconds < -kSecondsMax || seconds > kSecondsMax) return std::nullopt;
   if (at == end) return seconds * kSecond;
   if (*at != '.') return std::nullopt;

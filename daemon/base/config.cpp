@@ -236,7 +236,7 @@ Status read_labels(const toml::table& table, std::string_view origin, Config& co
 }
 
 // They are loaded whether listed or not: a reload may swap to one, and one that was dropped from
-// the list must still take its state out of the kernel. An unused balancer creates nothing.
+// the list must still remove its state from the kernel. An unused balancer creates nothing.
 void add_shipped_balancers(Config& config) {
   config.balancers = {"lb-ebpf", "lb-ipvs"};
   for (const std::string& name : config.balancers) {

@@ -130,7 +130,7 @@ Decision decide(std::string_view query, Transport transport, const NameTable& na
   if (query.size() < LDNS_HEADER_SIZE || LDNS_QR_WIRE(wire)) return {};
   if (LDNS_OPCODE_WIRE(wire) != LDNS_PACKET_QUERY) return reject(query, LDNS_RCODE_NOTIMPL);
   ldns_pkt* parsed = nullptr;
-  // The counts keep most of the parser away from hostile input. The additional record is EDNS.
+  // Checking the counts first keeps hostile input away from most of the parser. The additional record is EDNS.
   if (query.size() > kQueryBytesMax || LDNS_QDCOUNT(wire) != 1 || LDNS_ANCOUNT(wire) != 0 ||
       LDNS_NSCOUNT(wire) != 0 || LDNS_ARCOUNT(wire) > 1 ||
       ldns_wire2pkt(&parsed, wire, query.size()) != LDNS_STATUS_OK) {

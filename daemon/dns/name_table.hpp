@@ -1,6 +1,6 @@
 // The names of a node's overlay networks, and which of them a task may see. No I/O.
 //
-// A task sees the zones of its own networks only. The first zone that has a name answers alone, so
+// A task sees the zones of its own networks only. Only the first zone that has the name answers, so
 // one answer never mixes two networks. There is one exception to that order: records of the task's
 // own stack win wherever they are. Two stacks that both have an `app` and share a proxy's network
 // would otherwise reach each other's (moby 40129).

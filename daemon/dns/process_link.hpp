@@ -25,7 +25,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
  public:
   enum class Loss : uint8_t { closed, stalled };
   struct Events {
-    std::function<void()> idle;      // the process has greeted and answered every command
+    std::function<void()> idle;      // the process has sent its greeting and answered every command
     std::function<void(Loss)> lost;  // the link has closed itself
   };
   using Done = std::function<void(const Status&)>;

@@ -1,7 +1,7 @@
-// Keeps a copy of what skep-dns should know, and replays it over every new link.
+// Keeps a copy of skep-dns's desired state, and replays it over every new link.
 //
 // A process that runs an older program than the one on disk is replaced, but only after
-// drop_unknown(): until then it may know more than this object does. The new process takes over
+// drop_unknown(): until then it may hold state that this object lacks. The new process takes over
 // task by task (see task_namespace.hpp). The link to the old one stays open until that is done,
 // which keeps it running, so an upgrade loses no lookup.
 // SPDX-License-Identifier: Apache-2.0

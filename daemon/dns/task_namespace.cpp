@@ -105,8 +105,8 @@ Status in_namespace(const std::string& path, const std::function<Status()>& work
   return status;
 }
 
-// libnftables waits with select(), and aborts on a descriptor from 1024 up. So its socket borrows
-// the number of standard input.
+// libnftables waits with select(), and aborts on a descriptor from 1024 up. So its socket temporarily uses descriptor 0
+// (standard input).
 Result<RuleWriter> redirect_to(ResolverPorts ports) {
   const int input = dup(STDIN_FILENO);
   if (input < 0) return fail(system_failure("redirecting port 53", errno));

@@ -6,7 +6,7 @@
 // The sockets don't use port 53, which a container's own DNS server may want to bind on 0.0.0.0.
 // They get any free port, and nftables rules in the namespace rewrite the port in both directions.
 // The rules are stateless: NAT would turn on connection tracking for all of the task's traffic, and
-// its entries would keep leading to the ports of a process that has died. Replacing the rules is
+// its entries would keep pointing to the ports of a process that has died. Replacing the rules is
 // atomic, and that is how a new process takes a task over from an old one.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

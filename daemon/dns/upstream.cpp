@@ -69,7 +69,7 @@ asio::awaitable<Message> ask_over_tcp(const std::string& query, asio::ip::addres
                                       const std::string& netns) {
   tcp::socket socket(co_await asio::this_coro::executor);
   if (!co_await connect_from(netns, socket, server)) co_return std::nullopt;
-  // Closing with a reset leaves no TIME_WAIT, with which one task could use up the node's ports.
+  // Closing with a reset avoids TIME_WAIT, which would let one task use up the node's ports.
   // Asio would undo its own linger option in the destructor.
   const linger reset{.l_onoff = 1};
   if (setsockopt(socket.native_handle(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0) {

@@ -2,7 +2,7 @@
 // as coroutines.
 //
 // Translation only, as in network_driver.hpp; skep/lb.h says what each operation means and how it
-// fails. Operations on one scope run in order. All calls: on the loop.
+// fails. Operations on one scope run in order. All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

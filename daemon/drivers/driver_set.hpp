@@ -8,7 +8,7 @@
 // them a node can't run tasks. Any other slow driver keeps starting in the background, and calls to
 // it wait.
 //
-// All calls: on the loop.
+// All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

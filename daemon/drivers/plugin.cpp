@@ -1,4 +1,4 @@
-// Choosing the host, and asking it.
+// Chooses the driver's host and forwards calls to it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin.hpp"
 

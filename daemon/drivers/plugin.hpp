@@ -9,7 +9,7 @@
 // crashes, hangs or misbehaves, its calls in flight fail and it is restarted (supervisor.hpp). An
 // in-process driver (in_process.hpp) is trusted like the daemon.
 //
-// Everything on the loop, a single-threaded executor. Destroy plugins before the io_context that
+// Everything runs on the loop, a single-threaded executor. Destroy plugins before the io_context that
 // their callers run on.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

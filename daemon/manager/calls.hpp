@@ -1,4 +1,4 @@
-// What the manager's RPC handlers share: decoding a request, and noticing that the manager stopped.
+// Helpers for the manager's RPC handlers: decoding a request, and detecting that the manager stopped.
 //
 // A handler can resume after its manager was destroyed. So a coroutine copies its object's Alive
 // before it suspends, and checks the copy before it touches the object again.
@@ -15,7 +15,7 @@ namespace skep::manager {
 // Expires when the manager stops.
 using Alive = std::weak_ptr<int>;
 
-// The error of a call that finds its Alive expired.
+// The error that a call returns if its Alive has expired.
 inline tl::unexpected<Error> manager_stopping() {
   return fail(ErrorKind::cancelled, "this manager is stopping");
 }

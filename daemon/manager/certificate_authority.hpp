@@ -39,7 +39,7 @@ class CertificateAuthority {
                                                          std::string payload);
 
  private:
-  // For all joiners together. Each costs a round to the quorum, a signature and a write.
+  // For all joiners together. Each costs a round trip to the quorum, a signature and a write.
   static constexpr transport::Rate kJoinRate{.per_second = 20, .burst = 40};
 
   Status take_join_permit(const std::string& token);

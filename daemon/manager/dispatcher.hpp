@@ -37,7 +37,7 @@ class Dispatcher {
                                       transport::ItemSink& sink);
   // Renews the node's lease.
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
-  // Commits task status, or takes the answer to a network check.
+  // Commits task status, or accepts the answer to a network check.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
@@ -51,7 +51,7 @@ class Dispatcher {
   void start() { detector_.start(); }
   // Ends all sessions with this reason and drops all leases. start() may follow.
   void stop(const std::string& why);
-  // Wakes the sessions that a committed transaction concerns.
+  // Wakes the sessions affected by a committed transaction.
   void on_applied(const store::Applied& applied);
   // Sends every node the list of managers again.
   void on_managers_changed();

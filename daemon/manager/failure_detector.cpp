@@ -18,7 +18,7 @@ void FailureDetector::start() {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (cluster) leases_.set_beat(cluster->spec.heartbeat_period);
   // Earlier heartbeats are unknown, so every live node gets a full lease, and a restarting daemon
-  // gets the time it was promised.
+  // gets the extension it was granted.
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
     const std::chrono::nanoseconds away = node->status.away_until - queue_.now();

@@ -1,7 +1,7 @@
 // Declares a node down when its lease expires.
 //
-// core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the
-// verdict to the node's row. Leases aren't replicated: a new leader grants every ready node a new one.
+// core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the result to the
+// node's row. Leases aren't replicated: a new leader grants every ready node a new one.
 //
 // Runs on the daemon's loop, and acts only on the leader.
 // SPDX-License-Identifier: Apache-2.0

@@ -85,7 +85,7 @@ asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller ca
   const Alive alive = alive_;
   co_await leader_.finish_election();
   if (alive.expired()) co_return manager_stopping();
-  // A follower performs nothing, so it needn't judge the caller. A repeated request gets its stored
+  // A follower performs no write, so it needn't check the caller's role. A repeated request gets its stored
   // answer: it may be the one that demoted the caller.
   if (queue_.leading() && !queue_.store().answered(asked.id)) {
     SKEP_CO_TRY(require_manager(queue_.store(), caller));

@@ -1,4 +1,4 @@
-// Takes writes and read barriers to the leader, whichever manager that is.
+// Sends writes and read barriers to the leader, whichever manager that is.
 //
 // A write goes into the local queue if this manager leads, and is forwarded otherwise. It is retried
 // across elections under the same request id, so it takes effect at most once. If the outcome of one

@@ -14,7 +14,7 @@
 //   NetworkChecker         `skep net check`
 //   GroupHandlers          calls from other managers
 //
-// All on the daemon's loop.
+// Everything runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

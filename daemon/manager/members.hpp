@@ -11,7 +11,7 @@
 // even while another node is still joining, they wait for it for a limited time: an even number
 // raises the quorum without tolerating more failures. One manager thus becomes three, never two.
 //
-// On the daemon's loop; does nothing on a manager that does not lead.
+// Runs on the daemon's loop, and does nothing unless this manager leads.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

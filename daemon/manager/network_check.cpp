@@ -37,7 +37,7 @@ void limit_findings(netcheck::Reports& reports) {
   }
 }
 
-// One node's part in one check.
+// The state of one node in one check.
 struct NetworkQuestion {
   void ask(const model::Node& node, const netcheck::ViewDigests& all_topics) {
     report = {node.id, node.description.hostname};

@@ -30,7 +30,7 @@ class NetworkChecker {
   // Returns a report for each of these nodes, including unresponsive ones, within 15 s. Errors:
   // unavailable if the leader is unreachable.
   asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes);
-  // Runs a check for another manager; gives a ForwardReply. Errors: unavailable on a follower.
+  // Runs a check for another manager; returns a ForwardReply. Errors: unavailable on a follower.
   asio::awaitable<Result<std::string>> forwarded_check(const rpc::NetworkCheck& check);
 
  private:

@@ -2,7 +2,7 @@
 // stays valid after a demotion.
 //
 // The sender must be in the raft configuration or in the node rows. There is one exception: a new
-// or lagging manager may not have heard of the current leader, and can learn of it only from that
+// or lagging manager may not know the current leader yet, and can learn of it only from that
 // leader's messages. So a manager that has no leader also accepts raft ids above the last one it
 // knows to be assigned. Ids are never reused, so a lower unknown id is that of a removed member.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,6 +1,6 @@
-// Which object serves which method of the node RPC.
+// Maps each method of the node RPC to the object that serves it.
 //
-// Who may call a method is in core/identity/access.hpp; the server checks that before a handler runs.
+// core/identity/access.hpp defines who may call a method; the server checks that before a handler runs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -29,7 +29,7 @@ class SessionItems {
   SessionItems(const Queue& queue, const Roster& roster, LocalNode local)
       : queue_(queue), roster_(roster), local_(std::move(local)) {}
 
-  // The session's next item. The more sessions there are, the further renewals are spread.
+  // The session's next item. With more sessions, renewals are spread over a longer time.
   std::string next(Session& session, size_t session_count) const;
   // The only item that a follower sends: it points `node` to the leader.
   std::string redirect(model::NodeId node) const;

@@ -25,9 +25,9 @@ class Keyring {
   // Never empty; the newest key is last.
   const std::vector<LockKey>& keys() const { return keys_; }
   bool has_only(const LockKey& key) const { return keys_.size() == 1 && keys_.front() == key; }
-  // Begins a key change. The disk follows with the next save_credentials().
+  // Begins a key change. The next save_credentials() writes it to disk.
   void add_key(const LockKey& key);
-  // Replaces all keys. The disk follows with the next save_credentials().
+  // Replaces all keys. The next save_credentials() writes the change to disk.
   void set_key(const LockKey& key) { keys_ = {key}; }
 
   // nullopt: the node is not in a cluster.

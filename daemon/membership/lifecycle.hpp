@@ -22,7 +22,7 @@ class Lifecycle {
   Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addresses, Keyring& keyring,
             TaskHost& host, ManagerHost& manager, NodeSession& session);
 
-  // Enters the state that the disk holds. Called once, when the daemon starts.
+  // Enters the state stored on disk. Called once, when the daemon starts.
   asio::awaitable<Status> load();
   // Resumes a stored membership: starts the Manager, if any, then the session. After an error the
   // state is unchanged, but a Manager may be running.

@@ -1,4 +1,4 @@
-// Generates what `swarm init` starts from: ids, the root CA, join tokens and the first rows.
+// Generates the initial state for `swarm init`: ids, the root CA, join tokens and the first rows.
 // Nothing is written, so a request that fails here leaves no trace.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

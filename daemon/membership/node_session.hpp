@@ -1,7 +1,7 @@
 // Connects the session with the managers to the rest of the node.
 //
 // Assignments go to the agent; manager addresses, the generation and renewed certificates go to
-// disk; the node's own row goes to State. The session is open exactly while the node is a Member,
+// disk; the node's own row goes to State. The session is open if and only if the node is a Member,
 // so its callbacks can rely on that state. Reconnecting is AgentSession's job.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -103,7 +103,7 @@ asio::awaitable<Status> RoleKeeper::join_group() {
     co_return Status{};
   }
   if (manager_.running() && manager_->votes()) {
-    co_return Status{};  // forced meanwhile: the answer is void
+    co_return Status{};  // forced meanwhile: the answer is stale
   }
   if (manager_.starts() != starts || had_manager != manager_.running()) {
     co_return fail(ErrorKind::unavailable, "this manager was stopped or restarted while joining");

@@ -27,7 +27,7 @@ class RoleKeeper {
   asio::awaitable<void> run();
 
  private:
-  // What the group gives a new member.
+  // The group's reply to a new member.
   struct Admission {
     raft::RaftId member;
     raft::Generation generation;

@@ -20,7 +20,7 @@
 
 namespace skep::membership {
 
-// What pki/ holds. The TLS key is sealed if the swarm is locked.
+// The contents of pki/. The TLS key is sealed if the swarm is locked.
 using StoredCredentials = std::variant<transport::NodeCredentials, transport::SealedCredentials>;
 
 struct Outside {};

@@ -34,7 +34,7 @@ class SwarmLock {
   asio::awaitable<Status> unlock(std::string text);
   // Keeps the disk sealed with the cluster's key until the lock's ReconcileLoop is stopped.
   asio::awaitable<void> run();
-  // Waits until the disk has followed a key change. Logs a warning if that takes too long.
+  // Waits until a key change has been written to disk. Logs a warning if that takes too long.
   asio::awaitable<void> wait_until_in_sync();
 
  private:

@@ -1,4 +1,4 @@
-// What a node needs to run tasks: the drivers, the resolver and the agent.
+// The components that a node needs to run tasks: the drivers, the resolver and the agent.
 //
 // They live as long as the daemon, in a cluster or not. This class assembles them, probes the
 // drivers, and derives the node's description from their health. It knows nothing of membership.

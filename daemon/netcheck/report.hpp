@@ -1,6 +1,6 @@
-// What `skep net check` learns about one node.
+// The result of `skep net check` for one node.
 //
-// The store reaches the kernel in two steps, and each is checked where both of its ends are known.
+// State flows from the store to the kernel in two steps. Each step is checked where both sides are known.
 // A node compares its kernel with its view of the networks; the leader compares that view with the
 // store (view_digest.hpp).
 // SPDX-License-Identifier: Apache-2.0

@@ -23,8 +23,8 @@ struct StoreDigests {
   ViewDigests before;
   ViewDigests after;
 
-  // Whether `node` is wrong about this topic. False if the topic has changed meanwhile: the change
-  // may have been on its way.
+  // Whether `node`'s copy of this topic differs from the store. False if the topic has changed meanwhile: the change
+  // may still have been in flight.
   bool contradict(const ViewDigests& node, endpoints::Topic topic) const;
 };
 

@@ -515,7 +515,7 @@ Result<std::string> SqliteLogStore::read_state() {
   return state;
 }
 
-// No durable data may be missing. Continuing without it would retract what other members rely on.
+// No durable data may be missing. Continuing without it would drop data that other members rely on.
 Status SqliteLogStore::check_ends(const Loaded& loaded, raft::Index durable) const {
   const raft::Index snapshot = loaded.snapshot.at.index;
   const raft::Index last = loaded.entries.empty() ? snapshot : loaded.entries.back().index;

@@ -204,7 +204,7 @@ void Connection::close_with_goodbye(const Error& reason) {
   write();
 }
 
-// Closing a socket with unread bytes resets it, and a reset can destroy the Goodbye on its way.
+// Closing a socket with unread bytes resets it, and a reset can discard the Goodbye in flight.
 void Connection::drain() {
   stream_->next_layer().async_read_some(
       asio::buffer(chunk_),

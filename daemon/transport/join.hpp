@@ -5,7 +5,7 @@
 // key, and polls until the certificate is issued. The token's secret is never sent to a peer whose
 // root doesn't match. Certificate renewal, which repeats the last two steps, is also here.
 //
-// On the loop.
+// Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -34,7 +34,7 @@ inline constexpr std::chrono::hours kNodeCertificateLifetime{24 * 90};
 inline constexpr std::chrono::hours kNodeCertificateLifetimeMin{1};
 
 struct KeyAndCertificate {
-  std::string key_pem;  // PKCS#8, as secret as what it can sign
+  std::string key_pem;  // PKCS#8; secret
   std::string certificate_pem;
 };
 

@@ -28,14 +28,14 @@ constexpr Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFr
 // The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
 
-// What per-address limits count by. For IPv6 that is the /64, which one host may own in full.
+// The key for per-address limits. For IPv6 that is the /64, which one host may own in full.
 std::string source_of(const asio::ip::address& address) {
   if (address.is_v4() || address.to_v6().is_v4_mapped()) return address.to_string();
   return asio::ip::network_v6(address.to_v6(), 64).network().to_string();
 }
 
 // A connection that holds its slot until it is destroyed. A closed connection still uses memory
-// while it says Goodbye, so it must still count.
+// while it sends its Goodbye, so it must still count.
 class CountedConnection final : public Connection {
  public:
   using Connection::Connection;

@@ -3,8 +3,8 @@
 // Usually that is only the chosen balancer. During a swap its predecessor may still carry the
 // traffic, so every change goes to both until release_previous(). Callers get the chosen one's
 // answer. A file for each balancer, written before its first call and removed after its release,
-// lets the next skepd finish a swap. The files are in the run directory, which like the kernel's
-// state ends with the boot. All on the loop.
+// lets the next skepd finish a swap. The files are in the run directory, which is lost on reboot, like the kernel's
+// state. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -46,7 +46,7 @@ class ClusterNetworks {
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 
-  // Creates the object if need be. Valid while a task holds it. Requires: plane().configured().
+  // Creates the object if needed. Valid while a task holds it. Requires: plane().configured().
   ClusterNetwork& network(model::NetworkId id);
   const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }

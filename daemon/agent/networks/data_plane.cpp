@@ -34,7 +34,7 @@ boost::asio::awaitable<Status> DataPlane::prepare() {
   const async::NameLocks::Held lock = co_await locks_.hold("prepare");
   SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
   if (chosen != balancers_.chosen()) co_await balancers_.choose(chosen);
-  // Until the managers have answered after a start, the nodes in the kernel are the best we have.
+  // After a start, keep the kernel's list of nodes until the managers have answered.
   if (directory_.empty()) co_return Status();
   co_return co_await nodes_.send();
 }

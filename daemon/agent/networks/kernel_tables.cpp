@@ -14,7 +14,7 @@
 namespace skep::agent {
 namespace {
 
-// Routes are part of the node's row. A router's full table must not go there.
+// Routes are part of the node's row. A router's full table would be too large for it.
 constexpr size_t kRoutesMax = 256;
 
 bool is_loopback(const char* hex) {

@@ -52,7 +52,7 @@ void log_drift(const std::vector<Finding>& news) {
     base::log_info("agent", "and " + std::to_string(news.size() - kLoggedMax) + " more");
 }
 
-// A failure is only logged: the check that follows shows what is left.
+// A failure is only logged: the next check reports the remaining drift.
 void warn_of_repair(const Status& done) {
   if (!done) base::log_warning("agent", "repairing the networks: " + done.error().message);
 }

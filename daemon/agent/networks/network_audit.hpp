@@ -6,7 +6,7 @@
 //
 // A check takes no lock, so it may see a task half attached. Therefore a difference counts only
 // when two checks in a row find it. A node without tasks and published ports calls no driver
-// unless a user asks. All on the loop.
+// unless a user asks. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -107,7 +107,7 @@ asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
-  // A container that was releasing a volume just then was sent to the driver as a holder again.
+  // A container that was releasing a volume during the restore was sent to the driver as a holder again.
   driver.outdated = before != holders_at(driver);
   co_return Status();
 }
