@@ -1,6 +1,6 @@
 // `skep net check` and `skep net trace`: the daemon runs the diagnosis, and this file prints it.
 //
-// Both exit with 0 when all is well, 1 when something is wrong, and 2 when they can't tell.
+// Both exit with 0 when all is well, 1 when something is wrong, and 2 when the result is uncertain.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>

@@ -153,7 +153,7 @@ Result<int> inspect(const NodeInspectOptions& options, const Words& names, const
   return 0;
 }
 
-// Reads the node's spec, lets `change` alter it, and sends it back with the version it was read at.
+// Reads the node's spec, lets `change` alter it, and sends it back with the version that was read.
 template <class Change>
 Status change_spec(const Daemon& daemon, const std::string& name, Change change) {
   SKEP_TRY_ASSIGN(const Json node, daemon.get("/nodes/" + url_escape(name)));

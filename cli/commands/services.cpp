@@ -172,7 +172,7 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
   return 0;
 }
 
-// Sends the changed spec with the version it was read at.
+// Sends the changed spec with the version that was read.
 Status send_update(const Daemon& daemon, const Json& service, const Json& spec,
                    const std::string& extra_query, const std::vector<Header>& headers = {}) {
   const std::string id = text_at(service, "/ID");

@@ -115,7 +115,7 @@ Status check(const Settings& settings) {
   return {};
 }
 
-// From the top down: once a folder has passed, only root can replace it.
+// Check from the top down: once a folder has passed the check, only root can replace it.
 Status require_root_only(const fs::path& dir, IfMissing if_missing) {
   fs::path path;
   const auto refuse = [&](const std::string& reason) {

@@ -1,4 +1,4 @@
-// What rclone needs, and how it is configured.
+// rclone's prerequisites and configuration.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/shared_volumes.hpp"
 

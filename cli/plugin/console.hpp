@@ -1,6 +1,6 @@
 // `skep plugin run`: lets a user or a script call one driver, in a helper process or in this one.
 //
-// Plays the daemon's part in the life cycle: load, configure with its own folders, restore_done,
+// Performs the daemon's lifecycle calls: load, configure with its own folders, restore_done,
 // probe. On `restart` after a loss, it also calls restore for every object whose handle it saw.
 // Contract violations are reported next to the response; use the conformance kit for a verdict.
 // Scripts are echoed, so their output reads like a session.

@@ -77,7 +77,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return {};
   }
 
-  // An empty scope keeps the flow tables from being forgotten while it waits for its state.
+  // An empty scope keeps the flow tables alive until its state arrives.
   void restore(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     scopes_.try_emplace(id);

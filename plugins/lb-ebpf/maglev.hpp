@@ -1,6 +1,6 @@
 // Maglev's consistent hashing (Eisenbud et al., NSDI 2016, section 3.4).
 //
-// Each backend walks through the slots in an order of its own, and the backends take turns at
+// Each backend walks through the slots in its own order, and the backends take turns at
 // claiming their next free slot. So all get the same share, give or take one slot, and a change of
 // one backend moves few slots of the others. The table depends on the set of ids alone: every node
 // computes the same one.

@@ -30,7 +30,7 @@ bpf_map_info describe_map(const Descriptor& map) {
 }
 
 Descriptor lasting_map(const std::filesystem::path& id_file, const MapShape& shape) {
-  // An id from before a reboot may be another map's now. The name tells them apart.
+  // An id from before a reboot may now belong to another map. The name tells them apart.
   const std::string name =
       "skep_" + std::to_string(static_cast<uint32_t>(stable_hash(id_file.native())));
   if (uint32_t id = 0; std::ifstream(id_file) >> id) {

@@ -1,5 +1,5 @@
 // An address event is only a signal: all devices are read again, so a lost event does no harm.
-// Files in run_dir record what has to be undone. Each is written before the change it stands for.
+// Files in run_dir record what has to be undone. Each is written before the change that it records.
 // SPDX-License-Identifier: Apache-2.0
 #include "mesh.hpp"
 

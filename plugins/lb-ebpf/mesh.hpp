@@ -1,5 +1,5 @@
 // The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the fabric, and
-// every other device that has an IPv4 address. A thread follows the node's addresses from then on.
+// every other device that has an IPv4 address. A thread then tracks changes to the node's addresses.
 //
 // Replies to the node's own processes arrive on loopback with a local source. That needs
 // route_localnet and accept_local, which are switched on for loopback only, until detach().

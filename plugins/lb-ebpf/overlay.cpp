@@ -41,7 +41,7 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
   in_namespace(endpoint.netns, [&] {
     const uint32_t device = device_index(endpoint.interface);
     Hooks hooks;
-    // Replies first: no request is translated before its reply can be.
+    // Attach the reply path first, so that the reply to every translated request is translated too.
     hooks.attach(device, Direction::ingress, programs_.descriptor("skep_task_in"));
     hooks.attach(device, Direction::egress, programs_.descriptor("skep_task_out"));
     for (const Device& one : hooks.devices()) {

@@ -1,4 +1,4 @@
-// libbpf's loader, given maps that exist already.
+// Loads the programs with libbpf, reusing existing maps.
 // SPDX-License-Identifier: Apache-2.0
 #include "programs.hpp"
 

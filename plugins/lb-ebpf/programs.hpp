@@ -1,6 +1,6 @@
 // One of the embedded object files, loaded into the kernel for one scope.
 //
-// Loading runs the kernel's verifier, the only slow step of this driver, so it is put off until a
+// Loading runs the kernel's verifier, the only slow step of this driver, so it is deferred until a
 // scope has something to balance. An attached program stays in the kernel when this object is gone.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -29,7 +29,7 @@ class Programs {
   std::unique_ptr<bpf_object, void (*)(bpf_object*)> object_;
 };
 
-// Why this process can't run the programs, or nothing. Loads a program of two instructions.
+// Returns the reason if this process can't run the programs. Loads a program of two instructions.
 std::optional<std::string> missing_kernel_feature();
 
 }  // namespace skep::lb_ebpf

@@ -1,4 +1,4 @@
-// All ids are hashes of names, so a restarted driver arrives at the ids that the flow tables hold.
+// All ids are hashes of names, so a restarted driver computes the same ids that the flow tables hold.
 // SPDX-License-Identifier: Apache-2.0
 #include "services.hpp"
 

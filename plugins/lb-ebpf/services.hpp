@@ -63,7 +63,7 @@ class Services {
   void remove(const std::string& service);
   // The name of a map that doesn't hold these entries.
   std::optional<std::string> damaged_map(const Entries& entries) const;
-  // This scope's frontends that no service has. Stray pages and backends are never looked up.
+  // This scope's frontends that belong to no service. Stray pages and backends are never looked up.
   std::vector<frontend_key> stray_frontends() const;
 
   const std::string scope_;

@@ -30,7 +30,7 @@ net::Sysctls director_sysctls(const Director::Place& place) {
           {"ipv4/vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
 }
 
-// Replies leave by the link they came from. A redirect would lead them past IPVS.
+// Replies leave by the link they came from. A redirect would make them bypass IPVS.
 void stop_redirects() {
   for (const fs::path& link : fs::directory_iterator("/proc/sys/net/ipv4/conf")) {
     try {
@@ -45,7 +45,7 @@ const fs::path& prepared_file(const Director::Place& place) {
   if (place.is_ingress() || !place.fabric) {
     if (net::is_namespace(place.file)) return place.file;
     fs::remove(place.file);
-    // Without any route, IPVS takes every real server's address for a broadcast address.
+    // Without any route, IPVS treats every real server's address as a broadcast address.
     net::create_namespace(place.file,
                           [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
   } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.fabric->netns) {
@@ -113,7 +113,7 @@ void Director::change(const Entries& before, const Entries& after) {
   rules_->remove(elements_of(before), elements_of(after));
 }
 
-// IPVS ends flows only with their server, so the server is removed and added again.
+// IPVS ends flows only when their server is removed, so the server is removed and added again.
 int64_t Director::cut(const Table& services, const std::set<RealServer>& servers) {
   const auto flows = [&] {
     int64_t count = 0;

@@ -1,6 +1,6 @@
 // lb-ipvs: published ports and virtual IPs, balanced by the kernel's IP Virtual Server.
 //
-// ingress.hpp and overlay.hpp describe the packet paths, entries.hpp what a service becomes. This
+// ingress.hpp and overlay.hpp describe the packet paths, and entries.hpp a service's kernel entries. This
 // file manages the scopes. All state that packets need is in the kernel, so a driver restart drops
 // no connections. One mutex serializes all operations except probe.
 // SPDX-License-Identifier: Apache-2.0

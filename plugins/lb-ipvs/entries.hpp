@@ -1,4 +1,4 @@
-// What a service becomes in the kernel: virtual services for IPVS, and elements for nftables.
+// Translates a service into kernel entries: virtual services for IPVS, and elements for nftables.
 //
 //   a published port               a virtual service at the director's address
 //   a virtual IP with ports        a virtual service for each port
@@ -22,8 +22,8 @@ inline constexpr const char* kIngressScope = "ingress";
 
 struct Entries {
   Table table;
-  Elements frontends;  // lead packets to IPVS
-  Elements backends;   // lead packets from IPVS to other nodes
+  Elements frontends;  // steer packets to IPVS
+  Elements backends;   // steer packets from IPVS to other nodes
   std::map<std::string, std::set<RealServer>> servers_by_task;
 
   void add(const Entries& other);

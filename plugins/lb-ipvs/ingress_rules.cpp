@@ -1,4 +1,4 @@
-// The nftables side of ingress.hpp. Flows 2 and 3 are known by their conntrack zones, which also
+// The nftables side of ingress.hpp. Flows 2 and 3 are identified by their conntrack zones, which also
 // keep flow 3 apart from the client's own entry when the client is on this node.
 //
 // Bit offsets in a tunnelled packet, from the UDP header on (@th):

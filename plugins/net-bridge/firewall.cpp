@@ -24,7 +24,7 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   chain += ";\n ct state established,related accept\n";
   // A port that lb-ipvs or the administrator has published.
   chain += "ct status dnat accept\n";
-  // Containers on another bridge are outsiders too.
+  // Containers on another bridge count as external too.
   for (const Firewall::Rule& rule : rules) {
     chain += "oifname \"" + rule.bridge + "\" iifname != \"" + rule.bridge +
              "\" meta iifkind \"bridge\" drop\n";

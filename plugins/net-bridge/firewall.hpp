@@ -1,9 +1,9 @@
-// The way out: packets of our subnets that leave by another link than their bridge take the node's
-// address. Inbound, the bridges are closed except for replies and published ports. A node that
-// didn't forward before the driver came forwards no other traffic either (forwarding.hpp).
+// Outbound, packets from our subnets are masqueraded to the node's address unless they leave by their own bridge.
+// Inbound, the bridges are closed except for replies and published ports. If forwarding was off before the driver
+// started, the node forwards no other traffic either (forwarding.hpp).
 //
-// One table for each plugin of this driver, replaced as a whole in one transaction whenever the set
-// of networks changes; nothing else in the rule set is touched. Existing flows do not notice,
+// Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
+// of networks changes; nothing else in the rule set is touched. Existing flows are unaffected,
 // because the kernel's connection table remembers their translation. Throws sdk::Failure.
 // Only dump() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0
@@ -28,7 +28,7 @@ class Firewall {
   // identifier.
   Firewall(std::string table, Forwarding forwarding);
 
-  // Makes the table hold exactly these; without any, the table goes.
+  // Makes the table hold exactly these, or removes it if there are none.
   // Also switches forwarding: on after the rules are in place, off before they are removed.
   void apply(const std::vector<Rule>& rules);
   // The table as the kernel has it; empty when there is none.

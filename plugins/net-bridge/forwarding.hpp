@@ -1,4 +1,4 @@
-// The kernel's switch for IPv4 forwarding, and whether it was this driver that turned it on.
+// The kernel's switch for IPv4 forwarding, and whether this driver turned it on.
 //
 // Containers need forwarding, but the switch applies to every interface. If the driver turns it on,
 // it owns it: the firewall then forwards only containers' traffic, and the switch is turned off

@@ -1,4 +1,4 @@
-// Which addresses the entries of a numbered set claim, so that a change knows what to remove.
+// Tracks the addresses that a numbered set's entries claim, to find those that a change must remove.
 //
 // The host names entries by id and the kernel by address, and an address may pass from one id to
 // another within one change. So an address is removed only when no entry claims it. Not

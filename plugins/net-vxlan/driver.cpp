@@ -1,8 +1,8 @@
 // net-vxlan: overlay networks over VXLAN, and the fabric that carries published ports.
 //
 // An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is one
-// VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so what
-// the driver doesn't remember can still be adopted by create, or removed.
+// VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so create can adopt, and
+// remove can delete, a network that the driver doesn't remember.
 //
 // Locks: `shape_` serialises creating and removing networks. `book_` guards the two maps and is
 // never held during a kernel request, so endpoints join concurrently.
@@ -47,7 +47,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
         throw Failure(SKEP_E_EXISTS, "network " + settings.id + " exists with other settings");
       }
     } else if (settings.mtu == 0) {
-      // Jumbo frames on this node say nothing about the others: they are used only when asked for.
+      // Other nodes may lack this node's large MTU, so jumbo frames are used only on request.
       settings.mtu =
           std::min(mtu_at(*node_, settings.tunnel.local), kEthernetMtu) - kTunnelOverheadBytes;
     }

@@ -1,7 +1,7 @@
 // The nftables table that opens the tunnels' UDP ports to the cluster's nodes only.
 //
 // A packet into a tunnel reaches any container, so it must come from a node's address and not from
-// a container's bridge, where it could be forged or be masqueraded to one. Tunnel packets skip
+// a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel packets skip
 // connection tracking. The table exists while this node has a tunnel; after a restart it keeps its
 // nodes until a full set comes. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
@@ -15,7 +15,7 @@ namespace skep::net_vxlan {
 
 class TunnelGuard {
  public:
-  // `owner` tells the tables of several plugins of this driver apart.
+  // `owner` distinguishes the tables of several plugins of this driver.
   explicit TunnelGuard(net::LinkGroup owner);
 
   // Call it before a tunnel listens on `port`.

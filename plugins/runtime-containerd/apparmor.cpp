@@ -1,4 +1,4 @@
-// The profile allows everything but a few ways to the host's kernel. It matters most for containers
+// The profile allows everything except a few ways to reach the host's kernel. It matters most for containers
 // with added capabilities, which could otherwise undo the read-only and masked mounts. It includes
 // no files, so it doesn't depend on the distribution's /etc/apparmor.d.
 // SPDX-License-Identifier: Apache-2.0

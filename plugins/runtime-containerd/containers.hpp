@@ -90,7 +90,7 @@ class Containers {
   // The file holds "TIME LIFE": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known
-  // Why the exit status of a container without a task is not known.
+  // Explains why the exit status of a container without a task is unknown.
   std::string lost_reason(const std::string& id) const;
 
   Rpc& rpc_;

@@ -137,8 +137,8 @@ void Leases::end_all(const std::vector<std::string>& names) {
   if (!started.empty()) collect_garbage();
 }
 
-// By default containerd collects after a hundred changes, which a quiet node may never reach. The
-// deletion of a lease can ask for it. Nothing waits for that, so it must be a lease that no create reuses.
+// By default containerd collects after a hundred changes, which a quiet node may never reach. Deleting a lease can
+// request a collection. Nothing waits for the deletion, so use a lease that no create reuses.
 void Leases::collect_garbage() {
   const std::string name = "skep-collect-" + std::to_string(std::random_device()());
   rpc_.call<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node));

@@ -13,14 +13,14 @@
 
 namespace skep::containerd {
 
-// What the conditions of a profile are evaluated against.
+// The inputs to a profile's conditions.
 struct SeccompTarget {
   std::string machine;                 // as `uname -m`
   std::string kernel;                  // as `uname -r`
   std::set<std::string> capabilities;  // the container's bounding set: "CAP_CHOWN", ...
 };
 
-// The profile of containers that ask for no other.
+// The default profile, for containers that don't request another.
 sdk::json default_seccomp_profile();
 
 // The member linux.seccomp of an OCI spec. Throws Failure(SKEP_E_INVALID) for a malformed profile.

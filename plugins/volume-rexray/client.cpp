@@ -1,4 +1,4 @@
-// The handshake, queries that may be dropped, and changes that may not.
+// The handshake, queries (which may be abandoned), and changes (which may not).
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 
@@ -119,7 +119,7 @@ std::optional<std::string> Client::look_up(const std::string& volume) {
   activate(timeout_);
   const Answer got = query("VolumeDriver.Get", {{"Name", volume}}, timeout_);
   if (got.ok() && !got.text("/Volume/Name").empty()) return got.text("/Volume/Mountpoint");
-  // Errors have no codes. Only the list tells "no such volume" from "the storage is down".
+  // Errors have no codes. Only the list distinguishes "no such volume" from "the storage is down".
   Answer all = query("VolumeDriver.List", json::object(), timeout_);
   if (!all.ok()) throw Failure(SKEP_E_UNAVAILABLE, all.refusal);
   for (const json& one : all.document["Volumes"]) {

@@ -1,4 +1,4 @@
-// What the driver remembers of each volume, because a Docker plugin may forget it.
+// The driver's own record of each volume, kept because a Docker plugin may forget the volume.
 //
 // A record is one file, replaced atomically and flushed. It is written before a Mount is sent, so
 // no crash can lose the fact that an Unmount is needed. Methods throw std::system_error, or Failure

@@ -36,7 +36,7 @@ struct Observation {
   std::string text;
 };
 
-// What is known about the file under test before any of its code runs, and how to run it.
+// Describes the file under test, without running any of its code, and how to run it.
 struct Plugin {
   std::string path;
   host::PluginIdentity identity;

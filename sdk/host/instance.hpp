@@ -45,7 +45,7 @@ class Listener {
   // log_level() are filtered out. The driver's contract violations are reported here too.
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
   virtual int32_t log_level() = 0;
-  // skep.host.metric/1, with a name that keeps to the ABI's rules: `set` false adds `value` to a
+  // skep.host.metric/1, with a name that follows the ABI's rules: `set` false adds `value` to a
   // counter, true sets a gauge.
   virtual void metric(std::string_view name, int64_t value, bool set) = 0;
 };

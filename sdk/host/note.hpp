@@ -43,7 +43,7 @@ struct PluginIdentity {
 // A file that passed the checks, held open so that what was checked is what gets loaded.
 class CheckedFile {
  public:
-  // What dlopen is given: the open descriptor, or the path itself, so that a debugger finds
+  // The argument to dlopen: the open descriptor, or the path itself, so that a debugger finds
   // symbols.
   enum class LoadBy : uint8_t { descriptor, path };
 

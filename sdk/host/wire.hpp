@@ -126,7 +126,7 @@ class FramePieces {
   size_t left_ = 0;  // bytes
 };
 
-// The first frame: all that a helper has to know before it maps the library.
+// The first frame: everything that a helper needs before it maps the library.
 struct Hello {
   std::string name;
   std::string path;  // of the library, for messages

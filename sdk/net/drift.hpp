@@ -16,7 +16,7 @@ namespace skep::net {
 // One message per difference.
 using Drift = std::vector<std::string>;
 
-// The differences that two calls of `read` in a row both find. A single reading may be wrong: the
+// Returns the differences found by two consecutive calls of `read`. A single reading may be wrong: the
 // kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
 Drift confirmed(const std::function<void(Drift&)>& read);
 

@@ -24,7 +24,7 @@ class NamespaceFile {
   int descriptor_;
 };
 
-// Runs `work` in the namespace `netns` (a descriptor, borrowed), and throws what it throws.
+// Runs `work` in the namespace `netns` (a descriptor, borrowed), and rethrows its exceptions.
 void in_namespace(int netns, const std::function<void()>& work);
 
 // Also false for the plain file that a reboot or a crash leaves.

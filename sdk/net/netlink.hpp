@@ -75,7 +75,7 @@ class Netlink {
   // and gets the alias. Set its MTU afterwards: an MTU given at creation would be lost with the
   // last port.
   int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
-  // The near end is up and marked as ours at once, the far one is not. EXISTS when `name` or
+  // The near end is created up and marked as ours; the far end is neither. EXISTS when `name` or
   // `peer_name` is taken.
   void make_veth(const VethRequest& request);
   // Succeeds if it is already gone.

@@ -1,4 +1,4 @@
-/* Which backend a flow goes to.
+/* Chooses the backend for a flow.
  *
  * A new flow is hashed into its service's Maglev table, and the choice is stored. The stored choice
  * keeps a flow on its backend while the table changes. It is a cache: a flow that lost it is hashed
@@ -45,7 +45,7 @@ static __always_inline struct backend* draw(const struct packet* packet,
     const struct page_key key = {frontend->service, slot / page_slots};
     const struct slot_page* page = bpf_map_lookup_elem(&pages, &key);
     __u64 index = slot % page_slots;
-    barrier_var(index); /* The verifier needs the check that the compiler knows to be redundant. */
+    barrier_var(index); /* The verifier needs this check, although the compiler can prove it redundant. */
     if (!page || index >= page_slots) continue;
     choice->key = (struct backend_key){frontend->service, page->backends[index]};
     struct backend* backend = bpf_map_lookup_elem(&backends, &choice->key);

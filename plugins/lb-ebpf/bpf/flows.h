@@ -2,7 +2,7 @@
  *
  * There are two tables, and both evict their least recently used entry when full. Open TCP
  * connections are in `open_flows` and never time out. Closed ones and UDP flows are in
- * `brief_flows`, so that any number of short connections leaves an idle connection alone.
+ * `brief_flows`, so that any number of short connections doesn't evict an idle one.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
  * chose the same backend. The second flow then gets another source port. The candidates follow from
@@ -101,7 +101,7 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
                                                            struct flow_key* key, __be32 node) {
   __be16 free = 0;
   __be16 closed = 0;
-  /* In an overlay a closed flow with this tuple was the same client's, to the same virtual IP. */
+  /* In an overlay, a closed flow with this tuple had the same client and the same virtual IP. */
   const bool skip_closed = is_syn(packet) && key->kind == flow_reply && !node;
 #pragma unroll
   for (__u32 round = 1; round <= port_candidates; ++round) {

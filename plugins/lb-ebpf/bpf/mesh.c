@@ -1,4 +1,4 @@
-/* Published ports: any node leads to a container on any node, which sees the client's address.
+/* Published ports: every node forwards to containers on any node, and they see the client's address.
  *
  *   client -> A:8080         skep_uplink on node A chooses a backend, and sends the packet unchanged
  *                            through the tunnel to its node B.
@@ -245,7 +245,7 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   return to_client(skb, node, &packet, target.node);
 }
 
-/* Ingress of the bridge: what containers send to their gateway. */
+/* Ingress of the bridge: packets that containers send to their gateway. */
 SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   if (!node) return pass;
@@ -258,7 +258,7 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   return to_node(skb, node, &packet, &asked);
 }
 
-/* Egress of loopback: what the node's processes send to any of its addresses. */
+/* Egress of loopback: packets that the node's processes send to any of its addresses. */
 SEC("tc") int skep_loopback(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   if (!node) return pass;

@@ -8,7 +8,7 @@
  * turns around at the interface with the virtual IP as its source, and so does the reply.
  *
  * Two more programs, in the overlay's namespace, pass frames straight between the VXLAN and the
- * tasks. Skipping the bridge pays for the first two.
+ * tasks. Skipping the bridge offsets the cost of the first two.
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
 #include <linux/if_packet.h>
 

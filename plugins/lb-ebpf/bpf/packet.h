@@ -1,6 +1,6 @@
 /* Reading and rewriting IPv4 packets.
  *
- * parse() gives every packet the tuple of the flow that it travels with, so that the programs need
+ * parse() gives every packet the tuple of the flow that it belongs to, so that the programs need
  * no special paths. A later fragment gets the ports of its first fragment. An ICMP error gets the
  * reverse of the tuple that it quotes. rewrite() knows where each form keeps its tuple.
  *

@@ -3,7 +3,7 @@
 //   virtual IP       client, backends --veth-- bridge with the virtual IP --- VXLAN
 //                    The bridge is in a namespace of its own, and every task is an endpoint.
 //   published port   client --uplink-- node --- bridge --veth-- backends
-//                    The node is the only endpoint. Its VXLAN is external, and no port of the bridge.
+//                    The node is the only endpoint. Its VXLAN is external, and isn't a bridge port.
 //
 // The VXLAN exists only for a driver with the capability needs_fabric. It leads nowhere: all
 // backends are on this node. Building a testbed calls no driver.
@@ -24,7 +24,7 @@ struct Testbed {
   std::string address;  // what the client calls
   uint16_t port = 0;
 
-  // What a host would tell the driver.
+  // The requests that a host would send to the driver.
   std::string scope;
   json fabric;                  // null: the driver needs none
   std::vector<json> endpoints;  // requests of endpoint_attach

@@ -1,7 +1,7 @@
 // Connections through a balancer: which backend they reach, and which changes they survive.
 //
 // Each case is written once and runs on both testbeds (testbed.hpp), as lb.vip.* and lb.port.*,
-// with TCP and UDP as far as the driver has them. Nothing waits for a change to settle: it must be
+// with TCP and UDP if the driver supports them. Nothing waits for a change to settle: it must be
 // in force when apply returns.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
@@ -20,7 +20,7 @@ namespace {
 // The tolerance is six standard deviations for a driver that chooses at random.
 constexpr int kSpreadFlows = 300;
 constexpr int kSpreadTolerance = 50;
-// This many flows miss one of three backends once in ten million runs.
+// With this many flows, one of three backends is missed once in ten million runs.
 constexpr int kSampleFlows = 40;
 // These cases don't measure speed. The first apply may load kernel modules, on an emulated CPU.
 constexpr int64_t kTrafficApplyMs = 30'000;

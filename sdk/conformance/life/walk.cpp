@@ -88,7 +88,7 @@ Status Walk::restart(Driver& driver) {
     for (const json& request : run_->kind().restore_requests(object_, done_)) {
       ids.push_back(request.at("id").get<std::string>());
       const Outcome restored = driver.restore(request);
-      // The host may know an object whose first step never took effect, or whose last step did.
+      // The host may list an object whose first step never took effect, or whose last step already has.
       SKEP_TRY(run_->that(restored.ok() || restored.status == SKEP_E_NOTFOUND,
                           "success or NOTFOUND", described(restored), restored));
     }

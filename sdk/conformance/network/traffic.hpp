@@ -73,7 +73,7 @@ class Servers {
   static constexpr uint16_t kPort = 8'000;
   static Result<Servers> listen_at(const std::vector<Station>& stations, Transport transport);
 
-  // A new conversation with the server that `address` leads to, after one exchange.
+  // Opens a new flow to the server behind `address`, and completes one exchange.
   Result<Conversation> call(const Station& client, const std::string& address, uint16_t to_port,
                             std::chrono::milliseconds patience = kPacketPatience);
 

@@ -27,7 +27,7 @@ constexpr const char* kSleeps = "exec sleep 1000";
 
 using Microseconds = std::chrono::microseconds;
 
-// What a trial works on.
+// The objects that a trial uses.
 struct Place {
   Run& run;
   Driver& driver;

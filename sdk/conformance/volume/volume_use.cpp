@@ -1,4 +1,4 @@
-// What holders do, as calls and files.
+// Implements a holder's actions with driver calls and files.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/volume/volume_use.hpp"
 

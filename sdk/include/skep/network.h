@@ -5,8 +5,7 @@
  * interface. Kernel state outlives the host and the driver; restore() adopts it.
  *
  * A driver with the capability {"scope": "local"} serves single-node networks and allocates
- * addresses itself. A "global" driver is given its addresses. Only a global driver has the calls
- * from peers_apply on.
+ * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply and later calls.
  *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
  * skep/lb.h: base 0 is the full set and may come in pages. All have the form
@@ -66,8 +65,8 @@ typedef struct skep_network_1 {
   /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
    * the whole driver. ENTRY = {"node": ID (the key), "address": IP}. */
   skep_call nodes_apply;
-  /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses the connections that
-   * no balancer took. ENTRY = {"service": ID (the key), "address": IP}. */
+  /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses connections that no
+   * balancer handled. ENTRY = {"service": ID (the key), "address": IP}. */
   skep_call vips_apply;
   /* {"network"} -> {"kind", "device": NAME, "address": IP, "mtu": N, "netns"?: PATH (default: the node's)}.
    * The device that carries the network between nodes, for a balancer. Kind "vxlan-external", of the ingress

@@ -38,7 +38,7 @@ class Secrets {
     for (auto& [name, value] : values_) explicit_bzero(value.data(), value.size());
   }
   bool empty() const noexcept { return values_.empty(); }
-  // nullptr when there is none of that name. Borrowed from this object.
+  // nullptr if there is no secret with that name. Borrowed from this object.
   const std::string* find(const std::string& name) const {
     const auto found = values_.find(name);
     return found == values_.end() ? nullptr : &found->second;
