@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # isolated.sh COMMAND...: runs a test as if it had the machine to itself.
 #
-# A playground uses machine-wide names: in /run, for its folder and among the cgroups. The command gets its own of each,
-# and its own processes and network. So tests run side by side and beside a demo, and one that is killed leaves no
-# process and no mount. Without root the command runs as it is. The exit status is the command's.
+# A playground uses machine-wide names: in /run, for its folder and among the cgroups. The command gets a private copy
+# of each, and its own PID and network namespaces. So tests run side by side and beside a demo, and one that is killed
+# leaves no process and no mount. Without root the command runs as it is. The exit status is the command's.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 ((EUID == 0)) || exec "$@"

@@ -292,7 +292,7 @@ class Load(threading.Thread):
 
 # ---- the kernel ----
 
-# One line for each object that networks may have made on a node. Those of the node's own bridge always stay.
+# One line for each object that networks may have made on a node. The objects of the node's own bridge always remain.
 # BPF maps are not pinned: they live as long as a filter or a descriptor holds them.
 OBJECTS = r"""
 for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do

@@ -1,4 +1,4 @@
-// A block device that forgets: what was written but not flushed may be lost in a power cut, sector
+// A simulated block device: data that was written but not flushed may be lost in a power cut, sector
 // by sector, in any combination.
 //
 // Files are numbered and grow on write. Unwritten sectors read as zeros. A flush makes a file's

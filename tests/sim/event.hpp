@@ -77,7 +77,7 @@ struct FaultDue {
 };
 struct MembershipDue {};
 struct TransferDue {};
-// A member that was removed is taken off its host.
+// Takes a removed member off its host.
 struct RetireDue {
   int host;
   raft::RaftId member;

@@ -20,7 +20,7 @@ const skep_instance* make(const skep_host* host) {
   if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "active");
   if (wrong("never-removes")) misapply(SKEP_LB_1, "remove", "ignored");
   if (wrong("never-cuts")) {
-    // The removal before the cut would end the flows too, so it is taken for a repetition.
+    // The removal before the cut would end the flows too, so it is treated as a repeated call.
     misapply(SKEP_LB_1, R"("generation":2)", R"("generation":1)");
     Tampered::pretend<skep_lb_1, &skep_lb_1::cut>(SKEP_LB_1, R"({"cut": 0})");
   }

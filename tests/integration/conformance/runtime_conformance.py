@@ -26,7 +26,7 @@ import registry
 SKIPPED = 77
 IMAGE = "docker.io/library/tiny:1"
 PULL_RATE = 12e6  # bytes a second: a pull takes about a second
-SETTLE_S = 20     # how long containerd may take to collect what nobody holds
+SETTLE_S = 20     # how long containerd may take to collect unreferenced data
 SPACE = "k8s.io"
 TRIALS = 8        # moments at which the driver is killed, of each operation
 

@@ -174,7 +174,7 @@ TEST_CASE("remove succeeds only when the container's cgroup is gone") {
       root + world.request(id, "").at("cgroup_parent").get<std::string>() + "/" + id;
   std::filesystem::create_directories(cgroup);
 
-  SECTION("a process that an interrupted runc left there is killed") {
+  SECTION("a process left in the cgroup by an interrupted runc is killed") {
     world.shell("sleep 60 >/dev/null 2>&1 & echo $! >" + cgroup + "/cgroup.procs");
   }
   SECTION("a cgroup that stays busy is reported, and a retry still finds it") {

@@ -32,7 +32,7 @@ TEST_CASE("a task with a local image runs without a pull") {
   }
 }
 
-TEST_CASE("a missing image is pulled, and one that no registry has rejects the task") {
+TEST_CASE("a missing image is pulled, and the task is rejected if no registry has it") {
   if (!can_run()) return;
   World world;
   world.start_agent();

@@ -118,7 +118,7 @@ TEST_CASE("a slow create does not block the retry of a failed restore") {
   CHECK(world.until([&] { return remove(world, "cold").has_value(); }));
 }
 
-TEST_CASE("a driver that lists a volume while another driver is awaited gets it") {
+TEST_CASE("a volume belongs to the driver that lists it during the wait for another driver") {
   World world;
   world.start_agent();
   REQUIRE(world.until([&] { return world.local.named && world.nfs.named; }));

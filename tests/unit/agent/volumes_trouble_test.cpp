@@ -497,7 +497,7 @@ TEST_CASE("a create with an unknown outcome is kept while it can't be retried") 
   CHECK(world.until([&] { return volumes(world).find("data").has_value(); }));
 }
 
-TEST_CASE("a create that can no longer finish yields to the next request") {
+TEST_CASE("a create that can no longer finish is replaced by the next request") {
   World world;
   world.start_agent();
   world.local.refusals["create"] = Error{ErrorKind::deadline, "no answer"};
@@ -528,7 +528,7 @@ TEST_CASE("a removal with an unknown outcome is retried until the volume is gone
   CHECK(action_count(world, "destroy") == 1);
 }
 
-TEST_CASE("a removal of unknown outcome that its driver then refuses leaves the volume") {
+TEST_CASE("a volume stays if its driver refuses the retry of a removal with an unknown outcome") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();

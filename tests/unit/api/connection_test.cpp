@@ -23,7 +23,7 @@ TEST_CASE("an exec that doesn't read its input ends with its output") {
 }
 
 // docker-py starts an exec that was made with a terminal as if it had none.
-TEST_CASE("an exec's output comes in frames unless its start says Tty") {
+TEST_CASE("an exec's output is framed unless its start request sets Tty") {
   ApiWorld world;
   world.exec_output = "one line\n";
   const std::string answer = world.ask_over_socket(

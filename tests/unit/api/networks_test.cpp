@@ -144,7 +144,7 @@ TEST_CASE("invalid or unimplemented network settings are rejected by name") {
   CHECK(world.cluster.created_network.name.empty());
 }
 
-TEST_CASE("a worker shows the cluster's networks with its own containers, and changes none") {
+TEST_CASE("a worker shows the cluster's networks with its own containers, but can't change them") {
   ApiWorld world;
   world.cluster.membership.state = manager::LocalState::active;
   world.networks.push_back({"b", "bridge", "bridge", "", "", {}});
@@ -246,7 +246,7 @@ TEST_CASE("services and tasks show allocated as well as requested values") {
   CHECK(task["NetworksAttachments"][0]["Addresses"][0] == "10.0.1.3/24");
 }
 
-TEST_CASE("a running task says on which live nodes a process holds its service's port") {
+TEST_CASE("a running task lists the live nodes where a process holds its service's port") {
   ClusterWorld world;
   const auto error = [&] { return world.get("/tasks")[0]["Status"].value("Err", ""); };
   world.put_node('1', model::NodeState::down, {30000});

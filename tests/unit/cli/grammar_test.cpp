@@ -64,7 +64,7 @@ Seen parse(Words arguments) {
 
 }  // namespace
 
-TEST_CASE("options end at the image: the rest is the program's") {
+TEST_CASE("options end at the image, and later arguments go to the program") {
   const Seen seen = parse({"run", "-e", "A=1", "--env", "B=[2]", "image", "sh", "-c", "--env"});
   CHECK(seen.env == Words{"A=1", "B=[2]"});
   CHECK(seen.positionals == Words{"image", "sh", "-c", "--env"});

@@ -184,7 +184,7 @@ TEST_CASE("a driver crash reports its signal, fails the script, and allows a res
   CHECK_THAT(ran.output, Contains("\"containers\": []"));
 }
 
-TEST_CASE("a stream's items are shown until the script has listened long enough") {
+TEST_CASE("a stream's items are shown until the script's time limit") {
   const Ran ran = runtime("events\n", {.stream_for_ms = 50});
   CHECK(code(ran) == 0);
   CHECK_THAT(ran.output, Contains("\"seq\":1,") && Contains("\"seq\":2,"));

@@ -131,7 +131,7 @@ TEST_CASE("a completed update ends the wait, unless the monitor time is still ru
   CHECK(progress.step(view, {kSecond}).end == ProgressEnd::waiting);
 }
 
-TEST_CASE("a rollback that only adds tasks is waited for until they run") {
+TEST_CASE("the wait for a rollback that only adds tasks lasts until they run") {
   // moby 35312: from one replica back to three; no task had to be replaced, so the updater was
   // done before there were three.
   ProgressView view = view_of(3, {"running", "starting", "preparing"});

@@ -142,7 +142,7 @@ TEST_CASE("adding a capability first undoes a drop, and vice versa") {
         R"(["CAP_NET_ADMIN","CAP_NET_RAW"] ["CAP_CHOWN"])");
 }
 
-TEST_CASE("an update of resources, placement and log driver changes what it names") {
+TEST_CASE("an update of resources, placement and log driver changes only the given fields") {
   check(
       "/TaskTemplate",
       {{"--limit-cpu 0.5 --limit-pids 5", "/Resources/Limits",
@@ -163,7 +163,7 @@ TEST_CASE("an update of resources, placement and log driver changes what it name
        {"--force", "/ForceUpdate", "4"}});
 }
 
-TEST_CASE("the first update option brings docker's defaults for the others") {
+TEST_CASE("setting the first update option fills in docker's defaults for the others") {
   check("", {{"--update-parallelism 2 --update-delay 1m30s", "/UpdateConfig",
               R"({"Parallelism":2,"FailureAction":"pause","Monitor":5000000000,)"
               R"("MaxFailureRatio":0,"Order":"stop-first","Delay":90000000000})"},

@@ -1,4 +1,4 @@
-// Every mistake is found by the case of the rule it breaks, and no unrelated case complains.
+// Each mistake fails the case for the rule that it breaks, and no unrelated case.
 //
 // Each row in rows.hpp names a fake from tests/fakes/wrong and the cases that must or may fail with
 // it. The test fails for a fake without a row, a row without a fake, or a case that no fake fails,
@@ -268,7 +268,7 @@ TEST_CASE("every fake has its row, and every row its fake", "[rows]") {
   CHECK(rows == fakes);
 }
 
-TEST_CASE("every case of the kit is failed by some fake", "[rows]") {
+TEST_CASE("every case of the kit fails with at least one fake", "[rows]") {
   // Common cases share code across kinds, so identify them without the kind.
   const auto common = [](const std::string& kind, const std::string& name) {
     return name.substr(kind.size());

@@ -19,7 +19,7 @@ using google::protobuf::Empty;
 
 constexpr const char* kMethod = "/containerd.services.version.v1.Version/Version";
 
-// A driver's connection to nowhere, and what it logged.
+// A driver's connection to a missing socket, and its log lines.
 struct Nowhere {
   std::vector<std::string> lines() {
     const std::lock_guard lock(mutex);

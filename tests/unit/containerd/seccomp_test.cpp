@@ -41,7 +41,7 @@ TEST_CASE("the default profile follows the architecture") {
   CHECK(rules_for("clone", {"s390x", "6.1.0", {}}).at(0).at("args").at(0).value("index", -1) == 1);
 }
 
-TEST_CASE("a rule applies if all of its includes hold and none of its excludes") {
+TEST_CASE("a rule applies if all of its includes match and none of its excludes do") {
   const sdk::json profile = sdk::json::parse(R"({"defaultAction": "SCMP_ACT_ERRNO", "syscalls": [
       {"name": "a", "includes": {"minKernel": "6.9", "caps": ["CAP_BPF"]}, "excludes": null},
       {"name": "b", "includes": {"minKernel": "6.13"}},

@@ -237,7 +237,7 @@ TEST_CASE_METHOD(Fixture, "the first ready balancer is used, with reasons for th
   }
 }
 
-TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or leaves it and says why") {
+TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or keeps it and reports why") {
   using Names = std::vector<std::string>;
   skep::Result<Names> list = Names{"unready", "b"};
   skep::Status outcome;
@@ -265,7 +265,7 @@ TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or leaves it and says wh
     list = skep::fail(ErrorKind::invalid, "bad line");
     CHECK(reload() == "bad line");
   }
-  SECTION("none of the list is ready") {
+  SECTION("no listed balancer is ready") {
     list = Names{"unready"};
     CHECK(reload().starts_with("nothing was changed: no balancer is ready; unready: no kernel"));
   }

@@ -1,4 +1,4 @@
-// The feed of endpoints from the store's rows to a node's tables, through the bytes of the wire.
+// Tests the endpoint feed from the store's rows to a node's tables, through the wire format.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <random>

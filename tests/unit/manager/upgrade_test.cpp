@@ -95,7 +95,7 @@ TEST_CASE("new features may be written once the last manager is upgraded") {
 }
 
 // Regression: such a manager failed an assertion at every start.
-TEST_CASE("a manager that is too old for its log says so and applies nothing beyond that") {
+TEST_CASE("a manager that is too old for its log reports it and applies no further entries") {
   Managers managers(1);
   REQUIRE(managers.put_service(1, "before"));
   REQUIRE(managers.submit(1, set_level(kBeyond)));
@@ -111,7 +111,7 @@ TEST_CASE("a manager that is too old for its log says so and applies nothing bey
   CHECK(old.disk.normal_entries() == entries);
 }
 
-TEST_CASE("a manager that is too old for its snapshot says so") {
+TEST_CASE("a manager that is too old for its snapshot reports it") {
   Managers managers(1);
   REQUIRE(managers.submit(1, set_level(kBeyond)));
   managers.queue(1).snapshot_soon();

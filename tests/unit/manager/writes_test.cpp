@@ -214,7 +214,7 @@ TEST_CASE("a voter that lost its log can't continue under its old id (trap 12)")
   CHECK_THAT(joined.error().message, Catch::Contains("Demote"));
 }
 
-TEST_CASE("a node that was removed is told so when it asks to be a manager") {
+TEST_CASE("a removed node that asks to be a manager learns that it was removed") {
   Group group;
   const auto joined = group.ask(JoinGroup{NodeId{{9, 9}}, "10.0.0.9:2377", {}});
   REQUIRE_FALSE(joined);

@@ -1,4 +1,4 @@
-// When drift is repaired, and what a report says about it afterwards.
+// Tests when drift is repaired, and how it is reported afterwards.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/drift_log.hpp"
 
@@ -23,7 +23,7 @@ TEST_CASE("an ineffective repair backs off until new drift appears") {
   CHECK(log.take_due(200s) == std::set<std::string>{"app", "bridge"});
 }
 
-TEST_CASE("drift counts as repaired once a check says so, and is listed for ten minutes") {
+TEST_CASE("drift counts as repaired once a check confirms it, and is listed for ten minutes") {
   DriftLog log;
   log.record({kDown}, 0s);
   CHECK(log.record({{"app", "away", Finding::State::unchecked}}, 1s).empty());

@@ -83,7 +83,7 @@ struct TracedCluster {
   uint64_t index = 0;
 };
 
-TEST_CASE_METHOD(TracedCluster, "a name leads through a virtual IP and a balancer to backends") {
+TEST_CASE_METHOD(TracedCluster, "a trace follows a name through a virtual IP and a balancer to the backends") {
   CHECK(trace_connection(rows, {"web", "web:80"}).value().steps ==
         std::vector<std::string>{
             "The client is task web.1 on n1.", "The resolver answers web with 10.0.1.2.",

@@ -58,7 +58,7 @@ TEST_CASE("subnets wrap around the pools, and exhaustion is an error") {
   CHECK(world.store().network(world.add_network("c").value())->subnet == cidr("10.0.1.0/24"));
 }
 
-TEST_CASE("ingress avoids the first node's routes, unless they leave it nothing") {
+TEST_CASE("ingress avoids the first node's routes, unless they cover every subnet") {
   const auto ingress_beside = [](std::vector<model::Cidr> routes) {
     const store::Store empty;
     store::Draft draft(empty);
@@ -210,7 +210,7 @@ TEST_CASE("networks and ports wait for the last manager to be upgraded") {
   CHECK(outcome(world.update(world.create("web", 1), publishing("web", {port(80)}))) == refusal);
 }
 
-TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and say so") {
+TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and report why") {
   NetworkWorld world(1);
   world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
   REQUIRE(world.add_network("a"));

@@ -542,7 +542,7 @@ TEST_CASE("tasks leave a node that no longer meets their constraint") {
   CHECK(world.spread(web) == Spread{{0, 2}});
 }
 
-TEST_CASE("reservations are honoured and the refusal says so") {
+TEST_CASE("reservations are honoured, and a task that doesn't fit reports why") {
   World world(2);
   model::ServiceSpec spec = World::spec("big", 5);
   spec.task.reservations = model::Resources{0, int64_t{3} << 30, 0};
@@ -556,7 +556,7 @@ TEST_CASE("reservations are honoured and the refusal says so") {
   CHECK(wanted_in_slot(world, world.create(spec), 1)->status.error == refusal);
 }
 
-TEST_CASE("freed resources let a pending task in") {
+TEST_CASE("a pending task is placed once resources are freed") {
   World world(1);
   model::ServiceSpec spec = World::spec("big", 1);
   spec.task.reservations = model::Resources{0, int64_t{6} << 30, 0};
@@ -648,7 +648,7 @@ TEST_CASE("a restarted planner resumes pending work") {
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
 }
 
-TEST_CASE("the successor of a drained task starts when the node that still ran the old one dies") {
+TEST_CASE("the successor of a drained task starts when the old task's node dies") {
   World world(3);
   const model::ServiceId web = world.create("web", 1);
   world.agents_obey();

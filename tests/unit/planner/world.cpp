@@ -1,4 +1,4 @@
-// The instant manager behind the planner tests.
+// The planner tests' manager, which commits instantly.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/planner/world.hpp"
 

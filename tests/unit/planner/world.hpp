@@ -1,5 +1,5 @@
 // A cluster without daemons: requests go in, the planner decides, the store applies, as in a
-// manager whose disk is instant. Time stands still until a test moves it; ids count up.
+// manager whose disk is instant. Time advances only when a test moves it; ids are sequential.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -102,7 +102,7 @@ TEST_CASE("an exception thrown across the ABI is the call's error") {
   CHECK(told(driver.recorder.lines(), "plugin misbehaving: threw an exception: over the wall"));
 }
 
-TEST_CASE("a completion on another thread, before the function returned, is the only one") {
+TEST_CASE("a call completed on another thread before its function returns completes only once") {
   Loaded driver("fake-crashes");
   CHECK(driver.misbehave("elsewhere").reply == "\"from another thread\"");
   CHECK(driver.recorder.ends(1).size() == 1);

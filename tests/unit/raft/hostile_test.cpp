@@ -1,4 +1,4 @@
-// Messages that no correct member sends. Raft can't keep its data safe from a member that lies, but
+// Messages that no correct member sends. Raft can't keep its data safe from a malicious member, but
 // no message may crash the process.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>

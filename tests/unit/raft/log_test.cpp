@@ -46,7 +46,7 @@ TEST_CASE("a late completion of an overwritten entry does not count (trap 4)") {
   CHECK(log.durable() == Index{1});
 }
 
-TEST_CASE("what a batch wrote below a truncation does count") {
+TEST_CASE("a batch's entries below a truncation still count as durable") {
   Log log = fresh();
   log.append(log_entry(1, 1));
   log.append(log_entry(1, 2));

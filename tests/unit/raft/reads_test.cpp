@@ -49,7 +49,7 @@ TEST_CASE("an answer to an earlier round does not confirm a later read (trap 14)
 
 // Guard: the reply to an append from an older term has no round (settle_term). Found by the
 // simulator.
-TEST_CASE("the same leader's append from an earlier term confirms no read and loses no member") {
+TEST_CASE("a leader's append from an earlier term neither confirms a read nor marks a member as lost") {
   Group group = led_by_one();
   REQUIRE(group.elect(2));
   REQUIRE(group.elect(1));
@@ -92,7 +92,7 @@ TEST_CASE("no read is answered before the leader has committed in its term (trap
 }
 
 // Guard: the wait for a majority in serve_reads.
-TEST_CASE("a leader that was replaced without knowing answers no read") {
+TEST_CASE("a leader that doesn't know it was replaced answers no read") {
   Group group = led_by_one();
   group.dropped_by_the_network = cut_off(1);
   group.step(1, ReadRequest{{1}});

@@ -85,7 +85,7 @@ TEST_CASE("a majority of followers commits, and the leader applies once its disk
 }
 
 // Guard: acknowledge() reports at most log_.durable().
-TEST_CASE("an entry is acknowledged when it is on the disk (trap 3)") {
+TEST_CASE("an entry is acknowledged only once it is durable (trap 3)") {
   Group group = group_led_by_one();
   group.slow_disks = {2};
   group.step(1, Propose{{1}, "a"});
@@ -97,7 +97,7 @@ TEST_CASE("an entry is acknowledged when it is on the disk (trap 3)") {
 }
 
 // Guard: acknowledge() waits for the local term to be durable.
-TEST_CASE("a leader of a new term is answered when that term is on the disk (trap 3)") {
+TEST_CASE("a leader of a new term is answered only once that term is durable (trap 3)") {
   Group group(voters({1, 2, 3}), 3);
   group.step(2, message(1, 2, 4, append(4, 0, {})));
   CHECK(group.count(of<AppendReply>(2)) == 0);

@@ -1,4 +1,4 @@
-// What the C++ wrapper does for every driver: exceptions to codes, bad requests, the base
+// Tests the C++ wrapper's common behaviour: exceptions to codes, bad requests, the base
 // operations, secrets, the identity.
 // SPDX-License-Identifier: Apache-2.0
 #include <filesystem>

@@ -61,7 +61,7 @@ TEST_CASE("a service comes with its spec, and is answered before the tasks that 
   for (uint64_t i = 1; i <= 8; ++i) CHECK(store.answered(request(i)));
 }
 
-TEST_CASE("a removal is answered with the last part, which does the removing") {
+TEST_CASE("a removal is answered with the last part, which deletes the service") {
   store::Store store;
   apply(store, at(0), [](auto& draft) {
     draft.put_spec({{{1, 1}}, 1}, spec("web"));

@@ -77,7 +77,7 @@ TEST_CASE("a table and its copy change independently") {
   CHECK(contents(table) == plain);
 }
 
-TEST_CASE("a walk starts at the lower bound and stops when the visitor says so") {
+TEST_CASE("a walk starts at the lower bound and stops when the visitor returns false") {
   Numbers table;
   for (uint64_t key = 0; key < 3'000; key += 2) table.at(key) = 1;
   std::vector<uint64_t> seen;

@@ -133,7 +133,7 @@ TEST_CASE("idle anonymous connections don't keep a joining node out") {
   CHECK(flood.serves(std::nullopt));
 }
 
-TEST_CASE("one member can't take the connections of all") {
+TEST_CASE("one member can't use up all connection slots") {
   Flood flood([](ServerOptions& options) { options.members.per_source = 1; });
   CHECK(flood.serves_worker(2));
   CHECK_FALSE(flood.serves_worker(2));

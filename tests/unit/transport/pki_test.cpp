@@ -180,7 +180,7 @@ TEST_CASE("the old root's certificates are valid while both are trusted, and not
                                 made.key_pem));
 }
 
-TEST_CASE("without the cross-signed certificate the old root doesn't vouch for the new one's") {
+TEST_CASE("without the cross-signed certificate, the old root doesn't verify the new root's certificates") {
   TwoRoots two;
   const NodeCredentials made = two.b.node(5, model::NodeRole::worker);
   CHECK_FALSE(check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));

@@ -57,7 +57,7 @@ TEST_CASE("without a certificate, worker methods are denied and public ones are 
   CHECK(*world.run((*client)->call(Method::get_root, "x", kLong)) == "anyone x");
 }
 
-TEST_CASE("a worker is denied manager methods, and unimplemented methods say so") {
+TEST_CASE("a worker is denied manager methods, and unimplemented methods return that error") {
   World world;
   RpcServer server(world.loop.get_executor(), world.server_options());
   REQUIRE(server.listen("127.0.0.1:0"));
@@ -94,7 +94,7 @@ TEST_CASE("a worker's certificate is not accepted as a manager's") {
   CHECK(client.error().message.find("it is a worker") != std::string::npos);
 }
 
-TEST_CASE("a certificate of another root is refused, and the caller learns it") {
+TEST_CASE("a certificate from another root is refused, and the caller gets the reason") {
   World world;
   World other;
   RpcServer server(world.loop.get_executor(), world.server_options());
