@@ -53,7 +53,7 @@ class Renewal {
  private:
   uint64_t draw_;
   model::WallTime due_;
-  std::string why_ = "its time has come";
+  std::string why_ = "renewal is due";
   int failures_ = 0;
 };
 

@@ -77,7 +77,7 @@ Result<JoinToken> parse_join_token(std::string_view text) {
   if (text.empty()) return malformed("it is empty");
   if (!text.starts_with(kPrefix)) return malformed("it doesn't begin with \"SWMTKN-1-\"");
   if (!text.starts_with(kVersion)) {
-    return malformed("it is of another version than \"SWMTKN-1-\"");
+    return malformed("it has a version other than \"SWMTKN-1-\"");
   }
   const std::string_view rest = text.substr(kVersion.size());
   const size_t dash = rest.find('-');

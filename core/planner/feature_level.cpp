@@ -61,9 +61,9 @@ Status needs_level(const store::View& view, FeatureLevel level) {
   });
   const model::FeatureLevelInfo wanted = model::info(level);
   if (old.empty()) {
-    return fail(ErrorKind::unavailable, std::string(wanted.what) +
-                                            " is possible in a moment: the last manager has just "
-                                            "been upgraded");
+    return fail(ErrorKind::unavailable,
+                std::string(wanted.what) +
+                    " will be possible in a moment: the last manager has just been upgraded");
   }
   return fail(ErrorKind::precondition, std::string(wanted.what) +
                                            " needs all managers to run skep " +

@@ -52,7 +52,7 @@ Status Planner::run(store::Draft& draft, model::WallTime now) {
   for (const std::string_view name : restless) {
     names += (names.empty() ? "" : ", ") + std::string(name);
   }
-  return fail(ErrorKind::internal, "the planner did not come to rest after " +
+  return fail(ErrorKind::internal, "the planner did not converge after " +
                                        std::to_string(kRoundsMax) +
                                        " rounds; still changing something: " + names);
 }

@@ -74,7 +74,7 @@ Status trust_fits(const model::NodeTrust& trust) {
   const size_t size =
       trust.roots_pem.size() + trust.issuer.subject_der.size() + trust.issuer.public_key_der.size();
   if (size <= kTrustBytesMax) return {};
-  return fail(ErrorKind::too_large, "what a node says of its trust is over 64 KiB");
+  return fail(ErrorKind::too_large, "the TLS information that a node reports is over 64 KiB");
 }
 
 tl::unexpected<Error> no_node(model::NodeId id) {

@@ -131,7 +131,7 @@ Status check(const Configuration& configuration) {
   RaftId last;
   for (const MemberDisk& disk : configuration.disks) {
     if (disk.member <= last || !disk.incarnation || !configuration.contains(disk.member)) {
-      return fail(ErrorKind::invalid, "raft configuration: a disk that is no member's");
+      return fail(ErrorKind::invalid, "raft configuration: a disk entry does not match a member");
     }
     last = disk.member;
   }

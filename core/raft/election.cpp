@@ -55,7 +55,7 @@ void Raft::election_timeout(Tick now, Output& out) {
     if (follower != nullptr && !follower->leader) {
       follower->election_at = election_deadline(now);
     } else {
-      become_follower(hard_state_.term, {}, "no leader is heard", now, out);
+      become_follower(hard_state_.term, {}, "no contact with a leader", now, out);
     }
     return;
   }
@@ -74,7 +74,7 @@ void Raft::election_timeout(Tick now, Output& out) {
 // A lone voter always wins its pre-vote, so it skips that state.
 void Raft::campaign(bool transfer, Tick now, Output& out) {
   const char* reason = "no leader is known";
-  if (transfer) reason = "the leader hands over";
+  if (transfer) reason = "the leader is handing over";
   if (std::holds_alternative<Candidate>(role_)) reason = "a majority would vote for it";
   abandon_waiting(reason, out);
   hard_state_.term = hard_state_.term.next();

@@ -35,7 +35,7 @@ Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
   if (!self.member) return fail(ErrorKind::invalid, "raft: a member needs an id");
   SKEP_TRY_ASSIGN(const Log log, Log::restore(held.snapshot, held.entries));
   if (!log.last_index() && log.configuration() == Configuration{}) {
-    return fail(ErrorKind::precondition, "this member holds nothing of the group");
+    return fail(ErrorKind::precondition, "this member has no log or configuration of the group");
   }
   if (held.hard_state.commit > log.last_index()) {
     return fail(ErrorKind::internal, "raft log: it ends before what was committed");

@@ -28,9 +28,9 @@ Result<Log> Log::restore(SnapshotPointer snapshot, std::vector<Entry> entries) {
     if (entry.index != expected || entry.term < term) {
       return fail(ErrorKind::internal, "raft log: entry " + std::to_string(entry.index.value) +
                                            " of term " + std::to_string(entry.term.value) +
-                                           " stands where entry " + std::to_string(expected.value) +
-                                           " of term " + std::to_string(term.value) +
-                                           " or later belongs");
+                                           " was found where entry " +
+                                           std::to_string(expected.value) + " of term " +
+                                           std::to_string(term.value) + " or later was expected");
     }
     term = entry.term;
   }

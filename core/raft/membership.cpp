@@ -30,7 +30,7 @@ void Raft::on(const ChangeConfiguration& change, Tick now, Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return drop({ErrorKind::unavailable, "this manager is not the leader"});
   if (leader->handover) {
-    return drop({ErrorKind::unavailable, "this manager is handing over its lead"});
+    return drop({ErrorKind::unavailable, "this manager is handing over leadership"});
   }
   Configuration next = change.configuration;
   next.disks = disks_for(next);
@@ -50,7 +50,8 @@ void Raft::on(const ChangeConfiguration& change, Tick now, Output& out) {
 // Requires: this node leads.
 Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
   SKEP_TRY(check(wanted));
-  if (wanted.is_joint()) return fail(ErrorKind::invalid, "raft: a joint configuration is no goal");
+  if (wanted.is_joint())
+    return fail(ErrorKind::invalid, "raft: a joint configuration can't be the target of a change");
   const Leader& leader = std::get<Leader>(role_);
   const Configuration& present = log_.configuration();
   // Otherwise an earlier leader's unfinished change could still take effect alongside this one,
@@ -59,7 +60,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     return fail(ErrorKind::precondition, "the leader has not committed anything in its term yet");
   }
   if (present.is_joint() || log_.configuration_index() > commit_) {
-    return fail(ErrorKind::precondition, "another change of the manager group is not over");
+    return fail(ErrorKind::precondition,
+                "another change of the manager group is still in progress");
   }
   for (const RaftId id : wanted.voters) {
     if (present.is_voter(id)) continue;
@@ -70,7 +72,7 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     const Progress& member = found->second;
     if (member.state() == ProgressState::refused) return not_yet(id, "has lost its data");
     // With a short log every member looks caught up, so require an acknowledgement too.
-    if (!member.active(now) || !member.match()) return not_yet(id, "is not heard of");
+    if (!member.active(now) || !member.match()) return not_yet(id, "is not responding");
     if (member.match().value + kCaughtUpEntries < log_.last_index().value) {
       return not_yet(id, "lacks " + std::to_string(log_.last_index().value - member.match().value) +
                              " entries; it can vote once it lacks no more than " +

@@ -134,7 +134,7 @@ void Raft::on(Propose proposal, Tick now, Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return drop(ErrorKind::unavailable, "this manager is not the leader");
   if (leader->handover)
-    return drop(ErrorKind::unavailable, "this manager is handing over its lead");
+    return drop(ErrorKind::unavailable, "this manager is handing over leadership");
   if (proposal.bytes.size() > kEntryBytesMax) {
     return drop(ErrorKind::too_large, "a change of " + std::to_string(proposal.bytes.size()) +
                                           " bytes: the limit is " + std::to_string(kEntryBytesMax));

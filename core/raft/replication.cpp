@@ -47,7 +47,7 @@ void Raft::lead(Tick now, Output& out) {
     return member != leader.others.end() && member->second.active(now);
   });
   if (!heard) {
-    return become_follower(hard_state_.term, {}, "a majority has not been heard of", now, out);
+    return become_follower(hard_state_.term, {}, "no contact with a majority", now, out);
   }
   if (disk_is_stalled(now) && !alone()) {
     return yield_leadership("the disk of this manager does not answer", now, out);
@@ -141,7 +141,7 @@ void Raft::receive(const Sender& from, AppendReply& reply, Tick now, Output& out
   if (member.state() == ProgressState::refused) return;
   if (reply.rejected && reply.round == 0) return;  // reply to an append from another term
   if (reply.round == 0 || reply.round > leader->round || reply.match > log_.last_index()) {
-    return refuse(from.id, ErrorKind::invalid, "it answers what was never sent", out);
+    return refuse(from.id, ErrorKind::invalid, "it replied to a message that was never sent", out);
   }
   member.heard(reply.round, now);
   if (!reply.rejected) return acknowledged(member, reply.match);

@@ -56,7 +56,7 @@ void Raft::receive(const Sender& from, SnapshotReply& reply, Tick now, Output& o
   if (found == leader->others.end() || found->second.state() == ProgressState::refused) return;
   Progress& member = found->second;
   if (reply.index > log_.last_index()) {
-    return refuse(from.id, ErrorKind::invalid, "it answers what was never sent", out);
+    return refuse(from.id, ErrorKind::invalid, "it replied to a message that was never sent", out);
   }
   member.heard(0, now);
   const bool current =

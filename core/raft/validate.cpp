@@ -9,11 +9,11 @@ namespace {
 constexpr uint64_t kCountMax = uint64_t{1} << 62;
 
 Status wrong(const std::string& what) {
-  return fail(ErrorKind::invalid, "a raft message that can't be: " + what);
+  return fail(ErrorKind::invalid, "invalid raft message: " + what);
 }
 
 Status check(const VoteRequest& request, Term term) {
-  if (request.last_index.value > kCountMax) return wrong("a log of that length");
+  if (request.last_index.value > kCountMax) return wrong("a log index out of range");
   if (request.last_term > term) return wrong("a candidate whose log is ahead of its term");
   return {};
 }
@@ -36,10 +36,11 @@ Status check(const Entry& entry) {
 }
 
 Status check(const AppendRequest& request, Term term) {
-  if (request.previous_index.value > kCountMax) return wrong("a log of that length");
+  if (request.previous_index.value > kCountMax) return wrong("a log index out of range");
   if (!request.previous_index && request.previous_term) return wrong("index 0 has no term");
   if (request.round == 0) return wrong("an append without a round");
-  if (request.news && !request.entries.empty()) return wrong("news that carries entries");
+  if (request.news && !request.entries.empty())
+    return wrong("a commit notice that carries entries");
   if (request.entries.size() > kAppendEntriesMax) return wrong("too many entries in one append");
   Index index = request.previous_index;
   Term last = request.previous_term;
@@ -47,7 +48,7 @@ Status check(const AppendRequest& request, Term term) {
     SKEP_TRY(check(entry));
     index = index.next();
     if (entry.index != index) return wrong("the entries do not follow each other");
-    if (entry.term < last || !entry.term) return wrong("the terms of the entries go back");
+    if (entry.term < last || !entry.term) return wrong("the terms of the entries decrease");
     last = entry.term;
   }
   if (last > term) return wrong("an entry of a later term than the leader's");
@@ -55,11 +56,12 @@ Status check(const AppendRequest& request, Term term) {
 }
 
 Status check(const SnapshotChunk& chunk, Term term) {
-  if (!chunk.at.index || chunk.at.index.value > kCountMax) return wrong("a snapshot of no entry");
+  if (!chunk.at.index || chunk.at.index.value > kCountMax)
+    return wrong("a snapshot with an invalid index");
   if (!chunk.at.term || chunk.at.term > term) return wrong("a snapshot of a later term");
   if (!chunk.bytes) return wrong("a chunk without bytes");
   if (chunk.bytes->size() > kSnapshotChunkBytes) return wrong("a chunk over the limit");
-  if (chunk.offset > kCountMax) return wrong("a snapshot of that size");
+  if (chunk.offset > kCountMax) return wrong("a snapshot offset out of range");
   if (chunk.at.configuration == Configuration{}) return {};
   return check(chunk.at.configuration);
 }
@@ -67,7 +69,7 @@ Status check(const SnapshotChunk& chunk, Term term) {
 Status check(const AppendReply& reply, Term) {
   if (reply.match.value > kCountMax || reply.previous_index.value > kCountMax ||
       reply.conflict_index.value > kCountMax) {
-    return wrong("a log of that length");
+    return wrong("a log index out of range");
   }
   return {};
 }
@@ -80,8 +82,9 @@ Status check(const Body&, Term) {
 }  // namespace
 
 Status check_shape(const Message& message) {
-  if (!message.from || message.from == message.to) return wrong("it names no other sender");
-  if (message.term.value > kCountMax) return wrong("a term of that height");
+  if (!message.from || message.from == message.to)
+    return wrong("its sender is missing or is the receiver");
+  if (message.term.value > kCountMax) return wrong("a term out of range");
   return std::visit([&](const auto& body) { return check(body, message.term); }, message.body);
 }
 

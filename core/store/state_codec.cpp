@@ -140,7 +140,7 @@ Result<State> decode_state(std::string_view bytes) {
     const uint32_t size = get_number(bytes);
     bytes.remove_prefix(sizeof(uint32_t));
     if (size == 0 && bytes.empty()) return state;
-    if (size == 0) return fail(ErrorKind::invalid, where + ": an end before the end");
+    if (size == 0) return fail(ErrorKind::invalid, where + ": data follows the end marker");
     if (bytes.size() < size) return fail(ErrorKind::invalid, where + ": cut short");
     if (const Status taken = reader.take(bytes.substr(0, size)); !taken) {
       return fail(taken.error().within(where));

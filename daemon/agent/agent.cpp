@@ -210,7 +210,8 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
   const bool lost = adoption_pending_ && volumes_->inventory_incomplete();
   Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   while (!all && lost) {
-    volumes_->set_wait_reason("who has which volume can't be found out: " + all.error().message);
+    volumes_->set_wait_reason("can't find out which containers use which volumes: " +
+                              all.error().message);
     co_await runtime_recovered_.changed_within(options_.retry_max);
     all = co_await runtime_.list();
   }
@@ -249,7 +250,7 @@ asio::awaitable<void> Agent::Core::adopt_existing() {
   const Status done = co_await runtime_.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
     base::log_warning("agent",
-                      "the runtime driver did not end its restore: " + done.error().message);
+                      "the runtime driver did not finish its restore: " + done.error().message);
   }
   co_await networks_->adopt_existing(first);
   adoption_pending_ = false;

@@ -29,7 +29,7 @@ Result<std::optional<std::string>> text_of(const Json& json, const char* key) {
   if (found == json.end() || found->is_null()) return std::optional<std::string>();
   if (!found->is_string()) {
     return fail(ErrorKind::invalid,
-                std::string(key) + ": expected a text, got " + found->type_name());
+                std::string(key) + ": expected a string, got " + found->type_name());
   }
   return std::optional(found->get<std::string>());
 }

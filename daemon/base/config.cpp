@@ -95,8 +95,7 @@ class Section {
     if (bytes && *bytes != 0 && *bytes < least) {
       return complain(origin_, *table_.get(key),
                       "'" + name(key) + "' must be \"" + std::to_string(least >> 20) +
-                          "m\" at least, or a driver's process does not come up, not \"" + word +
-                          "\"");
+                          "m\" at least, or a driver's process can't start; got \"" + word + "\"");
     }
     if (bytes) out = *bytes;
     if (bytes) return {};
@@ -173,8 +172,8 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
     plugin.name = key.str();
     if (!is_plugin_name(plugin.name)) {
       return complain(origin, node,
-                      "a plugin's name is 1 to 63 of a-z, 0-9 and '-', and begins with a letter or "
-                      "digit, unlike '" +
+                      "a plugin's name must be 1 to 63 characters of a-z, 0-9 and '-', and begin "
+                      "with a letter or digit; got '" +
                           plugin.name + "'");
     }
     SKEP_TRY(section.text("path", plugin.path));

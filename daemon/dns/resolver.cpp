@@ -108,7 +108,7 @@ class ProcessResolver final : public Resolver {
     if (tasks_.empty()) co_return *drift;
     if (!link_) co_return std::vector<std::string>{"skep-dns isn't running"};
     if (!knows_all_ || may_be_outdated_) {
-      co_return fail(ErrorKind::unavailable, "skep-dns isn't taken over yet");
+      co_return fail(ErrorKind::unavailable, "skep-dns hasn't been adopted yet");
     }
     const auto note = [drift](const Status& status) {
       if (!status) drift->push_back(status.error().message);

@@ -18,7 +18,7 @@ bool is_balancer(const DriverState& state) {
 // Why this plugin can't serve as the balancer; nullopt if it can.
 std::optional<std::string> obstacle_of(const DriverState& state) {
   if (state.refused) return state.refused->message;
-  if (!is_balancer(state)) return "it is no balancer (skep.lb/1)";
+  if (!is_balancer(state)) return "it is not a balancer (skep.lb/1)";
   if (state.unhealthy()) return state.run.reason;
   if (state.probe == ProbeState::ready) return std::nullopt;
   return state.reason.empty() ? "it is not ready" : state.reason;

@@ -118,8 +118,8 @@ void DriverProcess::give_up(uint64_t number) {
                         const boost::system::error_code& stopped) {
     const std::shared_ptr<DriverProcess> process = self.lock();
     if (stopped || !process || process->lost_) return;
-    process->kill(
-        fmt::format("killed, because it did not end {} half a second after its deadline", name));
+    process->kill(fmt::format(
+        "killed, because it did not finish {} within half a second of its deadline", name));
   });
   found->second.overdue_timer = std::move(timer);
 }
@@ -173,8 +173,8 @@ void DriverProcess::kill(std::string reason) {
 void DriverProcess::abandon() {
   table_->log.line(
       0, SKEP_LOG_ERROR,
-      fmt::format("process {} was killed, but does not end; it is left behind", helper_->pid()));
-  lost("was killed, but does not end");
+      fmt::format("process {} was killed, but does not exit; it is left behind", helper_->pid()));
+  lost("was killed, but does not exit");
   helper_.reset();
 }
 

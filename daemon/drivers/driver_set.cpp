@@ -48,8 +48,9 @@ Status one_kind(const Plugin& plugin) {
   for (const char* id : {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1, SKEP_VOLUME_1}) {
     if (!plugin.has(std::string_view(id))) continue;
     if (!first.empty()) {
-      return fail(ErrorKind::invalid, "init_failed: " + plugin.config().path + " offers " + first +
-                                          " and " + id + "; a plugin is of one kind, make it two");
+      return fail(ErrorKind::invalid,
+                  "init_failed: " + plugin.config().path + " offers " + first + " and " + id +
+                      "; a plugin can be of one kind only, so split it into two");
     }
     first = id;
   }
@@ -66,8 +67,7 @@ Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
   const bool runs_in_process = plugin.isolation() == Isolation::in_process;
   return fail(ErrorKind::conflict,
               "plugin " + plugin.name() + " runs " + (runs_in_process ? inside : apart) +
-                  ", and as it is configured now it is to run " +
-                  (runs_in_process ? apart : inside) +
+                  ", but is now configured to run " + (runs_in_process ? apart : inside) +
                   (fresh.isolation ? "" : " (no isolation is named, and that is its default)") +
                   ": that needs a restart of skepd");
 }
@@ -268,7 +268,7 @@ void DriverSet::tell() const {
     } else {
       base::log_warning(
           "drivers", "plugin " + state.name +
-                         " does not serve yet, and the node starts without it: " + report.reason);
+                         " is not serving yet, and the node starts without it: " + report.reason);
     }
   }
 }
@@ -304,7 +304,7 @@ Result<NetworkDriver*> DriverSet::network(std::string_view id) {
   }
   if (member->state.refused) return fail(ErrorKind::unavailable, member->state.refused->message);
   if (member->network) return member->network.get();
-  return fail(ErrorKind::invalid, "plugin " + member->state.name + " is no network driver");
+  return fail(ErrorKind::invalid, "plugin " + member->state.name + " is not a network driver");
 }
 
 std::vector<std::string> DriverSet::network_ids() const {

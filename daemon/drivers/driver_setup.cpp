@@ -32,7 +32,7 @@ Result<json> config_object(const PluginConfig& config) {
   json document = json::parse(config.config, nullptr, false);
   if (!document.is_object()) {
     return fail(ErrorKind::invalid, "config_rejected: the configuration of plugin " + config.name +
-                                        " is not a JSON object; mend it");
+                                        " is not a JSON object; fix it");
   }
   return document;
 }
@@ -43,7 +43,7 @@ Result<std::string> restore_request(const RestorePlan::Object& object) {
   request["id"] = object.id;
   request["handle"] = json::parse(object.handle, nullptr, false);
   if (request["handle"].is_discarded()) {
-    return fail(ErrorKind::invalid, "the stored handle of " + object.id + " is no JSON");
+    return fail(ErrorKind::invalid, "the stored handle of " + object.id + " is not valid JSON");
   }
   return to_text(request);
 }
@@ -85,13 +85,12 @@ Status check_config(const PluginConfig& config, const std::string& schema) {
   Status fits = compiled ? compiled->check(document) : Status(fail(compiled.error()));
   if (fits) return {};
   if (!compiled || fits.error().kind != ErrorKind::invalid) {
-    return fail(ErrorKind::internal,
-                fmt::format("init_failed: {} carries a config_schema that can't be used ({}); its "
-                            "author mends it",
-                            config.path, fits.error().message));
+    return fail(ErrorKind::internal, fmt::format("init_failed: {} carries a config_schema that "
+                                                 "can't be used ({}); its author must fix it",
+                                                 config.path, fits.error().message));
   }
   return fail(ErrorKind::invalid,
-              fmt::format("config_rejected: {}; mend [plugins.{}.config] in skepd.toml",
+              fmt::format("config_rejected: {}; fix [plugins.{}.config] in skepd.toml",
                           fits.error().message, config.name));
 }
 
@@ -123,11 +122,10 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
                                                    config.path, SKEP_BASE_1));
   }
   if (timed_out(reply.error(), begun)) {
-    co_return fail(
-        ErrorKind::deadline,
-        fmt::format("init_timed_out: {} did not take its configuration within {} s; look "
-                    "for its lines in the log",
-                    config.path, kCallDeadlineMsDefault / 1000));
+    co_return fail(ErrorKind::deadline,
+                   fmt::format("init_timed_out: {} did not accept its configuration within {} s; "
+                               "look for its lines in the log",
+                               config.path, kCallDeadlineMsDefault / 1000));
   }
   co_return fail(reply.error());
 }
@@ -171,7 +169,7 @@ asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table, Re
       co_await make_call(callee, table, done, std::string(), std::move(document), CallOptions());
   if (ended || ended.error().kind == ErrorKind::unimplemented) co_return Status();
   if (is_lost(ended.error(), begun)) co_return fail(ended.error());
-  table->log.line(0, SKEP_LOG_WARNING, "did not end its restore: " + ended.error().message);
+  table->log.line(0, SKEP_LOG_WARNING, "did not finish its restore: " + ended.error().message);
   co_return Status();
 }
 

@@ -100,7 +100,7 @@ void InProcess::stop() {
     return;
   }
   table_->log.line(0, SKEP_LOG_ERROR,
-                   "does not end its calls; its instance stays until the process ends");
+                   "does not finish its calls; its instance stays until the process ends");
   // Leaked on purpose: a thread inside the driver still uses them.
   static_cast<void>(instance_.release());
   static_cast<void>(workers_.release());
@@ -124,12 +124,12 @@ void InProcess::start(std::shared_ptr<PendingCall> call) {
                                                                  instance = instance_.get(), call] {
     if (call->cancelled) {
       table->finish(call->number,
-                    fail(ErrorKind::cancelled, "nobody waits for this call any more"));
+                    fail(ErrorKind::cancelled, "the caller is no longer waiting for this call"));
       return;
     }
     instance->call(*call->operation, call->number, call->request);
   });
-  if (!taken) table_->finish(number, fail(ErrorKind::cancelled, "the driver is being ended"));
+  if (!taken) table_->finish(number, fail(ErrorKind::cancelled, "the driver is being stopped"));
 }
 
 void InProcess::give_up(uint64_t number) {
@@ -172,7 +172,7 @@ asio::awaitable<Status> InProcess::reload(PluginConfig fresh) {
     co_return fail(
         ErrorKind::conflict,
         "plugin " + config_.name + " runs in the process of skepd: a new file, or a " +
-            "configuration that it can't take up while it runs, needs a restart of skepd (" +
+            "configuration that it can't apply while it runs, needs a restart of skepd (" +
             taken.error().message + ")");
   }
   if (taken) config_ = std::move(fresh);
@@ -186,7 +186,7 @@ asio::awaitable<void> InProcess::end() {
   const Result<std::string> ended = co_await make_call(shared_from_this(), table_, operation,
                                                        std::string(), std::string("{}"), options);
   if (!ended && ended.error().kind != ErrorKind::unimplemented) {
-    table_->log.line(0, SKEP_LOG_WARNING, "at its end: " + ended.error().message);
+    table_->log.line(0, SKEP_LOG_WARNING, "while stopping: " + ended.error().message);
   }
 }
 

@@ -84,10 +84,10 @@ asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
     waiting.given_up = ErrorKind::deadline;
     const auto waited =
         std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - call->begun);
-    co_return fail(ErrorKind::deadline, fmt::format("driver {} did not end {} within {} ms", driver,
-                                                    call->operation->name, waited.count()));
+    co_return fail(ErrorKind::deadline, fmt::format("driver {} did not finish {} within {} ms",
+                                                    driver, call->operation->name, waited.count()));
   }
-  co_return fail(ErrorKind::cancelled, fmt::format("the call of driver {} was given up", driver));
+  co_return fail(ErrorKind::cancelled, fmt::format("the call to driver {} was cancelled", driver));
 }
 
 Status check_bounds(const std::string& driver, const std::string& key, const std::string& request) {
@@ -154,14 +154,14 @@ void CallTable::complete(uint64_t number, skep_status status, std::string_view r
   Result<std::string> outcome = std::string(reply);
   if (status != SKEP_OK) outcome = fail(error_kind_from_abi(status), std::string(error));
   if (!finish(number, std::move(outcome))) {
-    log.misbehaves(number, "the operation was completed more than once, or never given to it");
+    log.misbehaves(number, "the operation was completed more than once, or was never started");
   }
 }
 
 bool CallTable::emit(uint64_t number, std::string_view item) {
   const std::shared_ptr<PendingCall> call = find(number);
   if (!call) {
-    log.misbehaves(number, "an item came for an operation that has ended");
+    log.misbehaves(number, "an item was emitted for an operation that has ended");
     return true;
   }
   const std::lock_guard lock(call->mutex);
@@ -190,8 +190,9 @@ int64_t CallTable::deadline_ms(uint64_t number) {
 
 void CallTable::note_metric(std::string_view name, int64_t value, bool set) {
   if (driver_metrics.note(name, value, set)) return;
-  log.misbehaves(0, fmt::format("it counts \"{}\", which is no name for a figure, or one too many",
-                                name.substr(0, SKEP_ID_MAX)));
+  log.misbehaves(
+      0, fmt::format("metric \"{}\" has an invalid name, or the driver has too many metrics",
+                     name.substr(0, SKEP_ID_MAX)));
 }
 
 std::vector<uint64_t> CallTable::cancel_all() {
@@ -199,7 +200,7 @@ std::vector<uint64_t> CallTable::cancel_all() {
   const std::lock_guard lock(mutex_);
   for (const auto& [number, call] : calls_) {
     call->cancelled = true;
-    deliver(call, fail(ErrorKind::cancelled, "driver " + log.name() + " is being ended"));
+    deliver(call, fail(ErrorKind::cancelled, "driver " + log.name() + " is being stopped"));
     numbers.push_back(number);
   }
   return numbers;

@@ -46,7 +46,7 @@ asio::awaitable<Status> check_in_process(const PluginConfig* config, const Plugi
                                           DriverProcess::OnLost()));
   const Status ready = co_await process->wait_until_ready(kInspectTimeout);
   const uint32_t flags = process->facts().flags;
-  co_await process->end("it was only looked at", kInspectExitTimeout);
+  co_await process->end("it was only inspected", kInspectExitTimeout);
   if (!ready && ready.error().kind != ErrorKind::plugin_lost) co_return ready;
   if (!ready) {
     co_return fail(ErrorKind::internal,
@@ -56,7 +56,7 @@ asio::awaitable<Status> check_in_process(const PluginConfig* config, const Plugi
   }
   if ((flags & SKEP_PLUGIN_PROCESS_ONLY) != 0) {
     co_return fail(ErrorKind::invalid,
-                   fmt::format("init_failed: {} has a run time of its own and can't run in the "
+                   fmt::format("init_failed: {} has its own language runtime and can't run in the "
                                "process of skepd; set isolation = \"process\"",
                                config->path));
   }

@@ -60,7 +60,7 @@ asio::awaitable<Status> Supervisor::await_first_start(
   }
   awaited_ = false;
   if (refusal_) co_return fail(*refusal_);
-  if (!settled_ && stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
+  if (!settled_ && stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   co_return Status();
 }
 
@@ -95,7 +95,7 @@ asio::awaitable<Result<Supervisor::ProcessPtr>> Supervisor::bring_up(ProgramPtr 
     std::string schema = process->facts().config_schema;
     ready = co_await configure_driver(process, table_, program->config, place_, std::move(schema));
   }
-  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
+  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!ready) {
     // A process that hangs while being configured is also treated as dead.
     co_await process->end("it was not configured", kExitTimeout);
@@ -161,7 +161,7 @@ asio::awaitable<bool> Supervisor::try_once() {
   if (up) done = co_await restore(*up);
   if (stopped_) co_return true;
   if (up && (reloading_ || process_)) {
-    co_await (*up)->end("a reload took its place", kExitTimeout);
+    co_await (*up)->end("a reload replaced it", kExitTimeout);
     co_return true;
   }
   if (done) {
@@ -214,7 +214,8 @@ void Supervisor::serve(ProcessPtr process) {
   const bool again = starts_ > 1;
   set_state(RunState::serving, "");
   if (again) {
-    table_->log.line(0, SKEP_LOG_INFO, fmt::format("serves again, as process {}", process_->pid()));
+    table_->log.line(0, SKEP_LOG_INFO,
+                     fmt::format("is serving again, as process {}", process_->pid()));
   }
   open_gate();
 }
@@ -254,16 +255,17 @@ void Supervisor::set_state(RunState state, std::string reason) {
 
 void Supervisor::start(std::shared_ptr<PendingCall> call) {
   if (stopped_) {
-    table_->finish(call->number, fail(ErrorKind::cancelled, "the driver is being ended"));
+    table_->finish(call->number, fail(ErrorKind::cancelled, "the driver is being stopped"));
   } else if (state_ == RunState::unhealthy) {
     table_->finish(call->number, fail(ErrorKind::unavailable, reason_));
   } else if (process_ && !gate_closed_ && !process_->is_lost()) {
     process_->start(std::move(call));
   } else if (waiting_.size() >= kWaitingMax) {
-    table_->finish(call->number,
-                   fail(ErrorKind::unavailable,
-                        fmt::format("{} calls wait for driver {} already, which is the limit",
-                                    kWaitingMax, table_->log.name())));
+    table_->finish(
+        call->number,
+        fail(ErrorKind::unavailable,
+             fmt::format("{} calls are already waiting for driver {}, which is the limit",
+                         kWaitingMax, table_->log.name())));
   } else {
     waiting_.push_back(std::move(call));
   }
@@ -274,7 +276,7 @@ void Supervisor::give_up(uint64_t number) {
                                   [&](const auto& call) { return call->number == number; });
   if (found != waiting_.end()) {
     waiting_.erase(found);
-    table_->finish(number, fail(ErrorKind::cancelled, "it was never begun"));
+    table_->finish(number, fail(ErrorKind::cancelled, "the call was never started"));
   } else if (process_) {
     process_->give_up(number);
   }
@@ -336,7 +338,7 @@ void Supervisor::forget_source() {
 asio::awaitable<Status> Supervisor::reload(PluginConfig fresh) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   const std::string name = table_->log.name();
-  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
+  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (reloading_) {
     co_return fail(ErrorKind::busy, "plugin " + name + " is being reloaded already");
   }
@@ -367,7 +369,7 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
   if (old) co_await old->quiet(kIdleTimeout);
   const Status moved = co_await restore(fresh);
   exchanging_ = false;
-  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being ended");
+  if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!moved) {
     resume();
     co_await fresh->end("it could not take over", kExitTimeout);
@@ -390,12 +392,12 @@ asio::awaitable<void> Supervisor::end() {
     const Result<std::string> ended =
         co_await make_call(process, table_, operation, std::string(), std::string("{}"), options);
     if (!ended && ended.error().kind != ErrorKind::unimplemented) {
-      table_->log.line(0, SKEP_LOG_WARNING, "at its end: " + ended.error().message);
+      table_->log.line(0, SKEP_LOG_WARNING, "while stopping: " + ended.error().message);
     }
   }
   stopped_ = true;
   pause_.cancel();
-  if (process) co_await process->end("the node is ending", kExitTimeout);
+  if (process) co_await process->end("the node is stopping", kExitTimeout);
 }
 
 void Supervisor::stop() {
@@ -411,7 +413,7 @@ void Supervisor::stop() {
   }
   processes_.clear();
   process_.reset();
-  set_state(RunState::ended, "the plugin was ended");
+  set_state(RunState::ended, "the plugin was stopped");
 }
 
 }  // namespace skep::drivers

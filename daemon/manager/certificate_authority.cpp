@@ -33,7 +33,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::C
                                                                     std::string) {
   // Return only the current root, even during a rotation, because tokens refer to it.
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   rpc::GetRootReply reply;
   reply.set_root_pem(cluster->ca_certificate_pem);
   co_return reply.SerializeAsString();
@@ -53,7 +53,7 @@ Status CertificateAuthority::take_join_permit(const std::string& token) {
 Result<std::string> CertificateAuthority::sign(std::string_view csr, model::NodeId node,
                                                model::NodeRole role) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (!cluster) return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!cluster) return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   const identity::SigningRoot signer = identity::signing_root(*cluster);
   const transport::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
   const transport::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
@@ -71,7 +71,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(tra
   SKEP_CO_TRY(co_await leader_.fresh());
   if (alive.expired()) co_return manager_stopping();
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   const std::optional<model::NodeRole> role =
       identity::role_of_token(request.token(), cluster->worker_token, cluster->manager_token);
   if (!role) {
@@ -133,7 +133,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
   SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
   if (alive.expired()) co_return manager_stopping();
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   rpc::RenewCertificateReply reply;
   reply.set_certificate_pem(std::move(certificate));
   reply.set_root_pem(identity::trusted_roots(*cluster));

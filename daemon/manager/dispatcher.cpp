@@ -58,7 +58,7 @@ Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest
     if (task && observed) {
       reports.push_back({*task, std::move(*observed)});
     } else if (!std::exchange(logged, true)) {
-      base::log_warning("manager", "a report of node " + node.str() + " is left out: " +
+      base::log_warning("manager", "a report of node " + node.str() + " is ignored: " +
                                        (task ? observed.error() : task.error()).message);
     }
   }
@@ -87,7 +87,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   const model::NodeTrust trust = codec::decode(request.trust());
   if (!queue_.leading()) {
     SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
-    co_return fail(ErrorKind::unavailable, "this manager does not lead");
+    co_return fail(ErrorKind::unavailable, "this manager is not the leader");
   }
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));

@@ -17,7 +17,7 @@ Result<raft::RaftId> parse_member(const std::string& text) {
   raft::RaftId member;
   const auto read = std::from_chars(text.data(), text.data() + text.size(), member.value);
   if (read.ec != std::errc() || !member) {
-    return fail(ErrorKind::internal, "the leader's answer is no raft id");
+    return fail(ErrorKind::internal, "the leader's answer is not a raft id");
   }
   return member;
 }
@@ -30,7 +30,8 @@ struct Asked {
 Result<Asked> read_write(const rpc::ForwardRequest& request) {
   SKEP_TRY_ASSIGN(const auto id,
                   codec::decode_id<model::RequestId>(request.request_id(), "request"));
-  if (id.none()) return fail(ErrorKind::invalid, "a write needs an id, which makes repeating safe");
+  if (id.none())
+    return fail(ErrorKind::invalid, "a write needs an id, so that it can be retried safely");
   SKEP_TRY_ASSIGN(Write write, decode(request));
   return Asked{id, std::move(write)};
 }

@@ -261,8 +261,8 @@ void Manager::note_members() {
 // decisions alongside the recreated group.
 void Manager::note_generation(raft::Generation seen) {
   if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.outlived) return;
-  base::log_warning("manager", "the managers are of generation " + raft::text(seen) +
-                                   " by now; this one is of " + raft::text(generation()));
+  base::log_warning("manager", "the managers are at generation " + raft::text(seen) +
+                                   " by now; this one is at " + raft::text(generation()));
   std::exchange(options_.outlived, nullptr)(seen);
 }
 
@@ -277,7 +277,7 @@ void Manager::on_leading() {
 
 // Only the leader holds sessions, so tell the nodes to find it.
 void Manager::on_following() {
-  dispatcher_->stop("this manager does not lead any more");
+  dispatcher_->stop("this manager is no longer the leader");
   members_->look();
   leader_->note_leader();
 }

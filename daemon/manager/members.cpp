@@ -149,19 +149,19 @@ asio::awaitable<bool> Members::Loop::take_out(const model::Node& node, RaftId me
       draft.put(std::move(updated));
       return {};
     };
-    co_return co_await submit(std::move(forget), "noting that node " + id.str() + " left");
+    co_return co_await submit(std::move(forget), "recording that node " + id.str() + " left");
   }
   if (wanted.is_joint()) co_return false;
   if (member == queue_.member().raft().self()) {
     if (wanted.voters.size() < 2) co_return false;  // no other voter could take over
-    base::log_info("manager", "handing over: this node is to be a worker");
+    base::log_info("manager", "handing over: this node is being demoted to worker");
     queue_.member().transfer(RaftId{});
     co_await wake_.changed_within(kPollPeriod);
     co_return true;
   }
   drop(wanted.voters, member);
   drop(wanted.learners, member);
-  co_return co_await change(std::move(wanted), "node " + id.str() + " is to be a worker");
+  co_return co_await change(std::move(wanted), "node " + id.str() + " is being demoted to worker");
 }
 
 asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId member) {
@@ -176,7 +176,7 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
   const auto [began, first] = since_.emplace(member, base::mono_now());
   if (base::mono_now() - began->second > kJoinLimit) {
     since_.erase(began);
-    base::log_warning("manager", name + " was to be a manager and did not get that far in time");
+    base::log_warning("manager", name + " did not finish joining the managers in time");
     if (wanted.is_learner(member)) {
       drop(wanted.learners, member);
       if (!co_await change(std::move(wanted), name + " took too long")) co_return false;
@@ -198,7 +198,7 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
   }
   if (wanted.is_learner(member)) co_return false;
   insert(wanted.learners, member);
-  co_return co_await change(std::move(wanted), name + " is taken in as a learner");
+  co_return co_await change(std::move(wanted), name + " is added as a learner");
 }
 
 bool Members::Loop::ready_to_vote(RaftId member) const {
@@ -285,7 +285,7 @@ asio::awaitable<bool> Members::Loop::note_reachability() {
     }
     return {};
   };
-  co_return co_await submit(std::move(note), "noting which managers answer");
+  co_return co_await submit(std::move(note), "recording which managers are reachable");
 }
 
 Members::Members(asio::io_context& loop, Queue& queue, Reach reach,

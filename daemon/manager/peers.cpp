@@ -101,7 +101,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   void stop() {
     stopped_ = true;
     wake_.notify();
-    if (client_) client_->close("this manager has no more to say");
+    if (client_) client_->close("this manager is closing the connection");
   }
   bool reachable() const { return answered_ && base::mono_now() - *answered_ <= kReachableFor; }
 

@@ -35,7 +35,7 @@ Status acceptable(const std::vector<store::Part>& parts) {
     }
   }
   if (total <= raft::kUncommittedBytesMax) return {};
-  return fail(ErrorKind::exhausted, "what follows from this takes " + std::to_string(total) +
+  return fail(ErrorKind::exhausted, "the resulting changes take " + std::to_string(total) +
                                         " bytes: the limit of one change is " +
                                         std::to_string(raft::kUncommittedBytesMax));
 }
@@ -173,7 +173,8 @@ void Queue::enqueue_once(Waiting waiting) {
   if (!is_first) {
     if (first->second.size() < kWaitingMax) return first->second.push_back(waiting.answer);
     return waiting.answer(
-        fail(ErrorKind::unavailable, "too many wait for the same request; try again later"));
+        fail(ErrorKind::unavailable,
+             "too many callers are waiting for the same request; try again later"));
   }
   waiting.answer = [this, id, answer = std::move(waiting.answer)](const auto& result) {
     const auto again = once_.extract(id);

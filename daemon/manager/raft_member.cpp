@@ -234,7 +234,7 @@ void RaftMember::log_role(const raft::RoleChange& change) {
   if (change.role == raft::RoleName::leader) what = "leads";
   if (change.role == raft::RoleName::follower) {
     what = change.leader ? "follows member " + std::to_string(change.leader.value)
-                         : "follows nobody yet";
+                         : "is a follower with no known leader";
   }
   base::log_info("raft", "term " + std::to_string(change.term.value) + ": this manager " + what +
                              ": " + change.reason);

@@ -31,9 +31,9 @@ Status may_lose(const model::Node& node, const GroupFacts& facts) {
   const size_t left = voters.size() - 1;
   if (answering >= left / 2 + 1) return {};
   return fail(ErrorKind::precondition,
-              "node " + node.id.str() + " can't be taken out of the managers: of the " +
-                  std::to_string(left) + " that would be left only " + std::to_string(answering) +
-                  " can be reached, which is no quorum");
+              "node " + node.id.str() + " can't be removed from the managers: of the " +
+                  std::to_string(left) + " that would be left, only " + std::to_string(answering) +
+                  " can be reached, which is not a quorum");
 }
 
 struct Performer {
@@ -117,7 +117,8 @@ Result<std::string> Performer::operator()(const JoinGroup& write) {
   const store::Row<model::Node> node = draft.node(write.node);
   if (!node) return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
   if (node->spec.role != NodeRole::manager) {
-    return fail(ErrorKind::denied, "node " + write.node.str() + " is not to be a manager");
+    return fail(ErrorKind::denied,
+                "node " + write.node.str() + " has not been given the manager role");
   }
   SKEP_TRY(planner::can_manage(draft, write.feature_level, planner::described(*node)));
   const raft::RaftId known = member_of(*node);
@@ -129,8 +130,8 @@ Result<std::string> Performer::operator()(const JoinGroup& write) {
   }
   if (known && facts.configuration.is_voter(known)) {
     return fail(ErrorKind::precondition,
-                "this node's log of the managers' decisions is gone, and what it may have promised "
-                "with it: it can't go on as the manager it was. Demote node " +
+                "this node has lost its raft log, including any votes it cast, so it can't "
+                "continue as the same manager. Demote node " +
                     write.node.str() +
                     " on another manager; it may then be promoted again, or leave and join again");
   }

@@ -216,7 +216,7 @@ Status Lifecycle::may_leave(bool force) const {
                     std::string(manager_.running() && manager_->alone()
                                     ? "Removing the last manager erases all current state of "
                                       "the swarm. "
-                                    : "Demote it first, so that the others stay a quorum. ") +
+                                    : "Demote it first, so that the others keep a quorum. ") +
                     "Use `--force` to ignore this message.");
   }
   return {};

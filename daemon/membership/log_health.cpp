@@ -34,12 +34,12 @@ std::string LogHealth::message() const {
   }
   if (failure_->why.kind == ErrorKind::unimplemented) {
     return "this skep is too old to be a manager of its cluster: install the version that the "
-           "other managers run and restart skepd; until then the node goes on as a worker (" +
+           "other managers run and restart skepd; until then the node continues as a worker (" +
            why + ")";
   }
   return why +
-         "; this log is not taken up again, and the node goes on as a worker: on another manager, "
-         "demote and promote it (skep node demote " +
+         "; this log will not be used again, and the node continues as a worker: on another "
+         "manager, demote and promote it (skep node demote " +
          failure_->node.str() + "), or, if there is no other, restore a snapshot";
 }
 

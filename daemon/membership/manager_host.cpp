@@ -176,7 +176,7 @@ Status ManagerHost::recover_log() {
   }
   SKEP_TRY(start(state_.credentials()));
   log_health_.record_recovery(base::mono_now());
-  base::log_info("node", "the raft log was read again and is whole: this manager is back");
+  base::log_info("node", "the raft log was read again and is intact: this manager is back");
   return {};
 }
 

@@ -124,7 +124,7 @@ asio::awaitable<Status> NodeControl::update_cluster(uint64_t version, model::Clu
                                                     manager::TokenRotation rotate) {
   SKEP_CO_TRY(manager_.require());
   const store::Row<model::Cluster> present = manager_->queue().store().cluster();
-  if (!present) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!present) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   manager::UpdateCluster write{present->id, version, spec, {}};
   SKEP_CO_TRY_ASSIGN(write.trust,
                      manager::prepare_trust_change(*present, spec, rotate, base::wall_now()));
@@ -152,7 +152,7 @@ asio::awaitable<Result<model::ServiceId>> NodeControl::create_service(model::Ser
   manager::CreateService write{std::move(spec)};
   SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
   const auto id = model::ServiceId::parse(made);
-  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is no service id");
+  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is not a service id");
   co_return *id;
 }
 
@@ -179,7 +179,7 @@ asio::awaitable<Result<model::NetworkId>> NodeControl::create_network(model::Net
   manager::CreateNetwork write{std::move(spec)};
   SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
   const auto id = model::NetworkId::parse(made);
-  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is no network id");
+  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is not a network id");
   co_return *id;
 }
 

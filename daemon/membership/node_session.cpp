@@ -76,7 +76,8 @@ asio::awaitable<void> NodeSession::announce_leave() {
   if (!connected()) co_return;
   const Status told = co_await session_->leave();
   if (!told) {
-    base::log_warning("node", "telling the managers of the leave: " + told.error().message);
+    base::log_warning("node",
+                      "telling the managers that this node is leaving: " + told.error().message);
   }
 }
 
@@ -84,7 +85,8 @@ asio::awaitable<void> NodeSession::stop() {
   if (connected()) {
     const Status told = co_await session_->away(kAwayMs);
     if (!told) {
-      base::log_warning("node", "telling the managers of the stop: " + told.error().message);
+      base::log_warning("node",
+                        "telling the managers that this node is stopping: " + told.error().message);
     }
   }
   if (session_) session_->stop();
@@ -139,7 +141,7 @@ void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) 
   addresses_.set_managers(std::move(managers));
   const Status saved = addresses_.save();
   if (!saved) {
-    base::log_warning("node", "keeping the managers' addresses: " + saved.error().message);
+    base::log_warning("node", "saving the managers' addresses: " + saved.error().message);
   }
 }
 
@@ -159,7 +161,7 @@ Status NodeSession::certificate_changed(const transport::NodeCredentials& fresh)
   if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));
   const bool renewed = state_.credentials().certificate_pem != fresh.certificate_pem;
   base::log_info("node", renewed ? "this node has a new certificate"
-                                 : "this node trusts other roots from now on");
+                                 : "this node now trusts a new set of root certificates");
   state_.member()->credentials = fresh;
   loops_.role.wake();
   return {};

@@ -100,7 +100,7 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
   SKEP_CO_TRY(co_await manager_->fresh());
   SKEP_CO_TRY(manager_.require());
   const store::Store& present = manager_->queue().store();
-  if (!present.cluster()) co_return fail(ErrorKind::unavailable, "the cluster is not there yet");
+  if (!present.cluster()) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   const storage::ArchiveManifest manifest{
       present.cluster()->id, manager_->generation(), raft::Index{present.applied_index()},
       manager_->queue().member().raft().term(), base::wall_now()};

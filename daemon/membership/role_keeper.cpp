@@ -114,7 +114,7 @@ asio::awaitable<Status> RoleKeeper::join_group() {
   }
   if (given->member != own) SKEP_CO_TRY(start_on_new_log(*given));
   if (manager_->votes()) co_return Status{};
-  co_return fail(ErrorKind::unavailable, "waiting to be taken into the group of managers");
+  co_return fail(ErrorKind::unavailable, "waiting to be added to the group of managers");
 }
 
 // In a locked swarm, the new log is locked before anything is written to it.

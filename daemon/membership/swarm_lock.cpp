@@ -114,7 +114,8 @@ asio::awaitable<void> SwarmLock::wait_until_in_sync() {
     if (in_sync()) co_return;
     co_await async::sleep_for(kLockPoll);
   }
-  base::log_warning("node", "the lock has changed, but this manager's disk does not follow yet");
+  base::log_warning("node",
+                    "the lock has changed, but the change has not reached this manager's disk yet");
 }
 
 }  // namespace skep::membership

@@ -94,7 +94,7 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
   if (discovery_.has_found(name)) return docker_plugin_config(name, now);
   return fail(ErrorKind::conflict, "plugin " + name + " is not in " +
                                        (now.path.empty() ? "the configuration" : now.path) +
-                                       " any more: taking it away needs a restart of skepd");
+                                       " any more: removing it needs a restart of skepd");
 }
 
 // The first local driver serves the bridge, and the first global one the overlays.

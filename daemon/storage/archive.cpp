@@ -80,11 +80,11 @@ Lines lines_of(std::string_view text) {
 Result<uint64_t> number_in(const Lines& lines, std::string_view name) {
   const auto line = lines.find(name);
   uint64_t number = 0;
-  if (line == lines.end()) return damaged("it does not say its " + std::string(name));
+  if (line == lines.end()) return damaged("its header lacks " + std::string(name));
   const std::string& text = line->second;
   const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
   if (read.ec != std::errc() || read.ptr != text.data() + text.size()) {
-    return damaged("its " + std::string(name) + " is no number");
+    return damaged("its " + std::string(name) + " is not a number");
   }
   return number;
 }
@@ -113,11 +113,11 @@ Result<Secret> derive(const std::string& passphrase, std::string_view salt, cons
 
 Result<Secret> key_for(const Lines& head, const std::optional<std::string>& passphrase) {
   const auto key = head.find("key");
-  if (key == head.end()) return damaged("its head names no key");
+  if (key == head.end()) return damaged("its header names no key");
   // Otherwise an attacker could substitute an unencrypted archive for an encrypted one.
   if (key->second == "none" && passphrase) {
     return fail(ErrorKind::invalid,
-                "the snapshot is not sealed: it is restored without a passphrase, if at all");
+                "the snapshot is not sealed: it can only be restored without a passphrase");
   }
   if (key->second == "none") return Secret();
   if (key->second != "scrypt") {
@@ -134,10 +134,10 @@ Result<Secret> key_for(const Lines& head, const std::optional<std::string>& pass
   SKEP_TRY_ASSIGN(cost.p, number_in(head, "scrypt-p"));
   if (cost.log_n == 0 || cost.log_n > kScryptLogNMax || cost.r == 0 || cost.r > kScryptRMax ||
       cost.p == 0 || cost.p > kScryptPMax) {
-    return damaged("it asks for a key that takes too much to derive");
+    return damaged("its key derivation parameters are out of range");
   }
   const auto salt = head.find("salt");
-  if (salt == head.end()) return damaged("its head has no salt");
+  if (salt == head.end()) return damaged("its header has no salt");
   return derive(*passphrase, salt->second, cost);
 }
 
@@ -205,10 +205,10 @@ Result<std::string> read_head(std::string_view file, Bytes& bytes) {
     return fail(ErrorKind::invalid, "this is not a snapshot of a cluster");
   }
   bytes.left = file.substr(kMagic.size());
-  SKEP_TRY_ASSIGN(const std::string_view head, bytes.record(kHeadBytesMax, "its head"));
+  SKEP_TRY_ASSIGN(const std::string_view head, bytes.record(kHeadBytesMax, "its header"));
   const std::string_view covered = file.substr(0, file.size() - bytes.left.size());
   SKEP_TRY_ASSIGN(const uint32_t checksum, bytes.number());
-  if (checksum != crc_of(covered)) return damaged("its head fails the checksum");
+  if (checksum != crc_of(covered)) return damaged("its header fails the checksum");
   return std::string(head);
 }
 
@@ -275,11 +275,11 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
   SKEP_TRY_ASSIGN(const std::string head, read_head(file, bytes));
   SKEP_TRY_ASSIGN(const Secret key, key_for(lines_of(head), passphrase));
   SKEP_TRY_ASSIGN(Seal seal, Seal::with(key));
-  SKEP_TRY_ASSIGN(const std::string_view check,
-                  bytes.record(Seal::kOverhead, "the check of its key"));
+  SKEP_TRY_ASSIGN(const std::string_view check, bytes.record(Seal::kOverhead, "its key check"));
   if (!seal.open(about_check(head), check)) {
-    if (key == Secret()) return damaged("the check of its key does not open");
-    return fail(ErrorKind::denied, "the passphrase is not the snapshot's, or its check is damaged");
+    if (key == Secret()) return damaged("its key check can't be decrypted");
+    return fail(ErrorKind::denied,
+                "the passphrase is wrong, or the snapshot's key check is damaged");
   }
   Archive archive;
   bool last = false;
@@ -292,7 +292,7 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
     if (!plain) {
       // If the final chunk decrypts only as a non-final one, the file is truncated.
       if (last && seal.open(about_chunk(number, false, head), sealed)) return cut_short();
-      return damaged(name + " does not open");
+      return damaged(name + " can't be decrypted");
     }
     if (number == 0) {
       SKEP_TRY_ASSIGN(archive.manifest, decode_manifest(*plain));
@@ -302,7 +302,7 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
   }
   if (bytes.left == kArchiveEnd) return archive;
   if (kArchiveEnd.starts_with(bytes.left)) return cut_short();
-  return damaged("it ends in bytes that are not its end");
+  return damaged("it does not end with the end marker");
 }
 
 }  // namespace skep::storage

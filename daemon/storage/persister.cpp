@@ -140,7 +140,7 @@ Status Persister::hand_over(Saving& saving, std::string_view bytes) {
       std::unique_lock lock(mutex_);
       saving.changed.wait(lock,
                           [&] { return saving.cancelled || saving.pieces.size() < kPiecesMax; });
-      if (saving.cancelled) return fail(ErrorKind::cancelled, "nobody wants the snapshot any more");
+      if (saving.cancelled) return fail(ErrorKind::cancelled, "the snapshot is no longer needed");
       saving.pieces.push_back(std::move(piece));
     }
     changed_.notify_one();

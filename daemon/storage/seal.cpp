@@ -165,7 +165,7 @@ Result<std::string> Seal::open(std::string_view about, std::string_view sealed) 
       EVP_DecryptFinal_ex(context, rest, &size) == 1;
   if (!done) {
     ERR_clear_error();
-    return fail(ErrorKind::internal, "does not open with its key: it was changed");
+    return fail(ErrorKind::internal, "can't be decrypted with its key: it was changed");
   }
   return plain;
 }

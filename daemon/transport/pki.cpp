@@ -219,7 +219,8 @@ Result<std::string> name_field(X509* certificate, int nid, std::string_view what
   const X509_NAME* subject = X509_get_subject_name(certificate);
   const int index = X509_NAME_get_index_by_NID(subject, nid, -1);
   if (index < 0 || X509_NAME_get_index_by_NID(subject, nid, index) >= 0) {
-    return fail(ErrorKind::invalid, "the certificate has not exactly one " + std::string(what));
+    return fail(ErrorKind::invalid,
+                "the certificate does not have exactly one " + std::string(what));
   }
   const ASN1_STRING* value = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index));
   const auto* data = reinterpret_cast<const char*>(ASN1_STRING_get0_data(value));
@@ -298,8 +299,8 @@ Result<model::Issuer> verify_chain(const std::vector<Certificate>& roots,
   if (X509_verify_cert(context.get()) != 1) {
     const char* why = X509_verify_cert_error_string(X509_STORE_CTX_get_error(context.get()));
     ERR_clear_error();
-    return fail(ErrorKind::invalid,
-                "the node certificate isn't of the cluster's root (" + std::string(why) + ")");
+    return fail(ErrorKind::invalid, "the node certificate doesn't chain to the cluster's root (" +
+                                        std::string(why) + ")");
   }
   const STACK_OF(X509)* verified = X509_STORE_CTX_get0_chain(context.get());
   if (sk_X509_num(verified) < 2) {
@@ -313,7 +314,7 @@ Status check_signs_others(X509* root) {
   // Chain building uses both names and key ids. Without a key id, a root is indistinguishable from
   // another with the same name.
   if (X509_check_ca(root) != 1 || (X509_get_extension_flags(root) & EXFLAG_BCONS) == 0) {
-    return fail(ErrorKind::invalid, "SigningCACert: the certificate is not one of an authority");
+    return fail(ErrorKind::invalid, "SigningCACert: the certificate is not a CA certificate");
   }
   const uint32_t usage = X509_get_key_usage(root);
   if ((usage & KU_KEY_CERT_SIGN) == 0) {
@@ -321,7 +322,7 @@ Status check_signs_others(X509* root) {
   }
   if (X509_get_pathlen(root) == 0) {
     return fail(ErrorKind::invalid,
-                "SigningCACert: its path length is 0, so it could never vouch for its successor");
+                "SigningCACert: its path length is 0, so it could never cross-sign its successor");
   }
   if (X509_get0_subject_key_id(root) == nullptr) {
     return fail(ErrorKind::invalid, "SigningCACert: it has no subject key identifier");
@@ -414,7 +415,7 @@ Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,
   if (!text) return fail(text.error().within("SigningCACert"));
   SKEP_TRY_ASSIGN(Certificate root, read_certificate(*text));
   Result<Key> key = read_key(key_pem);
-  if (!key) return fail(ErrorKind::invalid, "SigningCAKey: it is no private key in PEM");
+  if (!key) return fail(ErrorKind::invalid, "SigningCAKey: it is not a private key in PEM format");
   SKEP_TRY(check_signing_key(key->get()));
   SKEP_TRY(check_signs_others(root.get()));
   if (X509_check_private_key(root.get(), key->get()) != 1) {
@@ -427,10 +428,10 @@ Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,
   }
   SKEP_TRY_ASSIGN(const identity::CertificateLife life, life_of(root.get()));
   if (life.not_before > now) {
-    return fail(ErrorKind::invalid, "SigningCACert: its time has not begun yet");
+    return fail(ErrorKind::invalid, "SigningCACert: it is not valid yet");
   }
   if (life.not_after < now + kGivenRootLifeMin) {
-    return fail(ErrorKind::invalid, "SigningCACert: it must hold for another year at least");
+    return fail(ErrorKind::invalid, "SigningCACert: it must be valid for at least another year");
   }
   KeyAndCertificate given;
   given.certificate_pem = std::move(*text);
@@ -467,7 +468,7 @@ Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view roo
       add_extension(crossed.get(), issuer.get(), NID_key_usage, "critical,keyCertSign,cRLSign"));
   SKEP_TRY(add_extension(crossed.get(), issuer.get(), NID_authority_key_identifier, "keyid"));
   if (X509_sign(crossed.get(), issuer_key.get(), EVP_sha256()) == 0) {
-    return openssl_error("sign across");
+    return openssl_error("cross-sign a certificate");
   }
   return certificate_text(crossed.get());
 }
@@ -562,7 +563,7 @@ Result<PeerIdentity> identity_of(X509* certificate) {
   const std::optional<model::NodeId> node_id = model::NodeId::parse(node);
   const std::optional<model::ClusterId> cluster_id = model::ClusterId::parse(cluster);
   if (!node_id || !cluster_id) {
-    return fail(ErrorKind::invalid, "the certificate's CN or O is no id");
+    return fail(ErrorKind::invalid, "the certificate's CN or O is not an id");
   }
   PeerIdentity who;
   who.node = *node_id;

@@ -77,7 +77,7 @@ Status check_server(const std::optional<PeerIdentity>& server, const ClientOptio
     return fail(dial_error(where, "it is a worker", ErrorKind::precondition));
   }
   if (options.cluster && server->cluster != options.cluster) {
-    return fail(dial_error(where, "it is of another cluster", ErrorKind::precondition));
+    return fail(dial_error(where, "it belongs to another cluster", ErrorKind::precondition));
   }
   return {};
 }
@@ -265,7 +265,7 @@ void RpcClient::State::on_item(uint64_t stream, const std::shared_ptr<Pending>& 
   if (pending->outcome) return;  // already done; a cancel is in flight
   if (!pending->on_item || item.payload().size() > about.response_max) {
     connection->close_with_goodbye(
-        Error{ErrorKind::invalid, std::string(about.name) + ": an item that was not to be sent"});
+        Error{ErrorKind::invalid, std::string(about.name) + ": an unexpected or oversized item"});
     return;
   }
   const Status taken = pending->on_item(item.payload());

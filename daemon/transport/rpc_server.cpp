@@ -237,7 +237,8 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
     life->async_wait([weak = std::weak_ptr(peer)](const boost::system::error_code& code) {
       const std::shared_ptr<ServerPeer> held = weak.lock();
       if (code || !held) return;
-      held->close(Error{ErrorKind::deadline, "a machine without a certificate may not stay"});
+      held->close(Error{ErrorKind::deadline,
+                        "a connection without a certificate has reached its time limit"});
     });
   }
   peer->start([self = shared_from_this(), weak = std::weak_ptr(peer), life] {

@@ -109,7 +109,7 @@ Error tls_error(const boost::system::error_code& code) {
       return error;
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
       error.kind = ErrorKind::precondition;
-      error.message = "the peer's certificate isn't of this cluster";
+      error.message = "the peer's certificate doesn't belong to this cluster";
       return error;
   }
   return error;
@@ -119,11 +119,12 @@ Error handshake_error(TlsStream& stream, const boost::system::error_code& code) 
   Error error = tls_error(code);
   switch (SSL_get_verify_result(stream.native_handle())) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      error.message = "the peer's certificate has run out by this machine's clock";
+      error.message = "the peer's certificate has expired according to this machine's clock";
       break;
     case X509_V_ERR_CERT_NOT_YET_VALID:
       error.message =
-          "the peer's certificate isn't good yet by this machine's clock, which may be behind";
+          "the peer's certificate isn't valid yet according to this machine's clock, which may be "
+          "behind";
       break;
     default:
       break;

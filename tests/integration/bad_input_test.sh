@@ -46,7 +46,7 @@ joining() {
   changed=${worker%?}$([[ $worker == *a ]] && echo b || echo a)
   bad 3 400 'invalid join token' POST /swarm/join "$(join 10.77.0.13 10.77.0.11:2377 "$changed")"
   bad 3 400 'invalid join token' POST /swarm/join "$(join 10.77.0.13 10.77.0.11:2377 nonsense)"
-  bad 3 400 'of another cluster' POST /swarm/join "$(join 10.77.0.13 10.77.0.11:2377 "SWMTKN-1-$(printf '1%.0s' {1..50})-${worker##*-}")"
+  bad 3 400 'belongs to another cluster' POST /swarm/join "$(join 10.77.0.13 10.77.0.11:2377 "SWMTKN-1-$(printf '1%.0s' {1..50})-${worker##*-}")"
   bad 3 503 '10.77.0.99:2377|10.77.0.99' POST /swarm/join "$(join 10.77.0.13 10.77.0.99:2377 "$worker")"
   bad 3 503 '10.77.0.11:9' POST /swarm/join "$(join 10.77.0.13 10.77.0.11:9 "$worker")"
   bad 3 400 'not-an-address' POST /swarm/join "$(join 10.77.0.13 'not-an-address:http' "$worker")"

@@ -171,7 +171,7 @@ def failed_flush(victim, role):
     wait_until(10, "the failing flush", lambda: fault_was_used(victim))
     wait_until(10, "what it says", lambda: said(
         victim, "the raft log can't be written", "this manager steps down"))
-    wait_until(BACK_S, "its return", lambda: said(victim, "the raft log was read again and is whole"))
+    wait_until(BACK_S, "its return", lambda: said(victim, "the raft log was read again and is intact"))
     finished(began, victim)
 
 
@@ -186,7 +186,7 @@ def failing_disk():
         sys.exit(f"FAIL: a manager without its log answers {status} {answer}")
     wait_until(20, "a second try", lambda: said(victim, *["acknowledges nothing until"] * 2))
     heal(victim)
-    wait_until(BACK_S, "its return", lambda: said(victim, "the raft log was read again and is whole"))
+    wait_until(BACK_S, "its return", lambda: said(victim, "the raft log was read again and is intact"))
     finished(began, victim)
 
 
@@ -244,12 +244,12 @@ def torn_tail():
 def refuses_its_log(victim, began, *sentences):
     """The node reports the damage and acts as a worker. Demoting and promoting makes it a manager again."""
     playground("start", victim)
-    wait_until(20, "its state", info_says(victim, "error", *sentences, "not taken up again", "demote and promote"))
+    wait_until(20, "its state", info_says(victim, "error", *sentences, "will not be used again", "demote and promote"))
     wait_until(5, "what it says", lambda: said(victim, *sentences))
     if swarm(victim)["ControlAvailable"]:
         sys.exit("FAIL: it still passes for a manager")
     status, answer = engine(victim).exchange("GET", "/services")
-    if status != 503 or "not taken up again" not in answer.decode():
+    if status != 503 or "will not be used again" not in answer.decode():
         sys.exit(f"FAIL: a manager with a damaged log answers {status} {answer}")
     healthy = victim % len(NODES) + 1
     wait_until(20, "its session", lambda: tolerant(lambda: "" if node_row(healthy, victim)["Status"]["State"] == "ready"
@@ -289,7 +289,7 @@ def flipped_in_entry():
     wait_all_healthy()
     playground("kill", victim)
     index = raft_files.flip_in_entry(os.path.join(data_of(victim), "raft.db"))
-    refuses_its_log(victim, began, f"raft log on disk: entry {index} does not open with its key")
+    refuses_its_log(victim, began, f"raft log on disk: entry {index} can't be decrypted with its key")
 
 
 def set_snapshot_interval(entries):
@@ -388,7 +388,7 @@ def alone():
     fault(1, "eio raft.db-wal")
     if not write():
         sys.exit("FAIL: a write whose flush failed was acknowledged")
-    wait_until(BACK_S, "its return", lambda: said(1, "the raft log was read again and is whole"))
+    wait_until(BACK_S, "its return", lambda: said(1, "the raft log was read again and is intact"))
     wait_until(BACK_S, "a write", write)
     kept_by_one(book, possible)
 

@@ -50,7 +50,7 @@ echo 'wrong' >"$phrase.wrong"
 head -c -20 "$file" >"$file.short"
 cp "$file" "$file.flipped"
 printf '\xff' | dd of="$file.flipped" bs=1 seek=2000 conv=notrunc status=none
-expect_match "passphrase is not the snapshot's" restore --passphrase-file "$phrase.wrong" "$file"
+expect_match "passphrase is wrong" restore --passphrase-file "$phrase.wrong" "$file"
 expect_match 'is cut short' restore --passphrase-file "$phrase" "$file.short"
 expect_match 'is damaged' restore --passphrase-file "$phrase" "$file.flipped"
 expect_match 'not a snapshot' restore --passphrase-file "$phrase" "$phrase"

@@ -71,7 +71,7 @@ Result<std::map<std::string, std::string>> decode_map(const KeyValues& from,
   for (const proto::KeyValue& pair : from) {
     if (!map.emplace(pair.key(), pair.value()).second) {
       return fail(ErrorKind::invalid,
-                  std::string(field) + ": the key \"" + pair.key() + "\" stands twice");
+                  std::string(field) + ": the key \"" + pair.key() + "\" appears twice");
     }
   }
   return map;

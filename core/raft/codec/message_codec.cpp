@@ -116,7 +116,8 @@ Result<SnapshotChunk> decode_chunk(const proto::RaftSnapshotChunk& from, Term te
   SnapshotChunk to;
   SKEP_TRY_ASSIGN(Configuration configuration, decode_first_configuration(from.configuration()));
   to.at = {{from.index()}, {from.term()}, std::move(configuration)};
-  if (!to.at.index || !to.at.term || to.at.term > term) return wrong("a snapshot of no entry");
+  if (!to.at.index || !to.at.term || to.at.term > term)
+    return wrong("a snapshot with an invalid index or term");
   if (from.content().size() > kSnapshotChunkBytes) return wrong("a piece is too large");
   to.offset = from.offset();
   to.bytes = std::make_shared<const std::string>(from.content());
@@ -156,7 +157,7 @@ Result<MessageBody> decode_body(const proto::RaftMessage& from) {
       return to;
     }
     case proto::RaftMessage::BODY_NOT_SET:
-      return wrong("this version does not know what it says");
+      return wrong("this version does not know its kind");
   }
   return wrong("its kind is out of range");
 }

@@ -72,9 +72,9 @@ Status NodeContainers::forget_old_execs() {
   };
   const auto oldest = std::find_if(exec_order_.begin(), exec_order_.end(), over);
   if (oldest == exec_order_.end()) {
-    return fail(ErrorKind::exhausted, std::to_string(kExecsMax) +
-                                          " processes that were started with exec still run on "
-                                          "this node, which is the limit");
+    return fail(ErrorKind::exhausted,
+                std::to_string(kExecsMax) +
+                    " exec processes are still running on this node, which is the limit");
   }
   execs_.erase(*oldest);
   exec_order_.erase(oldest);

@@ -144,7 +144,7 @@ Status find_address(const std::string& path, const std::string& interface,
 }
 
 Status run_inside(const std::string& path, const std::function<Status()>& work) {
-  if (!is_namespace(path)) return fail(ErrorKind::not_found, path + " is no network namespace");
+  if (!is_namespace(path)) return fail(ErrorKind::not_found, path + " is not a network namespace");
   Status outcome;
   std::thread visitor([&] { outcome = enter(path).and_then(work); });
   visitor.join();

@@ -63,7 +63,7 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
       tasks_.at(id).endpoints.front() = std::move(*adopted);
     } else {
       base::log_info("agent", "the address of task " + id.str() +
-                                  " is not taken over: " + adopted.error().message);
+                                  " could not be adopted: " + adopted.error().message);
     }
   }
   all_known_ = true;

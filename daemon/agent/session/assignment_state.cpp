@@ -14,9 +14,9 @@ namespace skep::agent {
 
 Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   if (!item.full() && (!has_full_ || item.base() != generation_)) {
-    return fail(ErrorKind::conflict, "a difference for generation " + std::to_string(item.base()) +
-                                         " came while generation " + std::to_string(generation_) +
-                                         " is known");
+    return fail(ErrorKind::conflict,
+                "an update based on generation " + std::to_string(item.base()) +
+                    " arrived while generation " + std::to_string(generation_) + " is current");
   }
   SKEP_TRY(apply_topics(item));
   if (item.full() || item.upsert_size() > 0 || item.remove_size() > 0) SKEP_TRY(apply_tasks(item));

@@ -57,11 +57,11 @@ std::string hours_text(model::Nanoseconds time) {
 std::optional<std::string> validity_error(const identity::CertificateLife& life,
                                           model::WallTime now) {
   if (now > life.not_after) {
-    return "this node's certificate ran out " + hours_text(now - life.not_after) +
+    return "this node's certificate expired " + hours_text(now - life.not_after) +
            " ago; it has to leave the swarm and join it again, unless its clock is wrong";
   }
   if (now < life.not_before) {
-    return "this node's certificate begins to be good in " + hours_text(life.not_before - now) +
+    return "this node's certificate becomes valid in " + hours_text(life.not_before - now) +
            ": this machine's clock is behind the managers'";
   }
   return std::nullopt;
@@ -293,7 +293,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
 Status AgentSession::State::check_generation(const LinkPtr& link, raft::Generation generation) {
   if (raft::ordinal(generation) < raft::ordinal(options.generation)) {
     return fail(ErrorKind::unavailable, "the manager at " + link->address +
-                                            " is of a group that was given up: generation " +
+                                            " belongs to an abandoned manager group: generation " +
                                             raft::text(generation) + ", not " +
                                             raft::text(options.generation));
   }
@@ -311,8 +311,9 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
         transport::check_credentials(item.roots_pem(), mine.certificate_pem, mine.key_pem);
     const Status taken = fresh ? adopt(std::move(*fresh)) : fail(fresh.error());
     if (!taken) {
-      warn("can't take up the roots that the cluster trusts now: " + taken.error().message);
-      renewal.want("the cluster trusts other roots", options.clock());  // renewal fetches them
+      warn("can't adopt the cluster's current root certificates: " + taken.error().message);
+      renewal.want("the cluster's root certificates have changed",
+                   options.clock());  // renewal fetches them
     }
   }
   std::uniform_int_distribution<uint32_t> draw(0, item.renew_within_ms());
@@ -324,11 +325,11 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
 void AgentSession::State::compare_with_wanted(milliseconds delay) {
   const transport::NodeCredentials& mine = options.credentials;
   if (wanted_role && *wanted_role != mine.identity.role) {
-    renewal.want(*wanted_role == model::NodeRole::manager ? "this node is to be a manager"
-                                                          : "this node is to be a worker",
+    renewal.want(*wanted_role == model::NodeRole::manager ? "this node is being promoted to manager"
+                                                          : "this node is being demoted to worker",
                  options.clock() + std::min(delay, milliseconds(kRenewalRetryDelay)));
   } else if (wanted_issuer && *wanted_issuer != mine.issuer) {
-    renewal.want("the cluster changes its root", options.clock() + delay);
+    renewal.want("the cluster is rotating its root certificate", options.clock() + delay);
   }
 }
 
@@ -400,7 +401,7 @@ Error AgentSession::State::explain(Error reason) const {
 // the usual backoff applies.
 Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::SessionItem& item) {
   SKEP_TRY(take_managers(item));
-  const Error why{ErrorKind::unavailable, "the manager at " + link->address + " does not lead"};
+  const Error why{ErrorKind::unavailable, "the manager at " + link->address + " is not the leader"};
   if (!item.managers().empty()) {
     next_manager = 0;
     // Back off if two managers keep redirecting to each other.
@@ -487,7 +488,7 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     link->told = now_trusted;
     rpc::HeartbeatReply reply;
     if (!reply.ParseFromString(*answer)) {
-      link->close(Error{ErrorKind::invalid, "a bad answer to a beat"});
+      link->close(Error{ErrorKind::invalid, "a bad reply to a heartbeat"});
       co_return;
     }
     if (reply.heartbeat_ms() > 0) {
@@ -590,7 +591,7 @@ size_t AgentSession::unsent_reports() const {
 void AgentSession::describe(model::NodeDescription description) {
   if (description == state_->options.description) return;
   state_->options.description = std::move(description);
-  state_->reconnect("what this node says of itself has changed");
+  state_->reconnect("this node's description has changed");
 }
 
 bool AgentSession::connected() const {

@@ -131,8 +131,9 @@ asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
   while (!driver.ready) {
     const auto left = limit - std::chrono::steady_clock::now();
     if (!driver.trouble.empty() || left <= left.zero()) {
-      co_return fail(ErrorKind::unavailable,
-                     not_ready + (driver.trouble.empty() ? "it still starts" : driver.trouble));
+      co_return fail(
+          ErrorKind::unavailable,
+          not_ready + (driver.trouble.empty() ? "it is still starting" : driver.trouble));
     }
     co_await driver.changed.changed_within(left);
   }
@@ -148,10 +149,11 @@ asio::awaitable<Status> NodeVolumes::await_inventories() {
     while (!driver->told) {
       const auto left = limit - std::chrono::steady_clock::now();
       if (!driver->trouble.empty() || left <= left.zero()) {
-        const std::string why = driver->trouble.empty() ? "it still starts" : driver->trouble;
-        co_return fail(ErrorKind::unavailable,
-                       "it may be a volume of " + of_driver(driver->named) +
-                           ", which has not told yet what it has (name a driver to go on): " + why);
+        const std::string why = driver->trouble.empty() ? "it is still starting" : driver->trouble;
+        co_return fail(
+            ErrorKind::unavailable,
+            "it may be a volume of " + of_driver(driver->named) +
+                ", which has not listed its volumes yet (name a driver to continue): " + why);
       }
       co_await driver->changed.changed_within(left);
     }
@@ -362,7 +364,8 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   if (!path) co_return fail(path.error().within(where));
   if (!path->starts_with('/')) {
-    co_return fail(ErrorKind::internal, where + " answered no absolute path: '" + *path + "'");
+    co_return fail(ErrorKind::internal,
+                   where + " returned a path that is not absolute: '" + *path + "'");
   }
   if (row.path != *path) {
     row.path = *path;

@@ -145,14 +145,15 @@ Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
   if (at != rows_.end() && at->second.driver == driver.named.name) return {};
   if (at != rows_.end() || !model::validate_volume_name(known.volume)) {
     base::log_warning(
-        "agent", "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
-                     (at == rows_.end() ? "no volume is called so"
-                                        : "driver " + at->second.driver + " has one of this name"));
+        "agent",
+        "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
+            (at == rows_.end() ? "its name is not a valid volume name"
+                               : "driver " + at->second.driver + " has a volume with this name"));
     driver.untracked.insert(known.volume);
     return {};
   }
   base::log_info("agent",
-                 "volume " + known.volume + " of driver " + driver.named.name + " is taken up");
+                 "volume " + known.volume + " of driver " + driver.named.name + " is adopted");
   StoredVolume row;
   row.name = known.volume;
   row.driver = driver.named.name;
@@ -191,7 +192,7 @@ drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
     // Keep the row. It is up to the operator to decide what to do about the lost data.
     if (back || back.error().message == before) return;
     base::log_warning("agent", "volume " + name + " of driver " + of +
-                                   " is not as it was: " + back.error().message);
+                                   " could not be restored: " + back.error().message);
   };
   return plan;
 }
@@ -245,7 +246,8 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     // Check again: a task may have returned during the other releases. It can't become a holder
     // while we have the volume's lock.
     for (const std::string& container : gone_from(at->second, existing())) {
-      base::log_info("agent", "container " + container + " is gone and lets go of volume " + name);
+      base::log_info("agent",
+                     "container " + container + " is gone; releasing its hold on volume " + name);
       const Status left = co_await release_hold(name, container);
       if (!left) base::log_warning("agent", left.error().message);
     }

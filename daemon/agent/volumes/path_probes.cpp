@@ -83,7 +83,7 @@ Result<bool> answer_of_process(int descriptor) {
   siginfo_t end{};
   const bool ended = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
   if (ended && end.si_code == CLD_EXITED) return answer_of(end.si_status);
-  return fail(unavailable_error("the process that looked at it was killed"));
+  return fail(unavailable_error("the process that checked it was killed"));
 }
 
 }  // namespace
@@ -117,15 +117,16 @@ PathProbes::~PathProbes() {
 Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& path) {
   const int descriptor = start_process(path.c_str());
   if (descriptor < 0) {
-    return fail(
-        unavailable_error("can't start to look at it: " + std::string(std::strerror(errno))));
+    return fail(unavailable_error("can't start a process to check it: " +
+                                  std::string(std::strerror(errno))));
   }
   auto probe = std::make_shared<Probe>(state_->loop);
   boost::system::error_code refused;
   probe->process.assign(descriptor, refused);
   if (refused) {
     end_process(descriptor);
-    return fail(unavailable_error("can't wait for a look at it: " + refused.message()));
+    return fail(
+        unavailable_error("can't wait for the process that checks it: " + refused.message()));
   }
   state_->running[path] = probe;
   probe->process.async_wait(
@@ -146,7 +147,7 @@ asio::awaitable<Result<bool>> PathProbes::exists(std::string path) {
   auto& running = state_->running;
   while (running.size() >= kProbesMax && !running.contains(path)) {
     if (left() <= left().zero()) {
-      co_return fail(unavailable_error("it can't be looked at, because " +
+      co_return fail(unavailable_error("it can't be checked, because " +
                                        std::to_string(kProbesMax) + " other paths do not answer"));
     }
     co_await state_->freed.changed_within(left());

@@ -145,9 +145,8 @@ TEST_CASE("when hanging paths use up all checks, others fail until one finishes"
   }
   REQUIRE(world.until([&] { return world.answers.size() == PathProbes::kProbesMax; }));
   CHECK(checker_processes().size() == PathProbes::kProbesMax);
-  CHECK(
-      world.exists(world.folder).error() ==
-      Error{ErrorKind::unavailable, "it can't be looked at, because 16 other paths do not answer"});
+  CHECK(world.exists(world.folder).error() ==
+        Error{ErrorKind::unavailable, "it can't be checked, because 16 other paths do not answer"});
   silent.end();
   CHECK(world.until([&] { return world.exists(world.folder).has_value(); }));
   CHECK(world.until([] { return checker_processes().empty(); }));
@@ -177,7 +176,7 @@ TEST_CASE("a check that can't be started is reported, and the next one works") {
   const Result<bool> answer = world.exists(world.folder);
   REQUIRE(setrlimit(RLIMIT_NOFILE, &before) == 0);
   CHECK(answer.error() ==
-        Error{ErrorKind::unavailable, "can't start to look at it: Too many open files"});
+        Error{ErrorKind::unavailable, "can't start a process to check it: Too many open files"});
   CHECK(world.exists(world.folder).value());
   CHECK(checker_processes().empty());
 }

@@ -233,8 +233,9 @@ TEST_CASE("a permanent driver error rejects the task with the driver's name and 
   const AssignedTask third = with_mounts(World::task(3), {volume_at("some", "/data")});
   world.assign({third});
   REQUIRE(world.is(third, TaskState::rejected));
-  CHECK(world.last(third).error ==
-        "volume some: driver local answered no absolute path: 'here/volumes/local/some'");
+  CHECK(
+      world.last(third).error ==
+      "volume some: driver local returned a path that is not absolute: 'here/volumes/local/some'");
 }
 
 TEST_CASE("an unavailable driver delays the task, is reported, and is retried") {

@@ -295,8 +295,8 @@ TEST_CASE("after a lost database, no volume is hidden because its driver lists s
   world.assign({task});
   REQUIRE(world.until([&] {
     return world.last(task).error ==
-           "create data: it may be a volume of driver vendor-nfs, which has not told yet what it "
-           "has (name a driver to go on): the server does not answer";
+           "create data: it may be a volume of driver vendor-nfs, which has not listed its volumes "
+           "yet (name a driver to continue): the server does not answer";
   }));
   CHECK(world.local.volumes.empty());
   CHECK(create(world, {"mine", "local", {}, {}}));
@@ -451,8 +451,8 @@ TEST_CASE(
   const Result<Volume> early = create(world, {"data", "local", {}, {}});
   REQUIRE_FALSE(early);
   CHECK(early.error().message ==
-        "create data: driver local is not ready: who has which volume can't be found out: no "
-        "answer");
+        "create data: driver local is not ready: can't find out which containers use which "
+        "volumes: no answer");
   CHECK_FALSE(world.local.named);
   world.runtime.set_away(false);
   REQUIRE(world.until([&] { return volumes(world).find("data").has_value(); }));

@@ -97,7 +97,7 @@ TEST_CASE("a plugin's isolation is parsed and validated") {
   for (const char* size : {"1k", "16m", "31m"}) {
     CHECK(complaint(limits + "address_space = \"" + size + "\"\n") ==
           "skepd.toml:4: 'plugins.x.limits.address_space' must be \"32m\" at least, or a driver's "
-          "process does not come up, not \"" +
+          "process can't start; got \"" +
               std::string(size) + "\"");
   }
   CHECK(base::parse_config(limits + "address_space = \"32m\"\n", "skepd.toml").has_value());

@@ -146,7 +146,7 @@ TEST_CASE("a duplicate map key is an error that names the field") {
   proto::Network message;
   codec::encode(samples::network(), &message);
   *message.mutable_spec()->add_labels() = message.spec().labels(0);
-  CHECK(codec::decode(message).error().message == "network: labels: the key \"a\" stands twice");
+  CHECK(codec::decode(message).error().message == "network: labels: the key \"a\" appears twice");
 }
 
 TEST_CASE("the ingress row of an older log is read, whatever its subnet") {

@@ -147,7 +147,7 @@ TEST_CASE("a message that exceeds a limit is rejected with the limit's name") {
           "configuration");
   const MessageBody chunk = bodies()[7];
   refused(changed(chunk, [](auto& wire) { wire.mutable_snapshot_chunk()->set_index(0); }),
-          "no entry");
+          "invalid index or term");
   refused(changed(chunk,
                   [](auto& wire) {
                     wire.mutable_snapshot_chunk()->set_content(

@@ -208,7 +208,7 @@ TEST_CASE_METHOD(Fixture, "the first ready balancer is used, with reasons for th
     const auto& passed = set->lb_choice().passed_over;
     REQUIRE(passed.size() == 5);
     CHECK(passed[0] == std::pair<std::string, std::string>{"lb-a", "no kernel for it"});
-    CHECK(passed[1].second.find("no balancer") != std::string::npos);
+    CHECK(passed[1].second.find("not a balancer") != std::string::npos);
     CHECK(passed[2].second.find("config_rejected") != std::string::npos);
     CHECK(passed[3].second.find("configured") != std::string::npos);
     CHECK(passed[4].second == "lb-c comes first in 'balancers'");
@@ -291,7 +291,7 @@ TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or keeps it and reports 
 TEST_CASE_METHOD(Fixture, "a plugin of two kinds is refused") {
   load({apart("both", "fake-two-kinds")});
   REQUIRE(set->states()[0].refused.has_value());
-  CHECK(set->states()[0].refused->message.find("a plugin is of one kind") != std::string::npos);
+  CHECK(set->states()[0].refused->message.find("a plugin can be of one kind") != std::string::npos);
 }
 
 TEST_CASE_METHOD(Fixture, "a name takes precedence over an id, and states describe processes") {
@@ -453,9 +453,8 @@ TEST_CASE_METHOD(Fixture, "a key removed before a reload reverts to its default"
     REQUIRE_FALSE(refused.has_value());
     CHECK(refused.error().kind == ErrorKind::conflict);
     CHECK(refused.error().message ==
-          "plugin p runs in the process of skepd, and as it is configured now it is to run in a "
-          "process of its own (no isolation is named, and that is its default): that needs a "
-          "restart of skepd");
+          "plugin p runs in the process of skepd, but is now configured to run in a process of its "
+          "own (no isolation is named, and that is its default): that needs a restart of skepd");
     CHECK((*set->plugin("p"))->config().config == "{}");
   }
   SECTION("out of process, where the default mode may differ") {
@@ -469,8 +468,8 @@ TEST_CASE_METHOD(Fixture, "a key removed before a reload reverts to its default"
     CHECK(reload().has_value());
     fresh.isolation = Isolation::in_process;
     CHECK(reload().error().message ==
-          "plugin p runs in a process of its own, and as it is configured now it is to run in the "
-          "process of skepd: that needs a restart of skepd");
+          "plugin p runs in a process of its own, but is now configured to run in the process of "
+          "skepd: that needs a restart of skepd");
   }
   SECTION("a removed pin, limits and file") {
     const bool in_process = GENERATE(false, true);

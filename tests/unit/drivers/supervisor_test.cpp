@@ -157,20 +157,21 @@ TEST_CASE_METHOD(Supervised,
     const char* says;
     bool dies;
   };
-  const Row row = GENERATE(Row{"throw", ErrorKind::internal, "over the wall", false},
-                           Row{"throw_int", ErrorKind::internal, "", false},
-                           Row{"throw_in_thread", ErrorKind::plugin_lost, "signal 6", true},
-                           Row{"abort", ErrorKind::plugin_lost, "signal 6", true},
-                           Row{"null_write", ErrorKind::plugin_lost, "signal 11", true},
-                           Row{"stack_overflow", ErrorKind::plugin_lost, "signal 11", true},
-                           Row{"exit", ErrorKind::plugin_lost, "exited with code 0", true},
-                           Row{"memory_bomb", ErrorKind::internal, "bad_alloc", false},
-                           Row{"hang", ErrorKind::deadline, "did not end misbehave within", true},
-                           Row{"spin", ErrorKind::deadline, "did not end misbehave within", true},
-                           Row{"garbage", ErrorKind::plugin_lost, "", true},
-                           Row{"gigabyte", ErrorKind::plugin_lost, "", true},
-                           Row{"bad_utf8", ErrorKind::internal, "UTF-8", false},
-                           Row{"return_nonsense", ErrorKind::internal, "", false});
+  const Row row =
+      GENERATE(Row{"throw", ErrorKind::internal, "over the wall", false},
+               Row{"throw_int", ErrorKind::internal, "", false},
+               Row{"throw_in_thread", ErrorKind::plugin_lost, "signal 6", true},
+               Row{"abort", ErrorKind::plugin_lost, "signal 6", true},
+               Row{"null_write", ErrorKind::plugin_lost, "signal 11", true},
+               Row{"stack_overflow", ErrorKind::plugin_lost, "signal 11", true},
+               Row{"exit", ErrorKind::plugin_lost, "exited with code 0", true},
+               Row{"memory_bomb", ErrorKind::internal, "bad_alloc", false},
+               Row{"hang", ErrorKind::deadline, "did not finish misbehave within", true},
+               Row{"spin", ErrorKind::deadline, "did not finish misbehave within", true},
+               Row{"garbage", ErrorKind::plugin_lost, "", true},
+               Row{"gigabyte", ErrorKind::plugin_lost, "", true},
+               Row{"bad_utf8", ErrorKind::internal, "UTF-8", false},
+               Row{"return_nonsense", ErrorKind::internal, "", false});
   INFO(row.way);
 #ifdef SKEP_SANITIZED
   if (row.way == std::string_view("memory_bomb")) {
@@ -413,7 +414,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(refusal("fake-keeper", R"({"size": 1})") == "opened");
   const std::string pointed = refusal("fake-keeper", R"({"account": {"name": 7}})");
   CHECK(pointed.find("config_rejected: /account/name") == 0);
-  CHECK(pointed.find("mend [plugins.fake.config] in skepd.toml") != std::string::npos);
+  CHECK(pointed.find("fix [plugins.fake.config] in skepd.toml") != std::string::npos);
   CHECK(refusal("fake-keeper", R"({"sise": 1})").find("config_rejected: ") == 0);
   CHECK(refusal("fake-keeper", "[]").find("config_rejected: ") == 0);
   CHECK(refusal("fake-keeper", R"({"size": 99})") == "config.size: 99 is too much");

@@ -48,7 +48,7 @@ TEST_CASE("the error for a malformed token says what is wrong") {
   CHECK(why("") == "invalid join token: it is empty");
   CHECK(why("hello") == "invalid join token: it doesn't begin with \"SWMTKN-1-\"");
   CHECK(why("SWMTKN-2-" + good.substr(9)) ==
-        "invalid join token: it is of another version than \"SWMTKN-1-\"");
+        "invalid join token: it has a version other than \"SWMTKN-1-\"");
   CHECK(why(good.substr(0, 59)) == "invalid join token: the secret after the digest is missing");
   CHECK(why(good + "0") == "invalid join token: its secret has 26 characters instead of 25");
   CHECK(why("SWMTKN-1-0-" + good.substr(60)) ==

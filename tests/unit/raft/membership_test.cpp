@@ -107,7 +107,7 @@ TEST_CASE("a new voter must be a responsive learner that has caught up") {
   group.settle();
   CHECK(refused(4, voters({1, 2, 3})).kind == ErrorKind::precondition);
   group.run(kElectionTicksMin);
-  CHECK(refused(5, voters({1, 2, 3})).message == "raft member 3 is not heard of");
+  CHECK(refused(5, voters({1, 2, 3})).message == "raft member 3 is not responding");
   group.dropped_by_the_network = nullptr;
   group.run(5);
   group.step(1, ChangeConfiguration{{6}, voters({1, 2, 3})});
@@ -126,7 +126,7 @@ TEST_CASE(
   group.step(1, ChangeConfiguration{{2}, voters({1, 2})});
   const std::optional<Error> why = answer(group, 1, 2);
   REQUIRE(why.has_value());
-  CHECK(why->message == "raft member 2 is not heard of");
+  CHECK(why->message == "raft member 2 is not responding");
   group.dropped_by_the_network = nullptr;
   group.run(5);
   group.step(1, ChangeConfiguration{{3}, voters({1, 2})});

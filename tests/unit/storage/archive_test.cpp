@@ -66,7 +66,7 @@ TEST_CASE("wrong, missing and unnecessary passphrases") {
   const auto wrong = read_archive(file, "correct horsf");
   REQUIRE_FALSE(wrong);
   CHECK(wrong.error().kind == ErrorKind::denied);
-  CHECK(wrong.error().message == "the passphrase is not the snapshot's, or its check is damaged");
+  CHECK(wrong.error().message == "the passphrase is wrong, or the snapshot's key check is damaged");
   CHECK(refusal(file) == "the snapshot is sealed: its passphrase is needed");
   CHECK(read_archive(made({}, state()), kPhrase).error().kind == ErrorKind::invalid);
 }
@@ -106,12 +106,12 @@ TEST_CASE("flipped bits, trailing bytes and reordered chunks are detected") {
   std::string swapped = file;
   swapped.replace(last - 2 * record, record, file, last - record, record);
   swapped.replace(last - record, record, file, last - 2 * record, record);
-  CHECK(refusal(swapped) == "the snapshot is damaged: chunk 1 does not open");
+  CHECK(refusal(swapped) == "the snapshot is damaged: chunk 1 can't be decrypted");
   // Substitute a chunk from another archive.
   const std::string other = made({}, std::string(600'000, 'o'));
   std::string mixed = file;
   mixed.replace(last - record, record, other, last - record, record);
-  CHECK(refusal(mixed) == "the snapshot is damaged: chunk 2 does not open");
+  CHECK(refusal(mixed) == "the snapshot is damaged: chunk 2 can't be decrypted");
 }
 
 TEST_CASE("a header whose key derivation needs a terabyte is refused") {
@@ -119,13 +119,13 @@ TEST_CASE("a header whose key derivation needs a terabyte is refused") {
   const auto at = file.find("scrypt-log-n 16");
   REQUIRE(at != std::string::npos);
   file.replace(at, 15, "scrypt-log-n 33");
-  CHECK(refusal(file, kPhrase) == "the snapshot is damaged: its head fails the checksum");
+  CHECK(refusal(file, kPhrase) == "the snapshot is damaged: its header fails the checksum");
   // Recompute the checksum, as an attacker would.
   const size_t end = file.find("scrypt-r 8\n") + 11;
   uint32_t checksum = chunk_checksum(std::string_view(file).substr(0, end));
   for (size_t i = 0; i < 4; ++i, checksum >>= 8) file[end + i] = static_cast<char>(checksum);
   CHECK(refusal(file, kPhrase) ==
-        "the snapshot is damaged: it asks for a key that takes too much to derive");
+        "the snapshot is damaged: its key derivation parameters are out of range");
 }
 
 TEST_CASE("a failing sink stops the write") {

@@ -86,8 +86,8 @@ TEST_CASE("a missing, truncated or damaged snapshot file is refused by name") {
   }
   SECTION("a bit has flipped") {
     disk.flip_bit(path, (2 * on_disk + 100) * 8 + 3);
-    CHECK(load_failure(disk) ==
-          "chunk 2 of the snapshot file " + path + ": does not open with its key: it was changed");
+    CHECK(load_failure(disk) == "chunk 2 of the snapshot file " + path +
+                                    ": can't be decrypted with its key: it was changed");
   }
   SECTION("two chunks are swapped") {
     disk.set_content(path, whole.substr(on_disk, on_disk) + whole.substr(0, on_disk) +

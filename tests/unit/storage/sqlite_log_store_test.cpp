@@ -150,17 +150,17 @@ TEST_CASE("a changed or lost row is detected and named in the error") {
     CHECK(load_failure_after(path,
                              "UPDATE entries SET bytes = substr(bytes, 1, 30) || x'00' ||"
                              " substr(bytes, 32) WHERE idx = 2") ==
-          "raft log on disk: entry 2 does not open with its key: it was changed");
+          "raft log on disk: entry 2 can't be decrypted with its key: it was changed");
   }
   SECTION("an entry's term") {
     CHECK(load_failure_after(path, "UPDATE entries SET term = 1 WHERE idx = 3") ==
-          "raft log on disk: entry 3 does not open with its key: it was changed");
+          "raft log on disk: entry 3 can't be decrypted with its key: it was changed");
   }
   SECTION("an entry's bytes are another entry's") {
     CHECK(load_failure_after(path,
                              "UPDATE entries SET bytes = (SELECT bytes FROM entries WHERE idx = 2)"
                              " WHERE idx = 3") ==
-          "raft log on disk: entry 3 does not open with its key: it was changed");
+          "raft log on disk: entry 3 can't be decrypted with its key: it was changed");
   }
   SECTION("an entry is truncated") {
     CHECK(load_failure_after(path, "UPDATE entries SET bytes = x'01000000aa' WHERE idx = 2") ==

@@ -238,20 +238,20 @@ TEST_CASE("an invalid supplied root is refused with the reason") {
   CHECK(why(check_given_root(root.certificate_pem, two.b.root.key_pem, wall_now())) ==
         "SigningCAKey: it doesn't belong to SigningCACert");
   CHECK(why(check_given_root(root.certificate_pem, "", wall_now())) ==
-        "SigningCAKey: it is no private key in PEM");
+        "SigningCAKey: it is not a private key in PEM format");
   CHECK(why(check_given_root(two.both(), root.key_pem, wall_now())) ==
         "SigningCACert: more than one certificate");
   CHECK(why(check_given_root(root.certificate_pem, root.key_pem,
                              wall_now() + std::chrono::hours(24 * 365 * 19 + 24 * 100))) ==
-        "SigningCACert: it must hold for another year at least");
+        "SigningCACert: it must be valid for at least another year");
   CHECK(why(check_given_root(root.certificate_pem, root.key_pem,
                              wall_now() + (-std::chrono::hours(2)))) ==
-        "SigningCACert: its time has not begun yet");
+        "SigningCACert: it is not valid yet");
   const NodeCredentials leaf = two.a.node(5, model::NodeRole::worker);
   CHECK(why(check_given_root(leaf.certificate_pem, leaf.key_pem, wall_now())) ==
-        "SigningCACert: the certificate is not one of an authority");
+        "SigningCACert: the certificate is not a CA certificate");
   CHECK(why(check_given_root(two.crossed, two.b.root.key_pem, wall_now())) ==
-        "SigningCACert: its path length is 0, so it could never vouch for its successor");
+        "SigningCACert: its path length is 0, so it could never cross-sign its successor");
 }
 
 // Regression: both times overflowed, and the certificate had expired when it was issued.

@@ -221,7 +221,8 @@ TEST_CASE("a failed renewal is reported and retried, and stores nothing partial"
   stage.role = model::NodeRole::manager;
   stage.tell();
   stage.world.until([&] { return stage.warnings.size() == 1; });
-  CHECK(stage.warnings[0].find("(this node is to be a manager): there is no leader; next try in") !=
+  CHECK(stage.warnings[0].find(
+            "(this node is being promoted to manager): there is no leader; next try in") !=
         std::string::npos);
   stage.refuse = false;
   stage.full_disk = true;
@@ -258,9 +259,8 @@ TEST_CASE("a node reports that its certificate has expired") {
   stage.start();
   REQUIRE(stage.refusals.size() == 1);
   CHECK(stage.refusals[0].kind == ErrorKind::unauthenticated);
-  CHECK(stage.refusals[0].message.find(
-            "this node's certificate ran out 5 hours ago; it has to leave the swarm and join it "
-            "again") == 0);
+  CHECK(stage.refusals[0].message.find("this node's certificate expired 5 hours ago; it has to "
+                                       "leave the swarm and join it again") == 0);
 }
 
 TEST_CASE("a new certificate that isn't valid yet by the node's clock is rejected") {

@@ -96,7 +96,7 @@ TEST_CASE("a connection survives the rotation, during which either root's certif
   REQUIRE(change.server.set_credentials(change.of_a(1, manager, a)));
   const auto deceived = change.dial(change.of_b(19, worker, b));
   REQUIRE_FALSE(deceived);
-  CHECK(deceived.error().message.find("isn't of this cluster") != std::string::npos);
+  CHECK(deceived.error().message.find("doesn't belong to this cluster") != std::string::npos);
 }
 
 TEST_CASE("a server unaware of the rotation accepts the new root's certificates") {
@@ -129,9 +129,10 @@ TEST_CASE("an expired or not yet valid certificate is distinguished from a forei
   };
   const NodeCredentials worker = world.node(9, model::NodeRole::worker);
   server_of(wall_now() + (-std::chrono::hours(3)));
-  CHECK(change.call_of(worker).find("has run out by this machine's clock") != std::string::npos);
+  CHECK(change.call_of(worker).find("has expired according to this machine's clock") !=
+        std::string::npos);
   server_of(wall_now() + std::chrono::hours(2));
-  CHECK(change.call_of(worker).find("isn't good yet") != std::string::npos);
+  CHECK(change.call_of(worker).find("isn't valid yet") != std::string::npos);
   // Half an hour of clock skew is tolerated.
   server_of(wall_now() + std::chrono::minutes(30));
   CHECK(change.call_of(worker).empty());

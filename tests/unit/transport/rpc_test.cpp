@@ -80,7 +80,7 @@ TEST_CASE("a client rejects a server of another cluster") {
                                    other.client_options(other.node(9, model::NodeRole::worker))));
   REQUIRE_FALSE(client);
   CHECK(client.error().kind == ErrorKind::precondition);
-  CHECK(client.error().message.find("isn't of this cluster") != std::string::npos);
+  CHECK(client.error().message.find("doesn't belong to this cluster") != std::string::npos);
 }
 
 TEST_CASE("a worker's certificate is not accepted as a manager's") {
