@@ -140,7 +140,7 @@ Result<HijackedConnection> HijackedConnection::open(const std::string& address,
   size_t end = std::string::npos;
   while ((end = received.find("\r\n\r\n")) == std::string::npos) {
     if (received.size() > kHeadBytesMax) {
-      return fail(ErrorKind::internal, "the daemon's answer has no end of its head");
+      return fail(ErrorKind::internal, "the header of the daemon's answer is too long");
     }
     SKEP_TRY_ASSIGN(const bool more, receive_some(socket, received));
     if (!more) return fail(ErrorKind::unavailable, "the daemon closed the connection");

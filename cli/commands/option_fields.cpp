@@ -26,7 +26,8 @@ Result<std::vector<std::string>> fields_of(const std::string& text) {
     } else if (c == '"' && ((quoted && (last || text[i + 1] == ',')) || (!quoted && !begun))) {
       quoted = !quoted;
     } else if (c == '"') {
-      return fail(ErrorKind::invalid, "a quote stands in the middle of a field in '" + text + "'");
+      return fail(ErrorKind::invalid,
+                  "there is a quote in the middle of a field in '" + text + "'");
     } else if (c == ',' && !quoted) {
       fields.emplace_back();
       begun = false;

@@ -96,13 +96,13 @@ void add_plugin_commands(Command root, const Session& session) {
   add_plugin_inspect(group, session);
   group
       .command("reload",
-               "Take up a plugin's file and configuration, or without NAME the list of balancers",
+               "Reload a plugin's file and configuration, or without NAME the list of balancers",
                {.usage = "[NAME]", .min = 0, .max = 1})
       .run([&](const Words& words) {
         return words.empty() ? reload_balancers(session) : reload(words[0], session);
       });
   group
-      .command("log-level", "Hear more or less of a plugin: debug, info, warning or error",
+      .command("log-level", "Set a plugin's log level: debug, info, warning or error",
                {.usage = "NAME LEVEL", .min = 2, .max = 2})
       .run([&](const Words& words) { return set_log_level(words, session); });
   add_plugin_new(group);

@@ -30,7 +30,7 @@ Result<int> make(const PluginNewOptions& options, const Words& words) {
 
 void add_plugin_new(const Command& group) {
   const Command command =
-      group.command("new", "Lay down the project of a new plugin, in a folder of its name",
+      group.command("new", "Create a project for a new plugin, in a folder named after it",
                     {.usage = "KIND NAME", .min = 2, .max = 2});
   PluginNewOptions& options = command.own<PluginNewOptions>();
   command.text("--lang", options.language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");

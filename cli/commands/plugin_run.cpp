@@ -58,19 +58,19 @@ void add_plugin_run(const Command& group) {
                     {.usage = "FILE", .min = 1, .max = 1});
   PluginRunOptions& options = command.own<PluginRunOptions>();
   command.text("--config", options.config, "string",
-               "Its configuration: a JSON object, or a file that holds one (default: what its "
-               "schema has as defaults)");
+               "Its configuration: a JSON object, or a file that holds one (default: its schema's "
+               "defaults)");
   command.flag("--in-process", options.in_process,
                "Load it into this process, for a debugger, instead of one of its own");
   command.flag("--this-network", options.this_network,
                "Let a network driver change the network of this machine (default: a network "
                "namespace made for it)");
   command.flag("--watch", options.watch, "Restart it whenever the file has changed");
-  command.flag("-D,--debug", options.debug, "Hear its lines of level debug");
+  command.flag("-D,--debug", options.debug, "Show its debug log lines");
   command.text("--keep", options.keep, "string",
                "Give it this folder for its data, and keep it (default: a scratch one)");
   command.duration("--deadline", options.deadline_ns,
-                   "How long each call may take (default: what its operation is told)");
+                   "How long each call may take (default: the operation's own deadline)");
   command.duration("--stream-for", options.stream_for_ns,
                    "How long a script listens to a stream (default 1s)");
   command.text("--host", options.host_program, "string",

@@ -81,7 +81,7 @@ void add_plugin_test(const Command& group) {
                "Load the plugin into the process of the test instead of one of its own");
   command.flag("--list", options.list, "Print the cases instead of running them");
   command.text("--config", options.config, "string",
-               "The plugin's configuration, a JSON object (default: what its schema has)");
+               "The plugin's configuration, a JSON object (default: its schema's defaults)");
   command.text("--profile", options.profile, "string",
                "A file with facts about the plugin: options to create with, cases to skip");
   command.text("--junit", options.junit, "string", "Write a JUnit report to this file");

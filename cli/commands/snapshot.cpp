@@ -86,7 +86,7 @@ Result<std::optional<std::string>> new_passphrase(const SecretOptions& options) 
     return std::optional(std::move(given));
   }
   SKEP_TRY_ASSIGN(std::string first, ask_passphrase("Passphrase for the snapshot: "));
-  SKEP_TRY_ASSIGN(const std::string again, ask_passphrase("The same again: "));
+  SKEP_TRY_ASSIGN(const std::string again, ask_passphrase("Repeat the passphrase: "));
   if (first != again) return fail(ErrorKind::invalid, "the two passphrases are not the same");
   return std::optional(std::move(first));
 }

@@ -67,7 +67,8 @@ void add_up(CLI::App& family, const Shared& options) {
   up->add_option("--nodes", settings.nodes, "How many nodes")->capture_default_str();
   up->add_option("--net", settings.net, "First three numbers of its network")
       ->capture_default_str();
-  up->add_option("--hostname-prefix", settings.hostname_prefix, "Names are this and a number")
+  up->add_option("--hostname-prefix", settings.hostname_prefix,
+                 "Prefix of the node names; a number follows")
       ->capture_default_str();
   up->add_flag("--shared-volumes", settings.shared_volumes,
                "Run rclone on each node as the volume driver \"rexray\" (needs FUSE)");
@@ -81,7 +82,7 @@ void add_up(CLI::App& family, const Shared& options) {
 
 void add_whole(CLI::App& family, const Shared& options) {
   add_up(family, options);
-  add_command(family, options, "down", "Take everything of it away")->callback([options] {
+  add_command(family, options, "down", "Remove the whole playground")->callback([options] {
     finish(playground::down(options->settings));
   });
   add_command(family, options, "status", "Show the nodes")->callback([options] {
@@ -96,7 +97,7 @@ void add_power(CLI::App& family, const Shared& options) {
   add_node_command(family, options, "pause", "SIGSTOP every process of a node",
                    playground::pause_node);
   add_node_command(family, options, "resume", "SIGCONT them", playground::resume_node);
-  add_node_command(family, options, "start", "Bring back whatever is missing of a node",
+  add_node_command(family, options, "start", "Start the parts of a node that aren't running",
                    [options](const Layout& layout, const Node& node) {
                      return playground::start_node(layout, node,
                                                    {.with_skepd = !options->no_skepd});
@@ -114,7 +115,7 @@ void add_power(CLI::App& family, const Shared& options) {
 }
 
 void add_views(CLI::App& family, const Shared& options) {
-  add_node_command(family, options, "env", "Print what points docker and skep at a node",
+  add_node_command(family, options, "env", "Print the export that points docker and skep at a node",
                    [](const Layout&, const Node& node) -> Status {
                      std::printf("export DOCKER_HOST=unix://%s\n", node.api_socket().c_str());
                      return {};
@@ -166,7 +167,7 @@ void add_forward(CLI::App& family, const Shared& options) {
         ->required()
         ->check(CLI::Range(1, 65535));
     command->add_option("LOCAL_PORT", options->local_port,
-                        "The same by default; 0 takes a free one");
+                        "Same as PORT by default; 0 picks a free one");
   }
 }
 

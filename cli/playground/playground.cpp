@@ -51,7 +51,7 @@ class Lock {
         close(fd_);
         fd_ = -1;
         return fail(ErrorKind::conflict,
-                    "another playground command is at work; try again after it");
+                    "another playground command is running; try again when it has finished");
       }
       struct stat held {
       }, named{};

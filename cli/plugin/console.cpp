@@ -45,8 +45,8 @@ constexpr const char* kHelp =
     "OPERATION {JSON}   call it: publish {\"volume\": \"a\", \"holder\": \"c1\", \"holders\": []}\n"
     "! OPERATION ...    the same, and it has to fail\n"
     "ops                the operations this driver has\n"
-    "log LEVEL          debug, info, warning or error: what is heard from now on\n"
-    "metrics            the driver's own figures\n"
+    "log LEVEL          debug, info, warning or error: what is shown from now on\n"
+    "metrics            the driver's own metrics\n"
     "kill               SIGKILL to the driver's process\n"
     "restart            start it again: configure, restore what was made here, restore_done\n"
     "quit               or the end of the input\n"
@@ -321,7 +321,7 @@ class Console {
   }
   void set_log_level(const std::string& name) {
     const std::optional<int32_t> level = level_number(name);
-    if (!level) return complain("error: log wants debug, info, warning or error");
+    if (!level) return complain("error: log needs debug, info, warning or error");
     if (!is_up()) return complain("error: the driver's process is gone");
     log_level_ = *level;
     driver_->set_log_level(*level);
@@ -440,8 +440,7 @@ Result<int> run_console(const ConsoleOptions& options, int input, std::FILE* out
       .host_program = options.host_program};
   if (options.watch && options.in_process) {
     return fail(ErrorKind::invalid,
-                "--watch and --in-process exclude each other: a library that is in a process stays "
-                "there");
+                "--watch and --in-process exclude each other: a loaded library can't be unloaded");
   }
   SKEP_TRY_ASSIGN(conformance::Plugin plugin, conformance::plugin_of(wanted));
   if (plugin.changes_network && !options.this_network) SKEP_TRY(conformance::leave_network());

@@ -56,7 +56,7 @@ Status check_request(std::string_view request) {
     if (nlohmann::json::parse(request).is_object()) return {};
     return fail(ErrorKind::invalid, "the request has to be a JSON object, {...}");
   } catch (const nlohmann::json::exception& error) {
-    return fail(ErrorKind::invalid, std::string("the request is no JSON: ") + error.what());
+    return fail(ErrorKind::invalid, std::string("the request is not valid JSON: ") + error.what());
   }
 }
 

@@ -63,8 +63,8 @@ void judge_places(PluginFileReport& report, const Status& as_loaded) {
   for (const host::Place& place : report.places) {
     if (self == 0 || place.owner != self) continue;
     report.warnings.push_back(
-        fmt::format("bad_owner: {} belongs to {}, which suits a daemon of {} only; chown it to "
-                    "root before a daemon of root is to load it",
+        fmt::format("bad_owner: {} belongs to {}, so only a daemon run by {} can load it; chown it "
+                    "to root for a daemon run by root",
                     place.path, owner_name(self), owner_name(self)));
     break;
   }
@@ -75,8 +75,8 @@ void judge_symbols(PluginFileReport& report) {
   const bool has_entry = std::find(exported.begin(), exported.end(), kEntry) != exported.end();
   if (!has_entry) {
     report.problems.push_back(
-        fmt::format("missing_symbol: {} does not export {}; its author defines it as skep/abi.h "
-                    "declares it and links with the SDK's version script",
+        fmt::format("missing_symbol: {} does not export {}; its author must define it as "
+                    "skep/abi.h declares it and link with the SDK's version script",
                     report.path, kEntry));
   }
   const size_t others = exported.size() - (has_entry ? 1 : 0);

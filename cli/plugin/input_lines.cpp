@@ -26,7 +26,7 @@ Result<InputLines> InputLines::on(int descriptor) {
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   const int file = ::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
   if (file < 0) {
-    return fail(ErrorKind::internal, std::string("cannot hear Ctrl-C: ") + std::strerror(errno));
+    return fail(ErrorKind::internal, std::string("cannot catch Ctrl-C: ") + std::strerror(errno));
   }
   return InputLines(descriptor, file);
 }

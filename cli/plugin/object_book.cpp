@@ -67,7 +67,7 @@ Result<ObjectBook> ObjectBook::from_text(std::string_view text) {
     text.remove_prefix(std::min(end + 1, text.size()));
     const std::string id = text_at(line, "/id");
     if (id.empty() || !line.contains("handle")) {
-      return fail(ErrorKind::invalid, "this is no list of objects");
+      return fail(ErrorKind::invalid, "this is not a list of objects");
     }
     Object& object = book.objects_[id];
     object.handle = compact(line["handle"]);

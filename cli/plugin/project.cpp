@@ -29,10 +29,11 @@ Status check_name(const std::string& name) {
   const auto allowed = [&](char c) { return lower(c) || (c >= '0' && c <= '9') || c == '-'; };
   if (name.empty() || name.size() > kNameBytesMax || !lower(name.front()) ||
       !std::ranges::all_of(name, allowed)) {
-    return fail(ErrorKind::invalid,
-                fmt::format("\"{}\" can't be the name of a plugin: it begins with a letter from a "
-                            "to z and goes on with those, digits and '-', at most {} in all",
-                            name, kNameBytesMax));
+    return fail(
+        ErrorKind::invalid,
+        fmt::format("\"{}\" can't be the name of a plugin: it must begin with a letter from a to z "
+                    "and contain only those letters, digits and '-', at most {} characters",
+                    name, kNameBytesMax));
   }
   return {};
 }

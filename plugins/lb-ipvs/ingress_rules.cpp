@@ -131,7 +131,8 @@ uint32_t udp_port_of(const std::string& device) {
     rtnl_link* found = nullptr;
     net::require(rtnl_link_get_kernel(socket, 0, device.c_str(), &found), "the link ", device);
     const net::Link link(found);
-    if (!rtnl_link_is_vxlan(found)) throw sdk::Failure(SKEP_E_INVALID, device + " is no VXLAN");
+    if (!rtnl_link_is_vxlan(found))
+      throw sdk::Failure(SKEP_E_INVALID, device + " is not a VXLAN device");
     uint32_t port = 0;
     net::require(rtnl_link_vxlan_get_port(found, &port), "the port of ", device);
     return port;

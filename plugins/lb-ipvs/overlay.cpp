@@ -56,7 +56,7 @@ Tables overlay_tables(const sdk::LbFabric& fabric) {
     return {{"ip", kOverlayIpRules},
             {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
-  throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is no port of a bridge");
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is not a port of a bridge");
 }
 
 }  // namespace skep::lb_ipvs

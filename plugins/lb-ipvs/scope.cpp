@@ -136,7 +136,7 @@ std::vector<std::string> Scope::drift() {
       sentences.push_back("the IPVS entries of service " + id + " differ");
   }
   if (std::ranges::any_of(found, [&](const auto& one) { return !all.table.contains(one.first); }))
-    sentences.push_back("the IPVS table has entries of no service");
+    sentences.push_back("the IPVS table has entries that belong to no service");
   return sentences;
 }
 

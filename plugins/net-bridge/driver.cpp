@@ -107,7 +107,7 @@ net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) 
 std::string id_of(const json& request, const char* member) {
   const auto found = request.find(member);
   if (found == request.end()) throw Failure(SKEP_E_INVALID, std::string(member) + ": missing");
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a text");
+  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
   std::string id = found->get<std::string>();
   if (id.empty() || id.size() > SKEP_ID_MAX) {
     throw Failure(SKEP_E_INVALID, std::string(member) + " must have 1 to 128 bytes");
@@ -119,7 +119,7 @@ std::string id_of(const json& request, const char* member) {
 std::string text_of(const json& object, const char* member) {
   const auto found = object.find(member);
   if (found == object.end()) return {};
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a text");
+  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
   return found->get<std::string>();
 }
 
@@ -134,7 +134,7 @@ void check_interface_name(const std::string& name, const char* member) {
   if (name.empty() || name.size() > kInterfaceNameMax ||
       name.find_first_of("/ \t\n\"") != std::string::npos) {
     throw Failure(SKEP_E_INVALID, std::string(member) + ": \"" + name +
-                                      "\" is no name for an interface (1 to 15 bytes)");
+                                      "\" is not a valid interface name (1 to 15 bytes)");
   }
 }
 
@@ -149,7 +149,7 @@ Subnet checked_subnet(const std::string& text) {
   const std::optional<Subnet> subnet = parse_subnet(text);
   if (!subnet) {
     throw Failure(SKEP_E_INVALID,
-                  "subnet: \"" + text + "\" is no IPv4 subnet with a prefix of 8 to 30");
+                  "subnet: \"" + text + "\" is not an IPv4 subnet with a prefix of 8 to 30");
   }
   return *subnet;
 }
@@ -157,7 +157,8 @@ Subnet checked_subnet(const std::string& text) {
 uint32_t checked_address(const std::string& text, const char* member) {
   const std::optional<uint32_t> address = parse_address(text.substr(0, text.find('/')));
   if (!address) {
-    throw Failure(SKEP_E_INVALID, std::string(member) + ": \"" + text + "\" is no IPv4 address");
+    throw Failure(SKEP_E_INVALID,
+                  std::string(member) + ": \"" + text + "\" is not an IPv4 address");
   }
   return *address;
 }
@@ -254,7 +255,7 @@ json BridgeDriver::configure(const json& request) {
   if (!config.run_dir.starts_with('/')) throw Failure(SKEP_E_INVALID, "run_dir: not absolute");
   if (node_) {
     if (node_->config == config) return json::object();
-    throw Failure(SKEP_E_EXISTS, "net-bridge is configured already, and otherwise");
+    throw Failure(SKEP_E_EXISTS, "net-bridge is already configured with other settings");
   }
   node_ = std::make_unique<Node>(config);
   return json::object();
@@ -282,7 +283,7 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
   if (!entry.subnet.contains(entry.gateway) || entry.gateway == entry.subnet.first ||
       entry.gateway == entry.subnet.last()) {
     throw Failure(SKEP_E_INVALID, "gateway: " + to_text(entry.gateway) +
-                                      " is no host address of subnet " + to_text(entry.subnet));
+                                      " is not a host address of subnet " + to_text(entry.subnet));
   }
   const int64_t mtu = request.value("mtu", int64_t{0});
   entry.mtu = mtu == 0 ? config.mtu : checked_mtu(mtu);

@@ -53,7 +53,7 @@ Config Config::parse(const sdk::json& request) {
                                                   : nullptr;
     if (target == nullptr) throw invalid("config." + name + ": unknown member");
     if (!value.is_string() || value.get_ref<const std::string&>().empty()) {
-      throw invalid("config." + name + ": has to be a text that is not empty");
+      throw invalid("config." + name + ": must be a non-empty string");
     }
     *target = value.get<std::string>();
   }

@@ -142,7 +142,7 @@ json Containers::create(const json& request) {
   // This container's leftovers from a crash have now been removed.
   if (std::optional<json> answer = try_create_container(request)) return *answer;
   throw Failure(SKEP_E_BUSY, "the remains of an earlier container with the id " + id +
-                                 " come back after they were removed");
+                                 " reappeared after they were removed");
 }
 
 std::optional<json> Containers::try_create_container(const json& request) {

@@ -184,7 +184,7 @@ json ContainerdDriver::configure(const json& request) {
   Config config = Config::parse(request);
   if (session_) {
     if (session_->config == config) return json::object();
-    throw Failure(SKEP_E_EXISTS, "the driver is configured already, and otherwise");
+    throw Failure(SKEP_E_EXISTS, "the driver is already configured with other settings");
   }
   if (apparmor_lacks_parser()) {
     log(SKEP_LOG_WARNING, "containers run without AppArmor: apparmor_parser is not installed");

@@ -84,7 +84,7 @@ bool Stop::is_told() const {
 }
 
 void Stop::check() const {
-  if (is_told()) throw sdk::Failure(SKEP_E_CANCELLED, "filling the empty volume was ended");
+  if (is_told()) throw sdk::Failure(SKEP_E_CANCELLED, "filling the empty volume was cancelled");
 }
 
 }  // namespace skep::containerd

@@ -51,7 +51,7 @@ constexpr std::array kRecordMembers{"id",
 std::string text_of(const json& request, const char* member) {
   const auto found = request.find(member);
   if (found == request.end()) throw Failure(SKEP_E_INVALID, std::string(member) + ": missing");
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a text");
+  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
   return found->get<std::string>();
 }
 

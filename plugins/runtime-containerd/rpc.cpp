@@ -59,7 +59,7 @@ void tell(const Rpc::Done& done, RpcStatus status, const Rpc::Log& log) {
     log("an answer of containerd could not be handled: " + reason);
     done({RpcCode::unknown, "containerd's answer could not be handled: " + reason});
   } catch (const std::exception& thrown) {
-    log(std::string("nor could that be told: ") + thrown.what());
+    log(std::string("reporting that failed too: ") + thrown.what());
   }
 }
 
@@ -222,7 +222,7 @@ class Timer final : public Operation {
     try {
       if (ok) action_();
     } catch (const std::exception& thrown) {
-      log_(std::string("a timer's work was cut short: ") + thrown.what());
+      log_(std::string("a timer's action threw an exception: ") + thrown.what());
     }
     return true;
   }

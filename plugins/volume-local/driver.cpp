@@ -151,7 +151,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     const std::string data = folders_->data(volume);
     if (!shape.mount || !mounts_below(data).empty()) return sdk::folder_usage(data);
     if (shape.mount->type == "tmpfs") return {};  // it is empty without holders
-    throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted: nobody holds it");
+    throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted: it has no holder");
   }
 
   std::vector<sdk::VolumeMount> mounts() override {
@@ -172,7 +172,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
   void restore_done(const std::vector<std::string>&) override {
     for (const sdk::VolumeMount& mount : mounts()) {
       if (!holders_of(mount.volume).empty()) continue;
-      log(SKEP_LOG_INFO, "volume " + mount.volume + " is held by nobody and is unmounted");
+      log(SKEP_LOG_INFO, "volume " + mount.volume + " has no holder and is being unmounted");
       try {
         unmount_below(mount.path, false);
       } catch (const Failure& failure) {  // e.g. a shell is in it; continue with the rest
@@ -180,7 +180,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
       }
     }
     for (std::string& path : folders_->unfinished()) {
-      log(SKEP_LOG_INFO, path + " was left half done and is removed");
+      log(SKEP_LOG_INFO, path + " was left incomplete and is being removed");
       sweeper_.sweep(std::move(path));
     }
   }

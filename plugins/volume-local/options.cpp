@@ -76,8 +76,9 @@ void read_words(const std::string& text, MountPlan& plan) {
   std::istringstream words(text);
   for (std::string word; std::getline(words, word, ',');) {
     if (word == "remount") {
-      throw Failure(SKEP_E_INVALID,
-                    "\"options.o\": a volume is not mounted yet, so no \"remount\"");
+      throw Failure(
+          SKEP_E_INVALID,
+          "\"options.o\": \"remount\" is not allowed, because the volume is not mounted yet");
     }
     if (const Word* flag = find(kFlagWords, word)) {
       plan.flags = (plan.flags | flag->set) & ~flag->clear;
@@ -106,7 +107,7 @@ MountPlan plan_of(const sdk::TextMap& options) {
   for (const char* needed : {"type", "device"}) {
     if (text_of(options, needed).empty()) {
       throw Failure(SKEP_E_INVALID, std::string("\"options.") + needed +
-                                        "\" is missing: what is mounted has a type and a device");
+                                        "\" is missing: a mount needs a type and a device");
     }
   }
   read_words(text_of(options, "o"), plan);
@@ -118,7 +119,7 @@ MountPlan plan_of(const sdk::TextMap& options) {
     throw Failure(SKEP_E_INVALID, "\"options.o\" must have \"bind\" where the type is \"none\"");
   }
   if (plan.bind() && !plan.device.starts_with('/')) {
-    throw Failure(SKEP_E_INVALID, "\"options.device\" must be an absolute path where it is bound");
+    throw Failure(SKEP_E_INVALID, "\"options.device\" must be an absolute path for a bind mount");
   }
   if (plan.bind() && !plan.data.empty()) {
     throw Failure(SKEP_E_INVALID, "\"options.o\": a bind has no option \"" + plan.data + "\"");
@@ -139,7 +140,7 @@ std::optional<int64_t> limit_of(const sdk::TextMap& options,
                   "\"options.size\" must be a size of at least one byte, as \"10g\"");
   }
   if (capacity_bytes && *capacity_bytes != *bytes) {
-    throw Failure(SKEP_E_INVALID, "\"options.size\" and \"capacity_bytes\" say different sizes");
+    throw Failure(SKEP_E_INVALID, "\"options.size\" and \"capacity_bytes\" give different sizes");
   }
   return bytes;
 }
@@ -194,7 +195,8 @@ Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_byte
                                         plan.device + " has a size of its own");
     }
     if (says_size(plan.data)) {
-      throw Failure(SKEP_E_INVALID, std::string("\"") + member + "\" and \"options.o\" say a size");
+      throw Failure(SKEP_E_INVALID,
+                    std::string("\"") + member + "\" and \"options.o\" both give a size");
     }
     plan.data += (plan.data.empty() ? "size=" : ",size=") + std::to_string(*shape.capacity_bytes);
   }

@@ -96,7 +96,7 @@ bool read_segments(Elf* elf, ElfFacts& facts) {
 
 Result<ElfFacts> read_elf_facts(int descriptor, const std::string& path) {
   if (elf_version(EV_CURRENT) == EV_NONE) {
-    return fail(ErrorKind::internal, "libelf does not know today's ELF");
+    return fail(ErrorKind::internal, "libelf does not support the current ELF version");
   }
   const ElfHandle elf(elf_begin(descriptor, ELF_C_READ, nullptr), elf_end);
   if (!elf || elf_kind(elf.get()) != ELF_K_ELF) {

@@ -276,7 +276,7 @@ bool Helper::Parts::handle_item(const Frame& frame) {
     // One driver thread emitted while another completed. That is a driver bug, not a broken helper.
     events.logged(number, SKEP_LOG_ERROR,
                   "plugin misbehaving: operation " + std::to_string(number) +
-                      " has ended, and yet an item came for it");
+                      " emitted an item after it had ended");
     return true;
   }
   if (!is_utf8(frame.rest)) return false;

@@ -54,7 +54,7 @@ std::string thrown_by(const Function& function) {
   } catch (const std::exception& thrown) {
     return std::string("threw an exception: ") + thrown.what();
   } catch (...) {
-    return "threw something that is no exception";
+    return "threw something that is not a std::exception";
   }
 }
 
@@ -186,8 +186,8 @@ void complete(const skep_host* host, skep_op* op, skep_status status, skep_str r
   if (status == SKEP_OK) return here.listener.completed(number, status, text(reply), {});
   if (status > SKEP_OK || status <= SKEP_E_PLUGIN_LOST) {
     return end_badly(here, number,
-                     "completed with status " + std::to_string(status) + ", which is no end (" +
-                         readable(text(error), 200) + ")");
+                     "completed with status " + std::to_string(status) +
+                         ", which is not a final status (" + readable(text(error), 200) + ")");
   }
   std::string reason = readable(text(error), SKEP_ERROR_MAX);
   if (reason.empty()) {
@@ -230,7 +230,7 @@ Error link_error(const std::string& path, std::string_view reason) {
     name = name.substr(0, name.find_first_of(", "));
     return {ErrorKind::precondition,
             "missing_symbol: " + path + " needs " + std::string(name) +
-                ", which no library provides; its author links with -Wl,-z,defs"};
+                ", which no library provides; its author must link with -Wl,-z,defs"};
   }
   if (reason.find("cannot open shared object file") != std::string_view::npos) {
     return {ErrorKind::precondition, "missing_library: " + path + " needs " +
@@ -267,7 +267,7 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
     return fail(ErrorKind::invalid, "note_differs: " + path + " has " + what + " \"" +
                                         std::string(in_note) + "\" in its note and \"" +
                                         std::string(in_descriptor) +
-                                        "\" in its descriptor; its author makes them agree");
+                                        "\" in its descriptor; its author must make them agree");
   };
   // The fields after `create` were appended over time. An older driver may lack them.
   constexpr size_t kSizeMin = offsetof(skep_plugin, create) + sizeof(descriptor.create);
@@ -310,10 +310,9 @@ Result<const skep_plugin*> query(CheckedFile file) {
   }
   const LeakedLibrary& library = keep_forever(std::move(loaded));
   if (!library.library.has("skep_plugin_query")) {
-    return fail(ErrorKind::invalid,
-                "missing_symbol: " + path +
-                    " does not export skep_plugin_query; its author links with the version "
-                    "script of the SDK");
+    return fail(ErrorKind::invalid, "missing_symbol: " + path +
+                                        " does not export skep_plugin_query; its author must link "
+                                        "with the version script of the SDK");
   }
   const auto function = library.library.get<const skep_plugin*()>("skep_plugin_query");
   const skep_plugin* descriptor = function();
@@ -424,7 +423,7 @@ namespace {
 std::string contract_violation(skep_status returned) {
   if (returned == SKEP_OK) return "said that the call is done, but gave no reply";
   if (returned > SKEP_PENDING || returned <= SKEP_E_PLUGIN_LOST) {
-    return "returned status " + std::to_string(returned) + ", which is none";
+    return "returned status " + std::to_string(returned) + ", which is not a valid status";
   }
   return {};
 }

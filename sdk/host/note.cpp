@@ -160,10 +160,11 @@ Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::strin
   }
   if (header.e_type != ET_DYN || header.e_phentsize != sizeof(Elf64_Phdr) ||
       header.e_phnum > kProgramHeadersMax) {
-    return fail(ErrorKind::invalid,
-                fmt::format("not_elf: {} is an ELF file but no shared object; give the path of a "
-                            ".so file",
-                            path));
+    return fail(
+        ErrorKind::invalid,
+        fmt::format(
+            "not_elf: {} is an ELF file but not a shared object; give the path of a .so file",
+            path));
   }
   std::vector<Elf64_Phdr> headers(header.e_phnum);
   if (!read_at(descriptor, headers.data(), headers.size() * sizeof(Elf64_Phdr), header.e_phoff)) {
@@ -270,7 +271,7 @@ Result<CheckedFile> CheckedFile::open(const std::string& path,
       static_cast<uint64_t>(status.st_size) > kFileSizeMax) {
     return fail(
         ErrorKind::invalid,
-        fmt::format("not_a_file: {} is no regular file; give the path of a .so file", path));
+        fmt::format("not_a_file: {} is not a regular file; give the path of a .so file", path));
   }
   SKEP_TRY(check_rights(status, path, false));
   SKEP_TRY(check_folders(path));
@@ -341,10 +342,9 @@ Result<PluginIdentity> read_note(int descriptor, const std::string& path) {
     }
     if (const std::optional<std::string> text = find_note(segment)) return parse_note(*text, path);
   }
-  return fail(ErrorKind::invalid,
-              fmt::format("no_note: {} carries no skep note, so it is no plugin; its author adds "
-                          "SKEP_DECLARE_NOTE",
-                          path));
+  return fail(ErrorKind::invalid, fmt::format("no_note: {} carries no skep note, so it is not a "
+                                              "plugin; its author must add SKEP_DECLARE_NOTE",
+                                              path));
 }
 
 Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) {
@@ -362,15 +362,14 @@ Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) 
   const std::optional<uint32_t> host = number(fields["host"]);
   if (!is_printable(text) || !major || !minor || !host || fields["id"].empty() ||
       fields["ifs"].empty()) {
-    return fail(ErrorKind::invalid,
-                fmt::format("no_note: the skep note of {} can't be understood (\"{}\"); its author "
-                            "uses SKEP_DECLARE_NOTE",
-                            path, shown(text)));
+    return fail(ErrorKind::invalid, fmt::format("no_note: the skep note of {} can't be understood "
+                                                "(\"{}\"); its author must use SKEP_DECLARE_NOTE",
+                                                path, shown(text)));
   }
   if (!is_id(fields["id"])) {
     return fail(ErrorKind::invalid,
-                fmt::format("no_note: the skep note of {} has the id \"{}\"; its author gives it 1 "
-                            "to {} lower-case letters, digits and '-'",
+                fmt::format("no_note: the skep note of {} has the id \"{}\"; its author must give "
+                            "it 1 to {} lower-case letters, digits and '-'",
                             path, shown(fields["id"]), SKEP_ID_MAX));
   }
   identity.abi_major = *major;

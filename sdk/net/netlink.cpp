@@ -115,7 +115,7 @@ int Netlink::make_bridge(const std::string& name, const std::string& mac,
   if (!existing) existing = link(name);
   if (!existing) throw Failure(SKEP_E_INTERNAL, "the bridge " + name + " vanished");
   if (existing->kind != "bridge") {
-    throw Failure(SKEP_E_EXISTS, "a link named " + name + " exists and is no bridge");
+    throw Failure(SKEP_E_EXISTS, "a link named " + name + " exists and is not a bridge");
   }
   if (existing->others) {
     throw Failure(SKEP_E_PRECONDITION, "bridge " + name +

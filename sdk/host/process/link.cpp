@@ -61,11 +61,11 @@ void HostLink::completed(uint64_t number, skep_status status, std::string_view r
                          std::string_view error) {
   if (end(number, status, reply, error)) return;
   logged(number, SKEP_LOG_ERROR,
-         misbehaving(number, "was completed more than once, or never given to it"));
+         misbehaving(number, "was completed more than once, or was never started"));
 }
 
 void HostLink::refuse(uint64_t number) {
-  end(number, SKEP_E_CANCELLED, {}, "nobody waits for this call any more");
+  end(number, SKEP_E_CANCELLED, {}, "the caller is no longer waiting for this call");
 }
 
 bool HostLink::end(uint64_t number, skep_status status, std::string_view reply,
@@ -91,7 +91,7 @@ bool HostLink::emitted(uint64_t number, std::string_view item) {
     const std::lock_guard lock(mutex_);
     const auto found = in_flight_.find(number);
     if (found == in_flight_.end()) {
-      logged(number, SKEP_LOG_ERROR, misbehaving(number, "has ended, and yet an item came for it"));
+      logged(number, SKEP_LOG_ERROR, misbehaving(number, "emitted an item after it had ended"));
       return true;
     }
     pause = ++found->second.unread > kItemsUnreadMax;

@@ -152,9 +152,9 @@ void Output::serve() {
         FrameHead head;
         head.kind = FrameKind::log;
         head.code = SKEP_LOG_WARNING;
-        const std::string line = std::to_string(std::exchange(dropped_, 0)) +
-                                 " lines of its log were dropped: they came faster than they "
-                                 "could be taken";
+        const std::string line =
+            std::to_string(std::exchange(dropped_, 0)) +
+            " lines of its log were dropped: they came faster than they could be read";
         offer(lock, head, line);
       }
     } else if (figures_.empty()) {

@@ -117,9 +117,9 @@ TEST_CASE("a label or option without a key is ignored, and an image subpath is p
 
 TEST_CASE("a quote in the middle of a field is refused") {
   CHECK(refusal("src=a\"b,dst=/x") ==
-        "a quote stands in the middle of a field in 'src=a\"b,dst=/x'");
+        "there is a quote in the middle of a field in 'src=a\"b,dst=/x'");
   CHECK(refusal("\"src=a\"b,dst=/x") ==
-        "a quote stands in the middle of a field in '\"src=a\"b,dst=/x'");
+        "there is a quote in the middle of a field in '\"src=a\"b,dst=/x'");
 }
 
 }  // namespace

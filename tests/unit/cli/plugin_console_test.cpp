@@ -73,7 +73,7 @@ TEST_CASE("an unknown word is reported with a suggestion") {
         "there is no operation \"endpoint_create\"; \"ops\" lists what there is");
   CHECK(refusal("! quit") == "there is no operation \"quit\"; \"ops\" lists what there is");
   CHECK(refusal("list [1]") == "the request has to be a JSON object, {...}");
-  CHECK(refusal("list {\"a\": }").find("the request is no JSON: ") == 0);
+  CHECK(refusal("list {\"a\": }").find("the request is not valid JSON: ") == 0);
 }
 
 TEST_CASE("an object with a handle is restored with its holders until it is removed") {

@@ -143,7 +143,7 @@ TEST_CASE("folders are kept on request, and the next run finds their state") {
   std::ofstream(folder.path() + "/objects") << "nonsense";
   const Ran wrong = volume("list\n", {.keep = folder.path()});
   REQUIRE_FALSE(wrong.outcome);
-  CHECK_THAT(wrong.outcome.error().message, Contains("/objects: this is no list of objects"));
+  CHECK_THAT(wrong.outcome.error().message, Contains("/objects: this is not a list of objects"));
 }
 
 TEST_CASE("a watched driver is restarted with its objects when its file changes") {
@@ -208,7 +208,7 @@ TEST_CASE("driver logs at or above the requested level are shown with the reply"
   CHECK_THAT(first, Contains("  warning: a warning\n") && !Contains("a detail"));
   CHECK_THAT(ran.output.substr(first.size()), Contains("  debug: a detail\n"));
   CHECK_THAT(ran.output, Contains("not_ready: only a fake"));
-  CHECK_THAT(ran.output, Contains("error: log wants debug, info, warning or error"));
+  CHECK_THAT(ran.output, Contains("error: log needs debug, info, warning or error"));
 }
 
 TEST_CASE("the configuration reaches the driver, and an invalid one is rejected") {

@@ -39,14 +39,15 @@ const Row deadly[] = {
 // Faults that the host turns into errors and survives.
 const Row survived[] = {
     {"throw", "the driver threw an exception: over the wall", false},
-    {"throw_int", "the driver threw something that is no exception", false},
+    {"throw_int", "the driver threw something that is not a std::exception", false},
 #ifndef SKEP_SANITIZED
     {"memory_bomb", "the driver threw an exception: std::bad_alloc", false},
 #endif
     {"bad_utf8", "the driver gave a reply that is not UTF-8", false},
     {"too_much", "the driver gave a reply of 67108865 bytes, over the limit of 67108864", false},
-    {"end_nonsense", "the driver completed with status 77, which is no end (what?)", false},
-    {"return_nonsense", "the driver returned status 77, which is none", false},
+    {"end_nonsense", "the driver completed with status 77, which is not a final status (what?)",
+     false},
+    {"return_nonsense", "the driver returned status 77, which is not a valid status", false},
 };
 
 std::string quoted(const char* way) {
@@ -138,9 +139,9 @@ TEST_CASE("an invalid completion is detected in the helper and logged") {
   CHECK(driver.misbehave("after_return").status == SKEP_E_BUSY);
   CHECK(driver.turn_until([&] { return driver.told("operation 2 was completed more than once"); }));
   CHECK(driver.misbehave("unknown").reply == "{}");
-  CHECK(driver.told("operation 3735928559 was completed more than once, or never given to it"));
+  CHECK(driver.told("operation 3735928559 was completed more than once, or was never started"));
   CHECK(driver.misbehave("forge_item").reply == "{}");
-  CHECK(driver.told("operation 99 has ended, and yet an item came for it"));
+  CHECK(driver.told("operation 99 emitted an item after it had ended"));
   CHECK(driver.misbehave("elsewhere").reply == "\"from another thread\"");
   CHECK(driver.lives());
   CHECK_FALSE(driver.is_lost);

@@ -220,7 +220,7 @@ TEST_CASE("cancellation reaches the driver, and skips a call that hasn't started
   driver.helper->cancel(held);
   const End end = driver.end_of(held);
   CHECK(end.status == SKEP_E_CANCELLED);
-  CHECK(end.error == "nobody waits for this call any more");
+  CHECK(end.error == "the caller is no longer waiting for this call");
   CHECK(driver.end_of(driver.begin(BEHAVIOUR(order), "x")).reply == "x");
 }
 

@@ -98,7 +98,8 @@ TEST_CASE("an exception thrown across the ABI is the call's error") {
   const End thrown = driver.misbehave("throw");
   CHECK(thrown.status == SKEP_E_INTERNAL);
   CHECK(thrown.error == "the driver threw an exception: over the wall");
-  CHECK(driver.misbehave("throw_int").error == "the driver threw something that is no exception");
+  CHECK(driver.misbehave("throw_int").error ==
+        "the driver threw something that is not a std::exception");
   CHECK(told(driver.recorder.lines(), "plugin misbehaving: threw an exception: over the wall"));
 }
 

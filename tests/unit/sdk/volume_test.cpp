@@ -179,7 +179,7 @@ TEST_CASE("usage stops on cancellation and at its deadline") {
   host.checks_until_cancelled = 50;
   const Outcome cancelled = counted();
   CHECK(cancelled.status == SKEP_E_CANCELLED);
-  CHECK(cancelled.error == "nobody waits for it any more");
+  CHECK(cancelled.error == "the caller is no longer waiting");
   host.checks_until_cancelled = -1;
   CHECK(counted().status == SKEP_OK);
   host.deadline = 1;  // one millisecond after boot

@@ -46,7 +46,7 @@ TEST_CASE("a capacity sets the size of a tmpfs, but of no other mount") {
   CHECK(shape_of(tmpfs, 1 << 20).capacity_bytes == 1 << 20);
   CHECK_FALSE(shape_of(tmpfs, 1 << 20).limit_bytes);
   CHECK(refusal({{"type", "tmpfs"}, {"device", "tmpfs"}, {"o", "uid=1,size=2m"}}, 1 << 20) ==
-        "\"capacity_bytes\" and \"options.o\" say a size");
+        "\"capacity_bytes\" and \"options.o\" both give a size");
   CHECK(refusal({{"type", "none"}, {"device", "/srv"}, {"o", "bind"}, {"size", "1g"}}) ==
         "\"options.size\": what is mounted from /srv has a size of its own");
 }
@@ -61,25 +61,24 @@ TEST_CASE("a bind needs an absolute path and takes no file system options") {
   CHECK(refusal({{"type", "none"}, {"device", "/srv"}}) ==
         "\"options.o\" must have \"bind\" where the type is \"none\"");
   CHECK(refusal({{"type", "none"}, {"device", "srv"}, {"o", "bind"}}) ==
-        "\"options.device\" must be an absolute path where it is bound");
+        "\"options.device\" must be an absolute path for a bind mount");
   CHECK(refusal({{"type", "none"}, {"device", "/srv"}, {"o", "bind,uid=4"}}) ==
         "\"options.o\": a bind has no option \"uid=4\"");
 }
 
 TEST_CASE("an unknown, missing or invalid option is named") {
   CHECK(refusal({{"colour", "red"}}) == "there is no option \"colour\"");
-  CHECK(refusal({{"o", "ro"}}) ==
-        "\"options.type\" is missing: what is mounted has a type and a device");
+  CHECK(refusal({{"o", "ro"}}) == "\"options.type\" is missing: a mount needs a type and a device");
   CHECK(refusal({{"type", "nfs"}}) ==
-        "\"options.device\" is missing: what is mounted has a type and a device");
+        "\"options.device\" is missing: a mount needs a type and a device");
   CHECK(refusal({{"type", "tmpfs"}, {"device", "tmpfs"}, {"o", "remount"}}) ==
-        "\"options.o\": a volume is not mounted yet, so no \"remount\"");
+        "\"options.o\": \"remount\" is not allowed, because the volume is not mounted yet");
   CHECK(refusal({{"type", "tmpfs"}, {"device", "tmpfs"}, {"o", std::string(5000, 'x')}}) ==
         "\"options.o\" is longer than the kernel takes");
   CHECK(refusal({{"size", "much"}}) ==
         "\"options.size\" must be a size of at least one byte, as \"10g\"");
   CHECK(refusal({{"size", "1k"}}, 1000) ==
-        "\"options.size\" and \"capacity_bytes\" say different sizes");
+        "\"options.size\" and \"capacity_bytes\" give different sizes");
 }
 
 TEST_CASE("size units are powers of 1024") {

@@ -99,11 +99,11 @@ static inline skep_status skep_wanted(const skep_driver* self, skep_failure* why
   struct timespec now = {0, 0};
   clock_gettime(CLOCK_MONOTONIC, &now);
   if (deadline >= 0 && (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 >= deadline) {
-    return skep_fail(why, SKEP_E_DEADLINE, "it took longer than the time it had");
+    return skep_fail(why, SKEP_E_DEADLINE, "it ran past its deadline");
   }
 #endif
   if (self->host->cancelled(self->host, skep_running)) {
-    return skep_fail(why, SKEP_E_CANCELLED, "nobody waits for it any more");
+    return skep_fail(why, SKEP_E_CANCELLED, "the caller is no longer waiting");
   }
   return SKEP_OK;
 }
@@ -264,7 +264,7 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
   } else if (serves && self->draining) {
     status = skep_fail(&why, SKEP_E_UNAVAILABLE, "the driver is being drained");
   } else if (serves && !self->configured) {
-    status = skep_fail(&why, SKEP_E_PRECONDITION, "configure comes before any operation");
+    status = skep_fail(&why, SKEP_E_PRECONDITION, "configure must precede any operation");
   } else {
     skep_op* const outer = skep_running;
     skep_running = op;

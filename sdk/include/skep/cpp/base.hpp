@@ -75,7 +75,7 @@ class BaseDriver : public Driver {
   // A kind's operations call this first.
   void check_in_service() const {
     if (draining_) throw Failure(SKEP_E_UNAVAILABLE, "the driver is being drained");
-    if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure comes before any operation");
+    if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure must precede any operation");
   }
   // Removing something that doesn't exist succeeds.
   template <class Take>
@@ -125,7 +125,8 @@ class BaseDriver : public Driver {
     // A retry after the first reply was lost.
     if (configured_ && request == configured_with_) return json::object();
     if (configured_) {
-      throw Failure(SKEP_E_PRECONDITION, "the driver is configured; a change comes as reconfigure");
+      throw Failure(SKEP_E_PRECONDITION,
+                    "the driver is already configured; use reconfigure to change it");
     }
     configure(config, place);
     configured_with_ = request;

@@ -188,10 +188,10 @@ inline void end_if_unwanted(int64_t spare_ms = 0) {
   clock_gettime(CLOCK_MONOTONIC, &now);
   if (deadline >= 0 &&
       int64_t{now.tv_sec} * 1000 + now.tv_nsec / 1'000'000 >= deadline - spare_ms) {
-    throw Failure(SKEP_E_DEADLINE, "it took longer than the time it had");
+    throw Failure(SKEP_E_DEADLINE, "it ran past its deadline");
   }
   if (host->cancelled(host, operation) != 0) {
-    throw Failure(SKEP_E_CANCELLED, "nobody waits for it any more");
+    throw Failure(SKEP_E_CANCELLED, "the caller is no longer waiting");
   }
 }
 

@@ -272,7 +272,7 @@ class VolumeDriver : public BaseDriver {
   }
 
   [[noreturn]] static void unimplemented() {
-    throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not do that");
+    throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not implement this operation");
   }
   void set_holders(const std::string& volume, std::vector<std::string> holders) {
     const std::scoped_lock lock(holders_lock_);
