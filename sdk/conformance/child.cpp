@@ -274,7 +274,7 @@ Ended in_child(const Plugin& plugin, const Case& about, const std::string& scrat
     ended.text = fmt::format(
         "{}expected:  {}\ncame:      {}",
         last.empty() ? std::string() : fmt::format("operation: {} (the last begun)\n", last),
-        status ? "the driver leaves its process alone" : "an end of the case in its time",
+        status ? "the driver does not end its process" : "the case ends in time",
         status ? "the process with the driver was " + how_it_died(*status)
                : fmt::format("none within {} s", about.limit_s));
     ended.took_ms =

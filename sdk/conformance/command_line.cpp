@@ -32,14 +32,14 @@ Result<Asked> parse(const std::vector<std::string>& words) {
     const auto option = with_value.find(word.substr(0, equals));
     if (option != with_value.end()) {
       if (equals == std::string::npos && i + 1 == words.size()) {
-        return fail(ErrorKind::invalid, fmt::format("{} wants a value", word));
+        return fail(ErrorKind::invalid, fmt::format("{} needs a value", word));
       }
       *option->second = equals == std::string::npos ? words[++i] : word.substr(equals + 1);
     } else if (word.starts_with("--patience-ms=")) {
       const std::string_view number = std::string_view(word).substr(equals + 1);
       const auto [end, error] = std::from_chars(number.begin(), number.end(), options.patience_ms);
       if (error != std::errc() || end != number.end() || options.patience_ms <= 0) {
-        return fail(ErrorKind::invalid, fmt::format("{} is no number of milliseconds", word));
+        return fail(ErrorKind::invalid, fmt::format("{} is not a number of milliseconds", word));
       }
     } else if (word == "--in-process") {
       options.mode = Mode::in_process;

@@ -89,7 +89,7 @@ Status Driver::until_ready() {
     const bool later = probed.ok() ? state == "not_ready" : probed.status == SKEP_E_UNAVAILABLE;
     if (!later || Clock::now() > until) {
       return fail(ErrorKind::unavailable,
-                  fmt::format("the driver is not ready: probe came to {}", described(probed)));
+                  fmt::format("the driver is not ready: probe returned {}", described(probed)));
     }
     std::this_thread::sleep_for(kProbePause);
   }
@@ -100,7 +100,7 @@ Status Driver::start(const LoadOptions& options) {
   for (const Outcome& outcome : {configure(), restore_done({})}) {
     if (outcome.ok() || outcome.status == SKEP_E_UNIMPLEMENTED) continue;
     return fail(ErrorKind::unavailable,
-                fmt::format("{} of a fresh driver with {} came to {}", outcome.operation->name,
+                fmt::format("{} of a fresh driver with {} returned {}", outcome.operation->name,
                             shortened(outcome.request), described(outcome)));
   }
   return until_ready();
@@ -127,7 +127,7 @@ void Driver::drop() {
   const bool quiet = engine_->end();
   ledger_->close();
   if (!quiet) {
-    observations_.push_back({24, "the instance did not end within its time after its last call"});
+    observations_.push_back({24, "the instance did not end in time after its last call"});
   }
   engine_.reset();
 }
@@ -318,7 +318,7 @@ void Driver::watch(const Outcome& outcome) {
   if (!outcome.answered || outcome.lost()) return;
   const auto seen = [&](int broken, std::string_view what) {
     observations_.push_back(
-        {broken, fmt::format("{} with {} {}; it came to {}", outcome.operation->name,
+        {broken, fmt::format("{} with {} {}; it returned {}", outcome.operation->name,
                              shortened(outcome.request), what, described(outcome))});
   };
   if (outcome.ok()) {
@@ -326,7 +326,7 @@ void Driver::watch(const Outcome& outcome) {
     return;
   }
   if (outcome.error.empty() || outcome.error.ends_with(kNoReason)) {
-    seen(18, "failed without a sentence");
+    seen(18, "failed without an error message");
   }
 }
 

@@ -64,7 +64,7 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
   const std::lock_guard lock(mutex_);
   const auto found = entries.find(number);
   if (found == entries.end()) {
-    note(11, fmt::format("an operation that was never begun was completed with \"{}\"",
+    note(11, fmt::format("an operation that was never started was completed with \"{}\"",
                          shortened(reply.empty() ? error : reply, kTextKept)));
     return;
   }
@@ -94,7 +94,7 @@ void Ledger::emitted(uint64_t number, std::string_view item) {
   const std::lock_guard lock(mutex_);
   const auto found = entries.find(number);
   if (found == entries.end() || found->second.ended || closed_) {
-    note(15, fmt::format("an item came for an operation that has ended: {}",
+    note(15, fmt::format("an item was emitted for an operation that has ended: {}",
                          shortened(item, kTextKept)));
     return;
   }
@@ -111,7 +111,7 @@ void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
   if (number != 0) {
     const auto found = entries.find(number);
     if (found == entries.end()) {
-      note(44, fmt::format("a log line names an operation that was never begun: {}",
+      note(44, fmt::format("a log line names an operation that was never started: {}",
                            shortened(message, kTextKept)));
     }
   }

@@ -118,9 +118,9 @@ Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::strin
   std::vector<const Kind*> found;
   const std::set<std::string_view> named = kind_names(plugin.identity);
   if (!wanted.empty() && !named.contains(wanted)) {
-    return fail(ErrorKind::invalid, fmt::format("{} is no {} driver: its note has no interface of "
-                                                "that kind",
-                                                plugin.path, wanted));
+    return fail(ErrorKind::invalid,
+                fmt::format("{} is not a driver of kind {}: its note has no interface of that kind",
+                            plugin.path, wanted));
   }
   for (const Kind* const kind : kinds()) {
     if (named.contains(kind->name()) && (wanted.empty() || kind->name() == wanted)) {

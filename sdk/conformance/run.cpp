@@ -113,7 +113,7 @@ Status Run::fails_naming(const Outcome& outcome, std::initializer_list<skep_stat
                          std::string_view word) {
   SKEP_TRY(fails(outcome, with));
   return that(outcome.error.find(word) != std::string::npos,
-              fmt::format("a sentence that names \"{}\"", word), described(outcome), outcome);
+              fmt::format("an error message that names \"{}\"", word), described(outcome), outcome);
 }
 
 Status Run::same(const Outcome& first, const Outcome& again, const std::vector<std::string>& but) {

@@ -27,7 +27,7 @@ std::optional<std::string> check(const host::Operation& operation, schema::Part 
   if (status) return std::nullopt;
   if (status.error().kind == ErrorKind::not_found) {
     if (json::accept(text)) return std::nullopt;
-    return "answered something that is no JSON document";
+    return "answered something that is not a JSON document";
   }
   return fmt::format("answered what does not fit the schema ({})", status.error().message);
 }

@@ -19,7 +19,7 @@ Status probe_is_cheap(Run& run) {
   for (int i = 0; i < kProbes; ++i) {
     const Outcome probed = driver->call(base("probe"), json::object());
     SKEP_TRY(run.ok(probed));
-    SKEP_TRY(run.that(probed.text("state") == "ready", "state ready again and again",
+    SKEP_TRY(run.that(probed.text("state") == "ready", "state ready on every probe",
                       described(probed), probed));
     SKEP_TRY(run.that(probed.took_ms < kProbeCheapMs,
                       fmt::format("an answer within {} ms", kProbeCheapMs),
@@ -36,7 +36,7 @@ Status probe_before_configure(Run& run) {
   SKEP_TRY(run.that(probed.answered && !probed.lost(), "an answer", described(probed), probed));
   SKEP_TRY(
       run.that(!probed.ok() || probed.text("state") == "ready" || !probed.text("reason").empty(),
-               "a reason beside a state that is not ready", described(probed), probed));
+               "a reason with a state that is not ready", described(probed), probed));
   SKEP_TRY(run.ok(driver.configure()));
   SKEP_TRY(run.ok(driver.restore_done({})));
   return driver.until_ready();
@@ -47,7 +47,7 @@ Status probe_before_configure(Run& run) {
 Status missing_dependency_is_named(Run& run) {
   const json unready = run.fact("unready");
   if (!unready.is_object()) {
-    return run.skip("the profile has no \"unready\" configuration, whose dependency is away");
+    return run.skip("the profile has no \"unready\" configuration, whose dependency is missing");
   }
   const std::string word = unready.at("names").get<std::string>();
   Driver& driver = run.driver();
@@ -151,14 +151,14 @@ Status nothing_is_thrown(Run& run) {
         } catch (const std::exception& error) {
           thrown = error.what();
         } catch (...) {
-          thrown = "something that is no std::exception";
+          thrown = "something that is not a std::exception";
         }
         SKEP_TRY(run.that(
             thrown.empty(), "no exception",
             fmt::format("{} with {} threw {}", operation.name, shortened(request), thrown)));
         // Stop at the first operation that never completes instead of waiting for all the others.
-        SKEP_TRY(run.that(answered, "an end of each operation",
-                          fmt::format("{} with {} had none within {} ms", operation.name,
+        SKEP_TRY(run.that(answered, "every operation completes",
+                          fmt::format("{} with {} did not complete within {} ms", operation.name,
                                       shortened(request), host->patience().count())));
       }
     }
@@ -184,7 +184,7 @@ std::vector<Case> base_cases() {
        {rule(9)},
        capabilities_and_dump},
       {"generic.base.orderly-end",
-       "after drain, shutdown and its end it starts again",
+       "the driver starts again after drain, shutdown and the instance's end",
        {rule(24)},
        orderly_end},
       {"generic.base.no-exception",

@@ -27,7 +27,7 @@ Status schemas_are_schemas(Run& run) {
                     "config_schema is empty (\"{}\" takes anything)"));
   const json config = driver.default_config();
   const auto wrong = check_against(driver.config_schema(), config);
-  SKEP_TRY(run.that(!wrong, fmt::format("the schema takes the configuration {}", config.dump()),
+  SKEP_TRY(run.that(!wrong, fmt::format("the schema accepts the configuration {}", config.dump()),
                     wrong.value_or("")));
   if (driver.options_schema().empty()) return {};
   const json options = json::parse(driver.options_schema(), nullptr, false);
@@ -115,10 +115,10 @@ Status reconfigure(Run& run) {
 std::vector<Case> config_cases() {
   return {
       {"generic.config.schema",
-       "the schemas are JSON Schemas and take the configuration",
+       "the schemas are JSON Schemas and accept the configuration",
        {rule(46)},
        schemas_are_schemas},
-      {"generic.config.good", "a good configuration is taken", {rule(46)}, good_is_taken},
+      {"generic.config.good", "a valid configuration is accepted", {rule(46)}, good_is_taken},
       {"generic.config.missing",
        "a missing required member is refused by name",
        {rule(46)},
@@ -132,7 +132,7 @@ std::vector<Case> config_cases() {
        {rule(46)},
        unknown_member},
       {"generic.config.reconfigure",
-       "a new configuration is taken or refused whole",
+       "a new configuration is accepted or refused as a whole",
        {rule(46)},
        reconfigure},
   };

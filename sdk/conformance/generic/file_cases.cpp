@@ -49,7 +49,7 @@ Status loads(Run& run) {
 }
 
 Case watch(std::string name, int number) {
-  return {std::move(name), "seen broken by no other case", {rule(number)}, {}};
+  return {std::move(name), "no other case saw this rule broken", {rule(number)}, {}};
 }
 
 }  // namespace
@@ -64,7 +64,7 @@ std::vector<Case> file_cases() {
        "nothing is shared with other copies",
        {rule(22)},
        no_unique_symbols},
-      {"generic.file.writable-code", "code is never written", {rule(23)}, no_writable_code},
+      {"generic.file.writable-code", "code is never writable", {rule(23)}, no_writable_code},
       {"generic.file.loads",
        "the library loads, and note and descriptor agree",
        {rule(2), rule(23)},

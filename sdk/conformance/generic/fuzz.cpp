@@ -146,13 +146,13 @@ std::string_view told(Mutation mutation) {
     case Mutation::deep:
       return "are nested thousands of levels deep";
     case Mutation::large:
-      return "are as large as can be";
+      return "are as large as allowed";
     case Mutation::bad_utf8:
-      return "hold bytes that are no text";
+      return "contain invalid UTF-8";
     case Mutation::unknown_member:
-      return "have a member more";
+      return "have an extra member";
     case Mutation::wrong_member:
-      return "have their key wrong or not at all, which is refused by name";
+      return "have a wrong or missing key, which the error must name";
   }
   SKEP_ASSERT(false, "a mutation of the list");
 }

@@ -90,7 +90,7 @@ Status loading_changes_nothing(Run& run) {
   SKEP_TRY_ASSIGN(const skep_plugin* const plugin, open_raw(run.plugin()));
   const std::string changed = differences(before, snapshot());
   if (!changed.empty() && (plugin->flags & SKEP_PLUGIN_PROCESS_ONLY) != 0) {
-    return run.skip("the driver says that it has a run time of its own: " + changed);
+    return run.skip("the driver says that it has its own language runtime: " + changed);
   }
   return run.that(changed.empty(), "the process as it was before the library was loaded", changed);
 }

@@ -70,7 +70,7 @@ std::vector<Case> table_cases() {
        {rule(4), rule(3)},
        required_functions},
       {"generic.tables.older-host",
-       "the driver works with every older host that it admits",
+       "the driver works with every older host that it claims to support",
        {rule(3)},
        older_hosts},
       {"generic.tables.newer-host",

@@ -99,7 +99,7 @@ Status not_newer_is_ignored(Run& run) {
   run.when("the last change came twice");
   SKEP_TRY(told(run, balancer.apply(4, 5, services(2, 3)), 5));
   SKEP_TRY(balancer.check_in_force(5, services(0, 3)));
-  run.when("the present generation came with another content");
+  run.when("the present generation came with different content");
   SKEP_TRY(told(run, balancer.apply(4, 5, services(7, 9)), 5));
   return balancer.check_in_force(5, services(0, 3));
 }
@@ -240,7 +240,7 @@ std::vector<Case> lb_apply_cases() {
        {kPartialRule},
        partial_failure},
       {"lb.apply.no-hole", "add comes before remove", {kOrderRule}, no_hole},
-      {"lb.apply.thousand", "a thousand services in their time", {kTimeRule}, a_thousand},
+      {"lb.apply.thousand", "a thousand services are applied in time", {kTimeRule}, a_thousand},
       {"lb.apply.members",
        "what the capabilities promise is in force",
        {kApplyRule},

@@ -9,12 +9,12 @@ namespace {
 
 constexpr Rule kScopeRule{"lb.h scope",
                           "scopes are independent, each with a generation of its own"};
-constexpr Rule kReleaseRule{"lb.h release",
-                            "release takes all state of a scope, and nothing else does; unknown is "
-                            "success"};
-constexpr Rule kRestartRule{"lb.h restart",
-                            "after a restart the host sends the full state and the driver adopts "
-                            "what stands"};
+constexpr Rule kReleaseRule{
+    "lb.h release",
+    "release removes all state of a scope, and nothing else does; unknown is success"};
+constexpr Rule kRestartRule{
+    "lb.h restart",
+    "after a restart the host sends the full state and the driver adopts the existing state"};
 constexpr Rule kUnknownRule{"lb.h unknown",
                             "cutting, detaching and releasing what isn't there is success; dump of "
                             "it is NOTFOUND"};
@@ -97,8 +97,8 @@ Status adopted(Run& run, bool kill) {
   SKEP_TRY(driver.until_ready());
   const Outcome kept = balancer.dump();
   SKEP_TRY(run.that(kept.ok() || kept.status == SKEP_E_NOTFOUND,
-                    "what stands, or NOTFOUND when nothing outlived the driver", described(kept),
-                    kept));
+                    "the existing state, or NOTFOUND when nothing outlived the driver",
+                    described(kept), kept));
   if (kept.ok()) SKEP_TRY(balancer.check_in_force(5, two()));
   SKEP_TRY(run.ok(balancer.apply(0, 6, two())));
   SKEP_TRY(balancer.check_in_force(6, two()));
@@ -121,7 +121,7 @@ std::vector<Case> lb_scope_cases() {
        {kReleaseRule},
        release_leaves_nothing},
       {"lb.scope.unknown",
-       "what isn't there is cut, detached and released",
+       "cut, detach and release succeed for unknown objects",
        {kUnknownRule},
        unknown_things},
       {"lb.scope.check", "check finds no drift and no connection", {kScopeRule}, no_drift},

@@ -20,7 +20,7 @@ constexpr int kLimitS = 300;  // runtime lifecycles are slow
 constexpr std::array<int64_t, 3> kKillAfterMs{0, 1, 5};
 
 constexpr const char* kReplayedAfterRestart =
-    "the host tells drivers of this kind everything again";
+    "the host sends drivers of this kind the full state again";
 
 enum class Moment { before, during, after };
 
@@ -215,13 +215,13 @@ std::vector<Case> crash_cases(const Kind& kind) {
   };
   return {
       {name + ".restart.orderly",
-       "an object in use outlives restarts in good order",
+       "an object in use survives orderly restarts",
        {rule(35)},
        orderly_restart,
        false,
        kLimitS},
       {name + ".restart.forgotten",
-       "an object that the host forgot is in nobody's way",
+       "an object that the host forgot does not block later operations",
        {rule(35), rule(34)},
        host_forgot,
        false,

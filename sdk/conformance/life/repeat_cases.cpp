@@ -105,8 +105,8 @@ Status silent_after_destroy(Run& run) {
   driver.drop();
   driver.listen(kListenMs);
   for (const Observation& one : driver.misdeeds()) {
-    SKEP_TRY(run.that(one.rule != 11 && one.rule != 15, "one end of each operation, then silence",
-                      one.text));
+    SKEP_TRY(run.that(one.rule != 11 && one.rule != 15,
+                      "one completion per operation, and nothing after it", one.text));
   }
   return {};
 }
@@ -117,11 +117,11 @@ std::vector<Case> repeat_cases(const Kind& kind) {
   const std::string name(kind.name());
   std::vector<Case> all{
       {name + ".life.whole",
-       "an object is made, used and taken away, and nothing is left",
+       "an object is created, used and removed, and nothing is left",
        {rule(9), rule(34)},
        whole_life},
       {name + ".life.repeated",
-       "every operation repeated is the same success and reply",
+       "every repeated operation succeeds with the same reply",
        {rule(34)},
        repeated},
       {name + ".life.other-arguments",

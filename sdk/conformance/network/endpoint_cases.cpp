@@ -99,7 +99,7 @@ Status exhausts(Run& run) {
   for (size_t i = 0; i < kSmallPool; ++i) {
     SKEP_TRY_ASSIGN(Endpoint one, make_endpoint(run, *driver, net, fmt::format("e{}", i)));
     SKEP_TRY(run.that(addresses.insert(one.address).second && one.address != one.gateway,
-                      "an address that nobody has", one.address));
+                      "an unused address", one.address));
     all.push_back(std::move(one));
   }
   const json more{{"network", net.id}, {"endpoint", net.id + "-more"}};
@@ -153,9 +153,9 @@ Status unknown(Run& run) {
 
 std::vector<Case> network_endpoint_cases() {
   const Rule create{"network.h endpoint_create",
-                    "the same again is the same; EXHAUSTED names the subnet"};
+                    "a repeated call gives the same reply; EXHAUSTED names the subnet"};
   const Rule join{"network.h join", "up, with its address, and the default route to the gateway"};
-  const Rule leave{"network.h leave", "a namespace that is gone is success"};
+  const Rule leave{"network.h leave", "succeeds if the namespace is gone"};
   const Rule remove{"network.h remove", "PRECONDITION with endpoints left; nothing remains"};
   return {
       {"network.endpoint.other-arguments",
@@ -163,7 +163,7 @@ std::vector<Case> network_endpoint_cases() {
        {create, rule(34)},
        other_endpoint_arguments},
       {"network.endpoint.exhausted",
-       "a subnet that is used up is named, and a freed address comes back",
+       "the error names an exhausted subnet, and a freed address is reused",
        {create},
        exhausts},
       {"network.join.fresh",
@@ -179,15 +179,15 @@ std::vector<Case> network_endpoint_cases() {
        {leave},
        leaves_a_gone_namespace},
       {"network.remove.endpoints",
-       "a network with endpoints stays",
+       "a network with endpoints is not removed",
        {remove},
        removes_with_endpoints},
       {"network.null-members",
-       "a member that is null is absent",
-       {{"abi.h", "a member that is null is absent"}},
+       "a null member is treated as absent",
+       {{"abi.h", "a null member is treated as absent"}},
        nulls},
       {"network.unknown",
-       "what isn't there is NOTFOUND to ask for and done to take away",
+       "querying an unknown object is NOTFOUND, and removing it succeeds",
        {rule(34)},
        unknown},
   };

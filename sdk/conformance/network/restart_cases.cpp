@@ -132,7 +132,7 @@ std::vector<Case> network_restart_cases() {
        keeps_addresses,
        kKills},
       {"network.restart.forgotten-endpoint",
-       "an endpoint that the host forgot is there as a whole or gone",
+       "an endpoint that the host forgot is either complete or gone",
        {rule(35)},
        forgotten_endpoint,
        kKills},

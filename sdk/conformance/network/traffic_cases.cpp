@@ -23,7 +23,7 @@ Status two_namespaces(Run& run) {
   SKEP_TRY(run.that(reaches(one, two), one.address + " reaches " + two.address, "it does not"));
   SKEP_TRY(run.that(reaches(two, one), two.address + " reaches " + one.address, "it does not"));
   SKEP_TRY(run.ok(driver->call(network("leave"), named(net, two))));
-  SKEP_TRY(run.that(!reaches(one, two), "nobody where an endpoint has left", "somebody"));
+  SKEP_TRY(run.that(!reaches(one, two), "no answer from an endpoint that has left", "it answered"));
   return take_away(run, *driver, net, {one, two});
 }
 
@@ -67,10 +67,10 @@ Status drift(Run& run) {
 
 std::vector<Case> network_traffic_cases() {
   const Rule join{"network.h join", "endpoints of a network reach each other"};
-  const Rule check{"network.h check", "tells what in the kernel is not as it should be"};
+  const Rule check{"network.h check", "reports where the kernel differs from the wanted state"};
   return {
       {"network.traffic.node", "two namespaces on one node exchange bytes", {join}, two_namespaces},
-      {"network.check.drift", "links that were set down are told", {check}, drift},
+      {"network.check.drift", "links that were set down are reported", {check}, drift},
   };
 }
 

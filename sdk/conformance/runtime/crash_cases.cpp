@@ -127,7 +127,7 @@ class Matrix {
     driver_.kill();
     SKEP_TRY(restart(place, known || !subject_.of_container));
     SKEP_TRY(run_.that(processes_of(run_, bystander_) == bystander_pids_,
-                       "the other container runs on", "it does not"));
+                       "the other container keeps running", "it does not"));
     // A driver may remove containers that the host doesn't list. Then there is nothing to retry.
     const bool gone = !known && subject_.of_container && !is_listed(place.id);
     if (!gone || *subject_.operation == runtime("create")) {
@@ -330,7 +330,7 @@ std::vector<Case> runtime_crash_cases() {
   std::vector<Case> cases;
   const auto add = [&cases](std::string name, std::string what, Subject (*subject)()) {
     Case one{"runtime.crash." + name,
-             "a driver killed while it " + what + " leaves no second, no rest and no loss",
+             "a driver killed while it " + what + " leaves no duplicate, no leak and no loss",
              {rule(34), rule(35)},
              [subject](Run& run) { return cut_off(run, subject); },
              true};

@@ -113,7 +113,7 @@ Status output(Run& run) {
   const std::string text = out.read_all();
   SKEP_TRY(run.that(text == "one\nthree\n", "the output on its FIFO", shortened(text)));
   const std::string errors = err.read_all();
-  SKEP_TRY(run.that(errors == "two\n", "the errors on theirs", shortened(errors)));
+  SKEP_TRY(run.that(errors == "two\n", "the error output on its FIFO", shortened(errors)));
   return remove_container(run, *made.driver, made.id);
 }
 
@@ -196,22 +196,22 @@ std::vector<Case> runtime_exec_cases() {
   const Rule create{"runtime.h exec.create", "into a running container, with the host's FIFOs"};
   const Rule wait{"runtime.h exec.wait", "the exit code of the process"};
   return {
-      {"runtime.exec.exit-code", "an exec's exit code is told", {wait}, exit_codes},
+      {"runtime.exec.exit-code", "an exec's exit code is reported", {wait}, exit_codes},
       {"runtime.exec.output", "an exec's output comes through its FIFOs", {create}, output},
       {"runtime.exec.missing-program",
-       "a missing program is told by name",
+       "a missing program is named in the error",
        {start},
        missing_program},
       {"runtime.exec.not-running",
-       "nothing is executed in what does not run",
+       "exec is refused in a container that is not running",
        {create},
        not_running},
       {"runtime.exec.repeated",
-       "create and start again do nothing and answer the same",
+       "a repeated create or start does nothing and gives the same reply",
        {rule(34)},
        exec_repeated},
       {"runtime.exec.repeated-after-restart",
-       "the same after the driver was started again",
+       "a repeated exec call gives the same reply after a driver restart",
        {rule(34), rule(35)},
        repeated_after_restart,
        true},

@@ -38,7 +38,7 @@ Status pull(Run& run) {
   SKEP_TRY(run.ok(got));
   const Outcome seen = driver->call(runtime_images("inspect"), named);
   SKEP_TRY(run.ok(seen));
-  SKEP_TRY(run.that(seen.member("id") == got.member("id"), "the image that pull told of",
+  SKEP_TRY(run.that(seen.member("id") == got.member("id"), "the image that pull reported",
                     described(seen), seen));
   SKEP_TRY(run.that(seen.member("size") > 0 && seen.member("tags").size() == 1,
                     "its size and its one tag", described(seen), seen));
@@ -98,16 +98,16 @@ std::vector<Case> runtime_image_cases() {
   const Rule remove_rule{"runtime.h images.remove",
                          "used by a container is BUSY and names the container"};
   std::vector<Case> cases{
-      {"runtime.image.pull", "an image is pulled, looked at and removed", {pull_rule}, pull},
+      {"runtime.image.pull", "an image is pulled, inspected and removed", {pull_rule}, pull},
       {"runtime.image.pull-missing",
-       "an image that nobody has is told by name",
+       "an image that does not exist is named in the error",
        {pull_rule},
        pull_missing},
       {"runtime.image.remove-used",
-       "an image that a container uses stays",
+       "an image that a container uses is not removed",
        {remove_rule},
        remove_used},
-      {"runtime.image.listed", "list and inspect tell the same", {rule(9)}, listed},
+      {"runtime.image.listed", "list and inspect agree", {rule(9)}, listed},
   };
   cases.front().limit_s = 120;
   return cases;

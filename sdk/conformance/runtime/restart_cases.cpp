@@ -74,12 +74,13 @@ Status never_restarts(Run& run) {
   SKEP_TRY(restart(run, *driver, {ended, created}));
   SKEP_TRY_ASSIGN(const json first, inspected(run, *driver, ended));
   SKEP_TRY(run.that(first.at("state") == "stopped" && first.value("exit_code", -1) == 1,
-                    "the ended one stopped with code 1", shortened(first.dump())));
+                    "the exited container is stopped with code 1", shortened(first.dump())));
   SKEP_TRY(run.that(first.value("started_at", before.at("started_at")) == before.at("started_at"),
-                    "the one start at " + before.at("started_at").dump(), shortened(first.dump())));
+                    "the original start time " + before.at("started_at").dump(),
+                    shortened(first.dump())));
   SKEP_TRY_ASSIGN(const json second, inspected(run, *driver, created));
-  SKEP_TRY(run.that(second.at("state") == "created", "the created one created",
-                    shortened(second.dump())));
+  SKEP_TRY(run.that(second.at("state") == "created",
+                    "the created container is still in state created", shortened(second.dump())));
   SKEP_TRY(run.fails(driver->restore({{"id", container_id(run, 9)}, {"handle", nullptr}}),
                      {SKEP_E_NOTFOUND}));
   SKEP_TRY(remove_container(run, *driver, created));
@@ -97,10 +98,10 @@ Status older_host(Run& run) {
   SKEP_TRY(restart(run, *driver, {known}));
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, listed(run, *driver));
   SKEP_TRY(run.that(processes_of(run, known) == known_pids && has(ids, known),
-                    "the known one runs on and is listed", "it does not"));
+                    "the known container keeps running and is listed", "it does not"));
   if (has(ids, forgotten)) {
     SKEP_TRY(run.that(processes_of(run, forgotten) == forgotten_pids,
-                      "a forgotten one that is listed runs on", "it does not"));
+                      "a forgotten container that is listed keeps running", "it does not"));
   } else {
     SKEP_TRY(nothing_left(run, *driver, forgotten));
   }
@@ -132,8 +133,8 @@ Status stats_after(Run& run) {
   SKEP_TRY(restart(run, *driver, {id}));
   const Outcome told = driver->call(runtime("stats"), {{"ids", {id, container_id(run, 5)}}});
   SKEP_TRY(run.ok(told));
-  SKEP_TRY(run.that(told.member("stats").size() == 1, "the running one's figures", described(told),
-                    told));
+  SKEP_TRY(run.that(told.member("stats").size() == 1, "the running container's stats",
+                    described(told), told));
   return remove_container(run, *driver, id);
 }
 
@@ -167,7 +168,7 @@ std::vector<Case> runtime_restart_cases() {
   constexpr bool kKills = true;
   return {
       {"runtime.restart.wait",
-       "exit codes of before, meanwhile and after are told",
+       "exit codes from before, during and after a restart are reported",
        {rule(35)},
        wait_after,
        kKills},
@@ -182,11 +183,15 @@ std::vector<Case> runtime_restart_cases() {
        older_host,
        kKills},
       {"runtime.restart.newer-host",
-       "what the host knows and is not there is NOTFOUND",
+       "a container that the host knows but that does not exist is NOTFOUND",
        {rule(35)},
        restart_on_newer_host,
        kKills},
-      {"runtime.restart.stats", "stats go on", {rule(35)}, stats_after, kKills},
+      {"runtime.restart.stats",
+       "stats still work after a restart",
+       {rule(35)},
+       stats_after,
+       kKills},
       {"runtime.restart.writes-on",
        "a program that logs does not notice its driver's death",
        {rule(35)},

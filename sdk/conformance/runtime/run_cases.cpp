@@ -28,12 +28,12 @@ Status exit_code(Run& run) {
   SKEP_TRY(run.ok(started));
   for (const Outcome& end : {driver->wait(first), driver->wait(second), waited(*driver, id)}) {
     SKEP_TRY(run.ok(end));
-    SKEP_TRY(run.that(end.member("exit_code") == kEndedBadly, "exit code 42, told to each waiter",
-                      described(end), end));
+    SKEP_TRY(run.that(end.member("exit_code") == kEndedBadly,
+                      "exit code 42, reported to each waiter", described(end), end));
   }
   SKEP_TRY_ASSIGN(const json after, inspected(run, *driver, id));
   SKEP_TRY(run.that(after.at("state") == "stopped" && after.at("exit_code") == kEndedBadly,
-                    "inspect tells the end", shortened(after.dump())));
+                    "inspect reports the exit", shortened(after.dump())));
   SKEP_TRY(run.that(after.at("spec") == request, "the request comes back as spec",
                     shortened(after.at("spec").dump())));
   SKEP_TRY(run.that(after.at("started_at") == started.member("started_at"),
@@ -77,8 +77,8 @@ Status many_waits(Run& run) {
     SKEP_TRY(run.fails(outcome, {SKEP_E_CANCELLED}));
   }
   SKEP_TRY_ASSIGN(const json after, inspected(run, *driver, id));
-  SKEP_TRY(
-      run.that(after.at("state") == "running", "the container runs on", shortened(after.dump())));
+  SKEP_TRY(run.that(after.at("state") == "running", "the container keeps running",
+                    shortened(after.dump())));
   return remove_container(run, *driver, id);
 }
 
@@ -149,8 +149,8 @@ Status out_of_memory(Run& run) {
   SKEP_TRY(run.ok(driver->call(runtime("start"), {{"id", id}})));
   const Outcome end = waited(*driver, id);
   SKEP_TRY(run.ok(end));
-  SKEP_TRY(run.that(end.member("oom_killed") == true, "oom_killed of a program that took too much",
-                    described(end), end));
+  SKEP_TRY(run.that(end.member("oom_killed") == true,
+                    "oom_killed of a program that used too much memory", described(end), end));
   return remove_container(run, *driver, id);
 }
 
@@ -188,12 +188,12 @@ Status in_parallel(Run& run) {
 
 std::vector<Case> runtime_run_cases() {
   const Rule create{"runtime.h create", "nothing runs yet; on an error nothing is left"};
-  const Rule start{"runtime.h start", "repeated, it answers the same"};
+  const Rule start{"runtime.h start", "a repeated call gives the same reply"};
   const Rule wait{"runtime.h wait", "any number of callers, at any time until remove"};
   std::vector<Case> cases{
       {"runtime.create.null-members",
-       "a member that is null is absent",
-       {{"abi.h", "a member that is null is absent"}},
+       "a null member is treated as absent",
+       {{"abi.h", "a null member is treated as absent"}},
        null_members},
       {"runtime.run.exit-code",
        "an exit code reaches each waiter, early and late",
@@ -203,9 +203,12 @@ std::vector<Case> runtime_run_cases() {
        "a hundred waits hold up nothing, and end when they are cancelled",
        {wait, rule(14)},
        many_waits},
-      {"runtime.create.missing-image", "a missing image is told by name", {create}, missing_image},
+      {"runtime.create.missing-image",
+       "a missing image is named in the error",
+       {create},
+       missing_image},
       {"runtime.create.missing-program",
-       "a missing program is told by name, and nothing is left",
+       "a missing program is named in the error, and nothing is left",
        {create},
        no_program},
       {"runtime.start.after-the-end",
@@ -213,11 +216,11 @@ std::vector<Case> runtime_run_cases() {
        {start, rule(34)},
        start_after_the_end},
       {"runtime.unknown",
-       "what isn't there is NOTFOUND to ask for and done to take away",
+       "querying an unknown object is NOTFOUND, and removing it succeeds",
        {rule(34)},
        unknown_container},
       {"runtime.run.out-of-memory",
-       "a program killed for want of memory is told as such",
+       "a program killed for lack of memory is reported as such",
        {wait},
        out_of_memory},
       {"runtime.run.parallel", "many containers are made at once", {rule(12)}, in_parallel},

@@ -142,7 +142,7 @@ class RuntimeKind : public Kind {
     if (std::ranges::find(done, "start") == done.end()) return {};
     const std::vector<pid_t> running = processes_of(run, object.id);
     const Outcome seen = driver.call(runtime("inspect"), {{"id", object.id}});
-    if (!seen.ok()) return {"inspect comes to " + described(seen)};
+    if (!seen.ok()) return {"inspect returns " + described(seen)};
     const bool cut_off = run.circumstance().ends_with("into stop");
     if (running.empty() && cut_off && seen.reply.value("exit_code", 0) == kKilled) return {};
     const pid_t told = seen.reply.value("pid", 0);
@@ -218,8 +218,8 @@ Status await_mark(Run& run, int number, const std::string& name) {
   const std::string file = marks(run, number) + "/" + name;
   const auto until = Clock::now() + at_most(run.plugin(), kMarkPatienceMs);
   while (!fs::exists(file)) {
-    SKEP_TRY(run.that(Clock::now() < until, "the container's program comes to " + name,
-                      "it did not in its time"));
+    SKEP_TRY(run.that(Clock::now() < until, "the container's program reaches the mark " + name,
+                      "it did not in time"));
     std::this_thread::sleep_for(kPollInterval);
   }
   return {};

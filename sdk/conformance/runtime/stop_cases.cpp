@@ -127,7 +127,7 @@ std::vector<Case> runtime_stop_cases() {
   const Rule remove{"runtime.h remove", "a running one only by force; every resource goes"};
   return {
       {"runtime.stop.grace",
-       "a program that heeds the signal ends by itself",
+       "a program that handles the signal ends by itself",
        {stop},
        within_the_grace},
       {"runtime.stop.signal",
@@ -151,7 +151,7 @@ std::vector<Case> runtime_stop_cases() {
        {signal},
        signals},
       {"runtime.remove.running",
-       "a running container is removed by force alone",
+       "a running container is removed only by force",
        {remove},
        remove_running},
   };

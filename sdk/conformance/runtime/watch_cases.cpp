@@ -64,7 +64,7 @@ Status order(Run& run) {
   int64_t seq = -1;
   while (whole < reached.size()) {
     const std::optional<json> item = driver->item(events, kItemPatienceMs);
-    SKEP_TRY(run.that(item.has_value(), fmt::format("the ends of {} tasks", kFastTasks),
+    SKEP_TRY(run.that(item.has_value(), fmt::format("the exits of {} tasks", kFastTasks),
                       fmt::format("those of {}, and no item for 10 s", whole)));
     const int64_t now = item->at("seq").get<int64_t>();
     SKEP_TRY(run.that(now > seq, "seq grows with each item", shortened(item->dump())));
@@ -117,7 +117,7 @@ Status stats(Run& run) {
       driver->call(runtime("stats"), {{"ids", {container_id(run, 1), id, container_id(run, 2)}}});
   SKEP_TRY(run.ok(told));
   const json all = told.member("stats");
-  SKEP_TRY(run.that(all.size() == 1 && all[0].at("id") == id, "the running one alone",
+  SKEP_TRY(run.that(all.size() == 1 && all[0].at("id") == id, "only the running container",
                     shortened(all.dump()), told));
   SKEP_TRY(run.that(all[0].at("memory_bytes") > 0 && all[0].at("pids") >= 1,
                     "its memory, and a process", shortened(all.dump()), told));
@@ -133,13 +133,16 @@ std::vector<Case> runtime_watch_cases() {
   const Rule fingerprint_rule{"runtime.h fingerprint", "the first item at once"};
   const Rule stats_rule{"runtime.h stats", "absent ids are skipped"};
   std::vector<Case> cases{
-      {"runtime.events.order", "a hundred fast tasks are told in order", {events, rule(15)}, order},
+      {"runtime.events.order",
+       "a hundred fast tasks are reported in order",
+       {events, rule(15)},
+       order},
       {"runtime.events.exit-code", "the exit item has the code", {events}, exit_code_in_events},
       {"runtime.fingerprint.first",
-       "who the runtime is, is told at once",
+       "the runtime's identity is reported at once",
        {fingerprint_rule},
        fingerprint},
-      {"runtime.stats.absent", "stats tell of those that are there", {stats_rule}, stats},
+      {"runtime.stats.absent", "stats cover the containers that exist", {stats_rule}, stats},
   };
   cases.front().limit_s = 180;
   return cases;

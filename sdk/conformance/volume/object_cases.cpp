@@ -190,7 +190,7 @@ Status secrets_are_kept(Run& run) {
     const bool told = outcome.error.find(secret) != std::string::npos ||
                       outcome.reply_text.find(secret) != std::string::npos;
     SKEP_TRY(run.that(!told, "an answer without the secret",
-                      fmt::format("{} tells it", outcome.operation->name)));
+                      fmt::format("{} reveals it", outcome.operation->name)));
   }
   driver->listen(50);
   for (const LogLine& line : driver->log()) {
@@ -259,7 +259,7 @@ Status detach_wants_fencing(Run& run) {
 // Mounts a small file system for the driver's directories, in this process's own mount namespace.
 Status small_disk(Run& run, const Driver& driver) {
   const std::string& folder = driver.folder();
-  if (geteuid() != 0) return run.skip("a small file system can be mounted by root alone");
+  if (geteuid() != 0) return run.skip("a small file system can be mounted only by root");
   const bool mounted = unshare(CLONE_NEWNS) == 0 &&
                        mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
                        mount("tmpfs", folder.c_str(), "tmpfs", 0, "size=1m,nr_inodes=64") == 0;
@@ -299,7 +299,7 @@ Status full_disk(Run& run) {
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run.kind().existing(run, driver));
   const bool listed = std::ranges::find(ids, name) != ids.end();
   SKEP_TRY(run.that(
-      listed == made.ok(), "in the list what was made, and nothing else",
+      listed == made.ok(), "the list has the created volumes and nothing else",
       listed ? "a volume whose create failed is listed" : "a volume that was made is not listed",
       made));
   for (const std::string& file : files) std::filesystem::remove(file);
@@ -323,12 +323,12 @@ std::vector<Case> volume_object_cases() {
   return {
       {"volume.remove.held", "a held volume is not removed", {kRemoveRule, rule(36)}, held_is_busy},
       {"volume.remove.unknown",
-       "an unknown volume is removed and not found",
+       "removing an unknown volume succeeds, and getting it is NOTFOUND",
        {kRemoveRule},
        unknown_is_success},
-      {"volume.get.agrees", "get, list and create tell the same", {kListRule}, get_and_list_agree},
+      {"volume.get.agrees", "get, list and create agree", {kListRule}, get_and_list_agree},
       {"volume.list.pages",
-       "a walk in pages under change lists each volume once",
+       "a paged listing has each volume once, even while volumes change",
        {kListRule},
        pages},
       {"volume.create.unknown-option",
@@ -344,17 +344,17 @@ std::vector<Case> volume_object_cases() {
        {kCreateRule},
        names_stay_inside},
       {"volume.create.full-disk",
-       "a full disk is told, and leaves nothing half-made",
+       "a full disk is reported, and leaves nothing half-made",
        {kCreateRule},
        full_disk},
       {"volume.validate.nothing",
        "validate changes nothing",
        {kCreateRule},
        validate_changes_nothing},
-      {"volume.secrets", "secrets are not told, logged or kept", {rule(20)}, secrets_are_kept},
+      {"volume.secrets", "secrets are not returned, logged or kept", {rule(20)}, secrets_are_kept},
       {"volume.usage", "what is written is counted", {kUsageRule}, used_bytes_count},
       {"volume.detach.fencing",
-       "a forced detach wants fencing",
+       "a forced detach requires fencing",
        {kDetachRule},
        detach_wants_fencing},
   };

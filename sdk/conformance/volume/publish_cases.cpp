@@ -15,13 +15,13 @@ namespace {
 
 constexpr Rule kPublishRule{
     "volume.h publish",
-    "publish answers a folder in the host's mount namespace; the same again is the same path, an "
-    "unknown volume is NOTFOUND, and a holder that the sharing forbids is PRECONDITION"};
-constexpr Rule kUnpublishRule{
-    "volume.h unpublish",
-    "with nobody left what publish mounted is unmounted; an unknown holder or volume is success"};
+    "publish answers a folder in the host's mount namespace; a repeated call gives the same path, "
+    "an unknown volume is NOTFOUND, and a holder that the sharing forbids is PRECONDITION"};
+constexpr Rule kUnpublishRule{"volume.h unpublish",
+                              "when no holder is left, what publish mounted is unmounted; an "
+                              "unknown holder or volume is success"};
 constexpr Rule kMountsRule{"volume.h mounts",
-                           "mounts tells what the driver has mounted at this moment"};
+                           "mounts reports what the driver has mounted at this moment"};
 
 Status same_again(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
@@ -170,7 +170,7 @@ Status sharing(Run& run, const std::string& word) {
 std::vector<Case> volume_publish_cases() {
   std::vector<Case> all{
       {"volume.publish.same-again",
-       "the same publish again is the same path",
+       "a repeated publish gives the same path",
        {kPublishRule, rule(34)},
        same_again},
       {"volume.publish.folder",
@@ -178,7 +178,7 @@ std::vector<Case> volume_publish_cases() {
        {kPublishRule},
        a_folder_of_the_host},
       {"volume.publish.no-handle",
-       "publish and unpublish do without the handle",
+       "publish and unpublish work without the handle",
        {kPublishRule},
        handle_may_be_absent},
       {"volume.publish.second-holder",
@@ -186,15 +186,15 @@ std::vector<Case> volume_publish_cases() {
        {kPublishRule},
        second_holder},
       {"volume.publish.short-holder",
-       "a holder that comes and goes disturbs nobody",
+       "a holder that comes and goes does not disturb the others",
        {rule(36), kUnpublishRule},
        short_second_holder},
       {"volume.publish.hosts-count",
-       "the list of holders is the host's",
+       "the driver follows the host's list of holders",
        {rule(36)},
        holders_are_the_hosts},
       {"volume.publish.unknown",
-       "an unknown volume is not found, and unpublished at once",
+       "publishing an unknown volume is NOTFOUND, and unpublishing it succeeds",
        {kPublishRule, kUnpublishRule},
        unknown_volume},
       {"volume.publish.read-only",
@@ -206,15 +206,17 @@ std::vector<Case> volume_publish_cases() {
        {kUnpublishRule},
        unknown_holder},
       {"volume.unpublish.last",
-       "the last unpublish unmounts, and mounts tells so",
+       "the last unpublish unmounts, and mounts reports that",
        {kUnpublishRule, kMountsRule},
        last_one_unmounts},
   };
   for (const std::string_view word : {"none", "onewriter", "readonly"}) {
-    all.push_back({fmt::format("volume.sharing.{}", word),
-                   fmt::format("sharing {} is kept, or refused by who has it not", word),
-                   {kPublishRule},
-                   [word](Run& run) { return sharing(run, std::string(word)); }});
+    all.push_back(
+        {fmt::format("volume.sharing.{}", word),
+         fmt::format("sharing {} is enforced, or refused by a driver that does not support it",
+                     word),
+         {kPublishRule},
+         [word](Run& run) { return sharing(run, std::string(word)); }});
   }
   return all;
 }

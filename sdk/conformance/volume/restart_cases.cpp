@@ -65,7 +65,7 @@ Status restored_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));
   SKEP_TRY(use.restart(false, {"c1"}));
-  run.when("restore told of holder c1");
+  run.when("restore named holder c1");
   SKEP_TRY(run.fails_naming(use.remove(), {SKEP_E_BUSY}, "c1"));
   SKEP_TRY(run.ok(use.unpublish("c1", {})));
   return run.ok(use.remove());
@@ -76,7 +76,7 @@ Status restored_without_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));
   SKEP_TRY(use.restart(false, {}));
-  run.when("restore told of no holder");
+  run.when("restore named no holder");
   SKEP_TRY(run.ok(use.remove()));
   SKEP_TRY(use.check_unmounted());
   return {};
@@ -88,7 +88,7 @@ std::vector<Case> volume_restart_cases() {
   constexpr bool kKills = true;
   return {
       {"volume.restart.data",
-       "data and mounts outlive a restart in good order",
+       "data and mounts survive an orderly restart",
        {kOutlives, rule(35)},
        [](Run& run) { return data_outlives(run, !kKills); }},
       {"volume.restart.data-killed",
@@ -101,7 +101,7 @@ std::vector<Case> volume_restart_cases() {
        {kOutlives},
        data_stays_until_removed},
       {"volume.restart.holders",
-       "holders that restore tells of hold",
+       "holders named by restore still hold the volume",
        {rule(36)},
        restored_holders},
       {"volume.restart.no-holders",

@@ -121,7 +121,7 @@ class VolumeKind : public Kind {
     const Outcome mounts = driver.call(volume("mounts"), json::object());
     for (const json& one : mounts.member("mounts")) {
       if (one.at("volume").get<std::string>().starts_with(ours)) {
-        found.push_back("mounts tells of " + one.dump());
+        found.push_back("mounts reports " + one.dump());
       }
     }
     const Result<std::vector<std::string>> seen = mounts_below(driver.folder());
@@ -146,7 +146,7 @@ class VolumeKind : public Kind {
     const std::string path = object.replies.at("publish").value("path", "");
     std::error_code error;
     if (!std::filesystem::is_directory(path, error)) {
-      return {fmt::format("the published path {} is no folder", path)};
+      return {fmt::format("the published path {} is not a folder", path)};
     }
     const Result<std::vector<std::string>> mounts = mounts_below(path);
     if (!mounts) return {mounts.error().message};

@@ -71,7 +71,7 @@ Status VolumeUse::write(const std::string& path, const std::string& text) {
   file << text;
   file.close();
   return run_->that(file.good(), "a file can be written into the published folder",
-                    path + " does not take it");
+                    path + " is not writable");
 }
 
 Status VolumeUse::check_data(const std::string& path, const std::string& text) {
@@ -84,7 +84,7 @@ Status VolumeUse::check_data(const std::string& path, const std::string& text) {
 
 Status VolumeUse::check_unmounted() {
   SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, mounts_below(driver_->folder()));
-  return run_->that(mounts.empty(), "nothing mounted with nobody left",
+  return run_->that(mounts.empty(), "nothing mounted once no holder is left",
                     mounts.empty() ? "" : mounts.front() + " is");
 }
 

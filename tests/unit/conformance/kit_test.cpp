@@ -188,12 +188,12 @@ TEST_CASE("a run that can't start exits with 2 and one error message") {
   refused({fake("volumes-nothing"), "other.so"}, "one file at a time");
   refused({"/no/such/driver.so"}, "can't be opened");
   refused({SKEP_TEST_PLUGIN_HOST}, "no_note");
-  refused({fake("volumes-nothing"), "--kind", "lb"}, "is no lb driver");
+  refused({fake("volumes-nothing"), "--kind", "lb"}, "is not a driver of kind lb");
   refused({fake("volumes-nothing"), "--filter", "no.such*"}, "no case matches \"no.such*\"");
   refused({fake("volumes-nothing"), "--config", "[]"}, "the configuration is not a JSON object");
   refused({fake("volumes-nothing"), "--profile", "/no/such"}, "the profile /no/such can't be read");
   refused({fake("volumes-nothing"), "--scratch", "/no/such"}, "no folder for scratch files");
-  refused({fake("volumes-nothing"), "--patience-ms=soon"}, "is no number of milliseconds");
+  refused({fake("volumes-nothing"), "--patience-ms=soon"}, "is not a number of milliseconds");
 }
 
 TEST_CASE("nothing is left in the scratch folder, not even after a crash") {
