@@ -41,7 +41,6 @@ class Leases {
   // daemon that announces downtime for an upgrade).
   void renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep = {});
   void forget(model::NodeId node);
-  bool holds(model::NodeId node) const { return expires_.count(node) != 0; }
 
   // Removes and returns the nodes whose lease has expired, in id order. A call more than one
   // heartbeat after next_expiry() means that the caller was stalled: nothing expires and every node

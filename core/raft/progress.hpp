@@ -41,7 +41,6 @@ class Progress {
   ProgressState state() const { return state_; }
   Index match() const { return match_; }
   Index next() const { return next_; }
-  Tick heard_at() const { return heard_at_; }
   // Whether the member was heard from within the minimum election timeout.
   bool active(Tick now) const;
   // The latest round that the member is known to have received.

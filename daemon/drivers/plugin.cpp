@@ -103,15 +103,6 @@ Plugin::Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> dri
                Isolation isolation)
     : table_(std::move(table)), host_(std::move(driver_host)), isolation_(isolation) {}
 
-asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::open(PluginConfig config,
-                                                              PluginEnvironment place,
-                                                              std::function<void()> changed) {
-  SKEP_CO_TRY_ASSIGN(std::unique_ptr<Plugin> plugin,
-                     co_await begin(std::move(config), std::move(place), std::move(changed)));
-  SKEP_CO_TRY(co_await plugin->await_first_start());
-  co_return plugin;
-}
-
 asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::begin(PluginConfig config,
                                                                PluginEnvironment place,
                                                                std::function<void()> changed) {

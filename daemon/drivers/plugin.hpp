@@ -41,15 +41,12 @@ Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identit
 
 class Plugin {
  public:
-  // Checks the file, reads its note, starts the driver and configures it. Errors: problems that the
-  // operator must fix, with the messages of sdk/host/note.hpp plus `config_rejected` and
-  // `init_timed_out`. A process that dies during startup is not an error: report() shows it, and it
-  // is restarted. `changed` is called on the loop when report()'s state changes. Blocks the loop
-  // while the file is copied and, if in-process, linked.
-  static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> open(
-      PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
-
-  // As above, but doesn't wait for the driver's process to start; use await_first_start() for that.
+  // Checks the file, reads its note, starts the driver and configures it. Doesn't wait for the
+  // driver's process; await_first_start() does. Errors: problems that the operator must fix, with
+  // the messages of sdk/host/note.hpp plus `config_rejected` and `init_timed_out`. A process that
+  // dies during startup is not an error: report() shows it, and it is restarted. `changed` is called
+  // on the loop when report()'s state changes. Blocks the loop while the file is copied and, if
+  // in-process, linked.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the

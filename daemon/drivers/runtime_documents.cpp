@@ -48,15 +48,6 @@ constexpr std::array<std::pair<std::string_view, ContainerState::State>, 4> kSta
     {"stopped", ContainerState::State::stopped},
 }};
 
-constexpr std::array<std::pair<std::string_view, RuntimeEvent::Type>, 6> kEventNames = {{
-    {"create", RuntimeEvent::Type::created},
-    {"start", RuntimeEvent::Type::started},
-    {"oom", RuntimeEvent::Type::oom},
-    {"exit", RuntimeEvent::Type::exited},
-    {"delete", RuntimeEvent::Type::deleted},
-    {"gap", RuntimeEvent::Type::gap},
-}};
-
 constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMountNames = {{
     {"bind", ContainerMount::Type::bind},
     {"tmpfs", ContainerMount::Type::tmpfs},
@@ -269,19 +260,6 @@ std::vector<ContainerState> container_states(const json& document) {
   return containers;
 }
 
-std::vector<ContainerStats> container_stats(const json& document) {
-  std::vector<ContainerStats> all;
-  for (const json& entry : document.at("stats")) {
-    ContainerStats stats;
-    entry.at("id").get_to(stats.id);
-    get(entry, "memory_bytes", stats.memory_bytes);
-    get(entry, "cpu_ns", stats.cpu_ns);
-    get(entry, "pids", stats.pids);
-    all.push_back(std::move(stats));
-  }
-  return all;
-}
-
 RuntimeHealth runtime_health(const json& document) {
   RuntimeHealth health;
   document.at("healthy").get_to(health.healthy);
@@ -290,17 +268,6 @@ RuntimeHealth runtime_health(const json& document) {
   get(document, "version", health.version);
   get(document, "runtime_version", health.runtime_version);
   return health;
-}
-
-RuntimeEvent runtime_event(const json& document) {
-  RuntimeEvent event;
-  document.at("seq").get_to(event.seq);
-  event.type = named(document, "type", kEventNames);
-  get(document, "id", event.id);
-  get(document, "exec_id", event.exec_id);
-  get(document, "exit_code", event.exit_code);
-  get(document, "time", event.time);
-  return event;
 }
 
 ImageInfo image_info(const json& document) {

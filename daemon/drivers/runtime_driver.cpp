@@ -87,11 +87,6 @@ asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHea
   return tell(*plugin_, RUNTIME_CALL(fingerprint), {}, "{}", std::move(options));
 }
 
-asio::awaitable<Status> RuntimeDriver::events(std::function<void(RuntimeEvent)> on_item) {
-  CallOptions options = stream_of(*plugin_, &runtime_event, std::move(on_item));
-  return tell(*plugin_, RUNTIME_CALL(events), {}, "{}", std::move(options));
-}
-
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
   // Drivers ignore members that they don't know, which here would leave the container unconfined.
   if (request.no_new_privileges || !request.seccomp_profile.empty()) {
@@ -149,13 +144,6 @@ asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {
   return ask(*plugin_, RUNTIME_CALL(list), {}, "{}", CallOptions(), &container_states);
 }
 
-asio::awaitable<Result<std::vector<ContainerStats>>> RuntimeDriver::stats(
-    std::vector<std::string> ids) {
-  json request = json::object();
-  request["ids"] = ids;
-  return ask(*plugin_, RUNTIME_CALL(stats), {}, to_text(request), CallOptions(), &container_stats);
-}
-
 asio::awaitable<Status> RuntimeDriver::exec_create(ExecRequest request) {
   return tell(*plugin_, EXEC_CALL(create), request.exec_id, to_text(to_json(request)),
               CallOptions());
@@ -182,13 +170,6 @@ asio::awaitable<Result<int64_t>> RuntimeDriver::exec_wait(std::string id, std::s
 asio::awaitable<Status> RuntimeDriver::exec_close_stdin(std::string id, std::string exec_id) {
   return tell(*plugin_, EXEC_CALL(close_stdin), exec_id, to_text(exec_document(id, exec_id)),
               CallOptions());
-}
-
-asio::awaitable<Status> RuntimeDriver::exec_signal(std::string id, std::string exec_id,
-                                                   std::string signal) {
-  json request = exec_document(id, exec_id);
-  request["signal"] = signal;
-  return tell(*plugin_, EXEC_CALL(signal), exec_id, to_text(request), CallOptions());
 }
 
 asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(

@@ -1,5 +1,5 @@
-// Typed client for the container runtime: the documents of skep/runtime.h as structs, its
-// operations as coroutines.
+// Typed client for the container runtime: the documents of skep/runtime.h as structs, and the
+// operations that the daemon uses as coroutines.
 //
 // Translation only: no retries, policy or state. runtime_driver.cpp defines each operation's
 // deadline and key, and thus which operations wait for each other. Optional members mirror the
@@ -121,29 +121,12 @@ struct ContainerState {
   std::string user;
 };
 
-struct ContainerStats {
-  std::string id;
-  int64_t memory_bytes = 0;
-  int64_t cpu_ns = 0;
-  int64_t pids = 0;
-};
-
 struct RuntimeHealth {
   bool healthy = false;
   std::string reason;
   std::string name;  // "containerd"
   std::string version;
   std::string runtime_version;
-};
-
-struct RuntimeEvent {
-  enum class Type : uint8_t { created, started, oom, exited, deleted, gap };
-  uint64_t seq = 0;
-  Type type = Type::gap;  // gap: events may be lost, list again
-  std::string id;         // empty with gap
-  std::string exec_id;    // empty: of the container itself
-  std::optional<int64_t> exit_code;
-  std::string time;
 };
 
 struct ExecRequest {
@@ -204,9 +187,8 @@ class RuntimeDriver {
   RuntimeDriver(const RuntimeDriver&) = delete;
   RuntimeDriver& operator=(const RuntimeDriver&) = delete;
 
-  // Streams: on_item runs on the loop, in order. They end only by cancellation or an error.
+  // A stream: on_item runs on the loop, in order. It ends only by cancellation or an error.
   virtual Reply<void> fingerprint(std::function<void(RuntimeHealth)> on_item);
-  virtual Reply<void> events(std::function<void(RuntimeEvent)> on_item);
 
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<StartedContainer> start(std::string id);
@@ -218,7 +200,6 @@ class RuntimeDriver {
   virtual Reply<void> remove(std::string id, bool force);
   virtual Reply<ContainerState> inspect(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
-  virtual Reply<std::vector<ContainerStats>> stats(std::vector<std::string> ids);
 
   virtual Reply<void> exec_create(ExecRequest request);
   virtual Reply<int64_t> exec_start(std::string id, std::string exec_id);  // -> pid
@@ -227,7 +208,6 @@ class RuntimeDriver {
   virtual Reply<int64_t> exec_wait(std::string id,
                                    std::string exec_id);  // -> exit code; no deadline
   virtual Reply<void> exec_close_stdin(std::string id, std::string exec_id);
-  virtual Reply<void> exec_signal(std::string id, std::string exec_id, std::string signal);
 
   // `on_progress` may be empty. No deadline: cancel the coroutine to give up.
   virtual Reply<ImageInfo> image_pull(std::string reference, std::optional<RegistryAuth> auth,

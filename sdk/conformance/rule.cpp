@@ -56,10 +56,6 @@ constexpr std::array kTable{
 
 }  // namespace
 
-std::span<const Rule> rules() {
-  return kTable;
-}
-
 const Rule& rule(int number) {
   const auto found = std::ranges::find(kTable, std::to_string(number), &Rule::id);
   SKEP_ASSERT(found != kTable.end(), "a case names a rule of the table");

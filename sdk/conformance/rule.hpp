@@ -5,7 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <span>
 #include <string_view>
 
 namespace skep::conformance {
@@ -15,9 +14,7 @@ struct Rule {
   std::string_view sentence;  // what must hold, for a driver's author
 };
 
-// All numbered rules that a driver (and not only a host) can break, in order.
-std::span<const Rule> rules();
-// The rule with this number. Requires that it is one of rules().
+// The rule with this number. Requires: a driver (and not only a host) can break it.
 const Rule& rule(int number);
 
 }  // namespace skep::conformance

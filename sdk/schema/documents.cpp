@@ -21,7 +21,6 @@ constexpr std::array kPartsOfOperation = {Part::request, Part::reply, Part::item
 using Key = std::pair<std::string, std::string>;  // operation, part
 
 struct Interface {
-  std::vector<std::string> operations;
   std::map<Key, JsonSchema> parts;
 };
 
@@ -37,7 +36,6 @@ Status take(Interface& into, const ordered_json& file, const std::string& operat
 
 Status read_file(Interface& into, const ordered_json& file) {
   for (const auto& [name, operation] : file.at("operations").items()) {
-    into.operations.push_back(name);
     for (const Part part : kPartsOfOperation) {
       const std::string member(name_of(part));
       if (!operation.contains(member)) continue;
@@ -95,11 +93,6 @@ bool Documents::has(std::string_view interface, std::string_view operation, Part
   const auto found = parts_->interfaces.find(interface);
   return found != parts_->interfaces.end() &&
          found->second.parts.contains(Key(operation, name_of(part)));
-}
-
-std::vector<std::string> Documents::operations(std::string_view interface) const {
-  const auto found = parts_->interfaces.find(interface);
-  return found == parts_->interfaces.end() ? std::vector<std::string>() : found->second.operations;
 }
 
 Status Documents::check(std::string_view interface, std::string_view operation, Part part,

@@ -42,8 +42,6 @@ class Documents {
   // ("skep.volume/1"). Succeeds if the kind defines none.
   Status check_capabilities(std::string_view interface, std::string_view text) const;
 
-  // In the order of the file; empty when there is no such interface.
-  std::vector<std::string> operations(std::string_view interface) const;
   bool has(std::string_view interface, std::string_view operation, Part part) const;
 
  private:

@@ -584,10 +584,6 @@ void AgentSession::report(std::vector<TaskReport> reports) {
   if (state_->current) state_->current->status_wake.notify();
 }
 
-size_t AgentSession::unsent_reports() const {
-  return state_->queue.size();
-}
-
 void AgentSession::describe(model::NodeDescription description) {
   if (description == state_->options.description) return;
   state_->options.description = std::move(description);

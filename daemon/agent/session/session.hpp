@@ -104,8 +104,6 @@ class AgentSession {
 
   // Queues the reports without waiting. The latest report for a task wins.
   void report(std::vector<TaskReport> reports);
-  // How many tasks have reports that no manager has committed yet.
-  size_t unsent_reports() const;
   // A changed description is sent by opening a new session on a new connection.
   void describe(model::NodeDescription description);
 

@@ -26,10 +26,4 @@ void StatusQueue::failed() {
   out_.clear();
 }
 
-size_t StatusQueue::size() const {
-  size_t count = waiting_.size();
-  for (const auto& [id, status] : out_) count += waiting_.contains(id) ? 0 : 1;
-  return count;
-}
-
 }  // namespace skep::agent

@@ -23,7 +23,6 @@ class StatusQueue {
   std::vector<TaskReport> take(size_t count_max);
   void committed() { out_.clear(); }
   void failed();
-  size_t size() const;
 
  private:
   std::map<model::TaskId, model::TaskStatus> waiting_;

@@ -1,7 +1,7 @@
 // Steps an object through its lifecycle and tracks it as a host would.
 //
 // The host persists its intent before the first step. After a crash it therefore restores the
-// object whether or not that step succeeded. known() models that record.
+// object whether or not that step succeeded. A Walk keeps the same record.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,6 @@ class Walk {
   // Indices of the mutating steps, in order.
   std::vector<size_t> changes() const;
   Object& object() { return object_; }
-  const std::vector<std::string>& done() const { return done_; }
 
   json request(size_t step) const { return steps_[step].request(object_); }
   // Runs the step and records it if it succeeds.
@@ -42,8 +41,7 @@ class Walk {
     done_.clear();
   }
 
-  // Whether the host would restore the object after a restart, and with which request.
-  bool known() const { return known_; }
+  // The request with which the host restores the object after a restart.
   json restore_request() const;
 
   // Restarts the driver on the same directories: load, configure, restore (if the host knows this

@@ -47,15 +47,15 @@ class CannedRuntime : public skep::sdk::Driver {
             {"process", {{"argv", {"sh"}}, {"env", {"A=1"}}, {"working_dir", "/"}, {"user", "0"}}}};
   }
   json bad_list(const json&) { return {{"containers", {{{"id", 5}}}}}; }
-  void events(Call call) {
-    call.emit({{"seq", 1}, {"type", "gap"}, {"time", "t"}});
-    call.emit({{"seq", 2}, {"type", "no such type"}, {"time", "t"}});
-    call.emit({{"seq", 3}, {"type", "exit"}, {"id", "c"}, {"exit_code", 3}, {"time", "t"}});
+  void fingerprint(Call call) {
+    call.emit({{"healthy", true}});
+    call.emit({{"healthy", "perhaps"}});
+    call.emit({{"healthy", false}, {"reason", "slow"}});
     call.fail(SKEP_E_UNAVAILABLE, "the stream broke");
   }
 
   // One throws while it owns the operation, the other after giving it up.
-  void stats(Call) { throw Failure(SKEP_E_EXHAUSTED, "no more numbers"); }
+  void remove(Call) { throw Failure(SKEP_E_EXHAUSTED, "no more numbers"); }
   void signal(Call call) {
     call.fail(SKEP_E_PRECONDITION, "it has ended");
     throw Failure(SKEP_E_INTERNAL, "too late");
@@ -68,13 +68,19 @@ class CannedRuntime : public skep::sdk::Driver {
                                      op<&Me::probe>,   op<&Me::nothing>,
                                      op<&Me::nothing>, nullptr,
                                      op<&Me::nothing>, nullptr};
-    static const skep_runtime_1 runtime = {sizeof runtime,    0,
-                                           nullptr,           op<&Me::create>,
-                                           op<&Me::start>,    nullptr,
-                                           op<&Me::stop>,     op<&Me::signal>,
-                                           nullptr,           op<&Me::inspect>,
-                                           op<&Me::bad_list>, op<&Me::events>,
-                                           op<&Me::stats>};
+    static const skep_runtime_1 runtime = {sizeof runtime,
+                                           0,
+                                           op<&Me::fingerprint>,
+                                           op<&Me::create>,
+                                           op<&Me::start>,
+                                           nullptr,
+                                           op<&Me::stop>,
+                                           op<&Me::signal>,
+                                           op<&Me::remove>,
+                                           op<&Me::inspect>,
+                                           op<&Me::bad_list>,
+                                           nullptr,
+                                           nullptr};
     if (id == SKEP_BASE_1) return &base;
     if (id == SKEP_RUNTIME_1) return &runtime;
     return nullptr;

@@ -11,6 +11,7 @@
 
 #include "daemon/drivers/plugin.hpp"
 #include "sdk/host/catalog.hpp"
+#include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 
 namespace {
@@ -31,7 +32,8 @@ TEST_CASE(
   INFO(plugin << (isolation == Isolation::process ? " in a process of its own" : " in-process"));
   const Place place;
   boost::asio::io_context loop;
-  auto opened = run(loop, Plugin::open(plugin_config("p", plugin, isolation), place.place()));
+  auto opened =
+      run(loop, skep::test::open_plugin(plugin_config("p", plugin, isolation), place.place()));
   if (!opened) FAIL(opened.error().message);
   const auto& publish = SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, publish);
   const std::string request = R"({"volume":"data","holder":"c","holders":[]})";
@@ -53,7 +55,8 @@ TEST_CASE("the daemon rejects a driver that needs the next host and says why") {
   const Place place;
   boost::asio::io_context loop;
   setenv("SKEP_TEST_MARKER", marker.c_str(), 1);
-  const auto opened = run(loop, Plugin::open(plugin_config("p", plugin, isolation), place.place()));
+  const auto opened =
+      run(loop, skep::test::open_plugin(plugin_config("p", plugin, isolation), place.place()));
   unsetenv("SKEP_TEST_MARKER");
   REQUIRE_FALSE(opened);
   CHECK_THAT(opened.error().message,

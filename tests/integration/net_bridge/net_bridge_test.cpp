@@ -27,6 +27,7 @@
 #include "daemon/drivers/plugin.hpp"
 #include "sdk/schema/documents.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
+#include "tests/unit/drivers/open_plugin.hpp"
 
 namespace {
 
@@ -57,7 +58,7 @@ class Host {
     place.run_dir = folder_ + "/run";
     place.data_dir = folder_ + "/data";
     place.node = "node";
-    auto opened = run(Plugin::open(plugin, place));
+    auto opened = run(skep::test::open_plugin(plugin, place));
     if (!opened) FAIL(opened.error().message);
     plugin_ = std::move(*opened);
     driver_ = std::make_unique<NetworkDriver>(*plugin_);

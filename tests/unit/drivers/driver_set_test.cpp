@@ -173,7 +173,7 @@ TEST_CASE_METHOD(Fixture, "the runtime client passes errors on and survives bad 
   CHECK(missing.error().kind == ErrorKind::not_found);
   CHECK(missing.error().message == "No such image: absent");
   CHECK(run(loop, runtime.stop("c", "", 10)).error().kind == ErrorKind::unavailable);
-  const auto thrown = run(loop, runtime.stats({"c"}));
+  const auto thrown = run(loop, runtime.remove("c", /*force=*/false));
   REQUIRE_FALSE(thrown.has_value());
   CHECK(thrown.error() == skep::Error{ErrorKind::exhausted, "no more numbers"});
   CHECK(run(loop, runtime.signal("c", "HUP")).error().message == "it has ended");
@@ -184,14 +184,13 @@ TEST_CASE_METHOD(Fixture, "the runtime client passes errors on and survives bad 
   REQUIRE_FALSE(list.has_value());
   CHECK(list.error().kind == ErrorKind::internal);
 
-  std::vector<RuntimeEvent> events;
+  std::vector<RuntimeHealth> items;
   const auto ended =
-      run(loop, runtime.events([&](RuntimeEvent event) { events.push_back(std::move(event)); }));
+      run(loop, runtime.fingerprint([&](RuntimeHealth item) { items.push_back(std::move(item)); }));
   CHECK(ended.error().kind == ErrorKind::unavailable);
-  REQUIRE(events.size() == 2);  // the unknown type was skipped
-  CHECK(events[0].type == RuntimeEvent::Type::gap);
-  CHECK(events[1].type == RuntimeEvent::Type::exited);
-  CHECK(events[1].exit_code == 3);
+  REQUIRE(items.size() == 2);  // the malformed item was skipped
+  CHECK(items[0].healthy);
+  CHECK(items[1].reason == "slow");
 }
 
 TEST_CASE_METHOD(Fixture, "the first ready balancer is used, with reasons for the others") {

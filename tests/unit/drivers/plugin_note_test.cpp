@@ -14,6 +14,7 @@
 #include <memory>
 
 #include "daemon/drivers/plugin.hpp"
+#include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
@@ -56,7 +57,7 @@ std::string refusal_in(Isolation isolation, const std::string& path,
   const Place place;
   boost::asio::io_context loop;
   const Result<std::unique_ptr<Plugin>> opened =
-      run(loop, Plugin::open(std::move(config), place.place()));
+      run(loop, skep::test::open_plugin(std::move(config), place.place()));
   if (opened) return "loaded";
   INFO(opened.error().message);
   CHECK(opened.error().message.find(';') != std::string::npos);  // a remedy follows the fact

@@ -15,6 +15,7 @@
 
 #include "tests/fakes/plugins/behaviour.h"
 #include "tests/fakes/plugins/crashes.h"
+#include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 
 namespace {
@@ -59,7 +60,7 @@ struct OnePlugin {
 
   std::unique_ptr<Plugin> open(const std::string& name) {
     Result<std::unique_ptr<Plugin>> opened =
-        run(loop, Plugin::open(plugin_config(name, name, isolation), place.place()));
+        run(loop, skep::test::open_plugin(plugin_config(name, name, isolation), place.place()));
     if (!opened) FAIL(opened.error().message);
     return std::move(*opened);
   }
@@ -124,8 +125,9 @@ TEST_CASE_METHOD(OnePlugin, "an exception that crosses the ABI becomes the call'
 }
 
 TEST_CASE_METHOD(OnePlugin, "a driver without skep.base/1 is refused") {
-  const auto opened =
-      run(loop, Plugin::open(plugin_config("throws", "fake-throws", isolation), place.place()));
+  const auto opened = run(
+      loop,
+      skep::test::open_plugin(plugin_config("throws", "fake-throws", isolation), place.place()));
   REQUIRE_FALSE(opened.has_value());
   CHECK(opened.error().message.find("has no skep.base/1") != std::string::npos);
 }
@@ -172,7 +174,8 @@ TEST_CASE("a loop destroyed before its plugin destroys its waiting coroutines") 
   {
     asio::io_context loop;
     PluginConfig config = plugin_config("fake", "fake-behaviour", Isolation::in_process);
-    plugin = std::move(run(loop, Plugin::open(std::move(config), place.place())).value());
+    plugin =
+        std::move(run(loop, skep::test::open_plugin(std::move(config), place.place())).value());
     asio::co_spawn(loop, plugin->call(until_cancelled, "", "{}", within_ms(-1)),
                    [](std::exception_ptr, Reply) {});
     loop.run_for(std::chrono::milliseconds(20));

@@ -23,6 +23,7 @@
 #include "daemon/drivers/plugin.hpp"
 #include "tests/fakes/plugins/crashes.h"
 #include "tests/fakes/plugins/keeper.h"
+#include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 
 namespace {
@@ -64,7 +65,8 @@ struct Supervised {
   std::unique_ptr<Plugin> plugin;
 
   Result<std::unique_ptr<Plugin>> try_open(PluginConfig config) {
-    return run(loop, Plugin::open(std::move(config), place.place(), [this] { ++changes; }));
+    return run(loop,
+               skep::test::open_plugin(std::move(config), place.place(), [this] { ++changes; }));
   }
   void open(PluginConfig config) {
     Result<std::unique_ptr<Plugin>> opened = try_open(std::move(config));
@@ -514,8 +516,9 @@ TEST_CASE_METHOD(Supervised, "a stopped plugin leaves no process behind") {
 TEST_CASE_METHOD(Supervised, "a missing helper program is reported") {
   skep::drivers::PluginEnvironment nowhere = place.place();
   nowhere.helper = "/does/not/exist";
-  const auto opened =
-      run(loop, Plugin::open(plugin_config("fake", "fake-keeper", Isolation::process), nowhere));
+  const auto opened = run(
+      loop,
+      skep::test::open_plugin(plugin_config("fake", "fake-keeper", Isolation::process), nowhere));
   REQUIRE_FALSE(opened.has_value());
   CHECK(opened.error().message.find("/does/not/exist") != std::string::npos);
 }

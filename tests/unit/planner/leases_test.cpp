@@ -22,7 +22,7 @@ TEST_CASE("heartbeats renew a lease, and three missed ones expire it") {
   CHECK(leases.expire(3s) == std::vector<model::NodeId>{kOther});
   CHECK(leases.expire(4999ms).empty());
   CHECK(leases.expire(5s) == std::vector<model::NodeId>{kNode});
-  CHECK_FALSE(leases.holds(kNode));
+  CHECK_FALSE(leases.next_expiry());
 }
 
 TEST_CASE("a stalled leader expires no lease") {

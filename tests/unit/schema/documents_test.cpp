@@ -69,7 +69,6 @@ TEST_CASE("an unknown operation or interface is not found") {
   REQUIRE_FALSE(nowhere);
   CHECK(nowhere.error().kind == ErrorKind::not_found);
   CHECK_FALSE(documents().has("skep.nothing/1", "create", Part::request));
-  CHECK(documents().operations("skep.nothing/1").empty());
 }
 
 TEST_CASE("capabilities are validated per driver kind") {

@@ -18,6 +18,7 @@
 #include "daemon/drivers/plugin.hpp"
 #include "sdk/host/catalog.hpp"
 #include "sdk/schema/documents.hpp"
+#include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 #include "tests/unit/schema/replies.hpp"
 
@@ -69,7 +70,7 @@ class Recording {
     members["replies"] = replies();
     auto config = plugin_config("recorder", "schema-recorder", drivers::Isolation::in_process,
                                 members.dump());
-    auto opened = run(loop_, drivers::Plugin::open(std::move(config), place_.place()));
+    auto opened = run(loop_, open_plugin(std::move(config), place_.place()));
     if (!opened) FAIL(opened.error().message);
     plugin_ = std::move(*opened);
   }
@@ -120,11 +121,13 @@ class Recording {
   std::unique_ptr<drivers::Plugin> plugin_;
 };
 
-inline void expect_all_of(const char* interface, const std::set<std::string>& seen) {
+// `unused` names the operations that the daemon has no client for.
+inline void expect_all_of(const char* interface, const std::set<std::string>& seen,
+                          const std::set<std::string_view>& unused = {}) {
   for (const auto& operation : host::find_interface(interface)->operations) {
     const std::string name = std::string(interface) + " " + std::string(operation.name);
     INFO(name);
-    CHECK(seen.contains(name));
+    CHECK(seen.contains(name) != unused.contains(operation.name));
   }
 }
 

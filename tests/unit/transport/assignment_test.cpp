@@ -111,14 +111,13 @@ TEST_CASE("the newest report of a task is kept until one is committed") {
 
   queue.add({task_report(1, model::TaskState::failed)});
   CHECK_FALSE(queue.ready());  // one batch at a time
-  CHECK(queue.size() == 2);
   queue.failed();
   batch = queue.take(100);
   REQUIRE(batch.size() == 2);
   CHECK(batch[0].status.state == model::TaskState::failed);
   CHECK(batch[1].status.state == model::TaskState::running);
   queue.committed();
-  CHECK(queue.size() == 0);
+  CHECK_FALSE(queue.ready());
 }
 
 TEST_CASE("a batch is bounded") {
@@ -126,5 +125,5 @@ TEST_CASE("a batch is bounded") {
   for (uint64_t i = 1; i <= 10; ++i) queue.add({task_report(i, model::TaskState::running)});
   CHECK(queue.take(4).size() == 4);
   queue.committed();
-  CHECK(queue.size() == 6);
+  CHECK(queue.take(100).size() == 6);
 }

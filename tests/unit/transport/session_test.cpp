@@ -204,7 +204,6 @@ TEST_CASE("after a manager restart the session reconnects and requests the full 
   stage.world.until([&] { return stage.sets.size() == 2 && stage.states.size() == 1; });
   CHECK(stage.sessions == 2);
   CHECK(stage.connections == std::vector<bool>{true, false, true});
-  stage.world.until([&] { return session->unsent_reports() == 0; });
 }
 
 TEST_CASE("after a gap the full state is requested on the same session") {
@@ -228,7 +227,7 @@ TEST_CASE("a task's newest report is resent if the manager could not commit it")
   CHECK(stage.states.empty());
   session->report({report(1, model::TaskState::running)});
   stage.fail_status = false;
-  stage.world.until([&] { return session->unsent_reports() == 0; });
+  stage.world.until([&] { return stage.states.size() == 2; });
   CHECK(stage.states.at(codec::encode_id(model::TaskId{{2, 1}})) == 512);
   CHECK(stage.states.at(codec::encode_id(model::TaskId{{2, 2}})) == 704);
 }
