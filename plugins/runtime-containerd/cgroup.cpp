@@ -22,7 +22,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
-const fs::path mount_point = "/sys/fs/cgroup";
+const fs::path kMountPoint = "/sys/fs/cgroup";
 constexpr std::chrono::seconds kRemovalLimit{5};
 constexpr std::chrono::milliseconds kRemovalInterval{10};
 
@@ -48,10 +48,10 @@ fs::path below(const fs::path& root, const std::string& path) {
 }
 
 std::vector<fs::path> hierarchies() {
-  if (is_unified()) return {mount_point};
+  if (is_unified()) return {kMountPoint};
   std::vector<fs::path> found;
   std::error_code error;
-  for (const fs::directory_entry& entry : fs::directory_iterator(mount_point, error)) {
+  for (const fs::directory_entry& entry : fs::directory_iterator(kMountPoint, error)) {
     if (entry.is_directory(error) && !entry.is_symlink(error)) found.push_back(entry.path());
   }
   return found;
@@ -80,13 +80,13 @@ bool remove_or_kill(const fs::path& folder) {
 
 bool is_unified() {
   std::error_code error;
-  return fs::exists(mount_point / "cgroup.controllers", error);
+  return fs::exists(kMountPoint / "cgroup.controllers", error);
 }
 
 std::optional<CgroupUsage> read_usage(const std::string& path) {
   CgroupUsage usage;
   if (is_unified()) {
-    const fs::path folder = below(mount_point, path);
+    const fs::path folder = below(kMountPoint, path);
     const auto memory = read_number(folder / "memory.current");
     const auto pids = read_number(folder / "pids.current");
     const auto cpu = read_keyed(folder / "cpu.stat", "usage_usec");
@@ -94,9 +94,9 @@ std::optional<CgroupUsage> read_usage(const std::string& path) {
     usage = {memory.value_or(0), cpu.value_or(0) * 1000, pids.value_or(0)};
     return usage;
   }
-  const auto memory = read_number(below(mount_point / "memory", path) / "memory.usage_in_bytes");
-  const auto pids = read_number(below(mount_point / "pids", path) / "pids.current");
-  const auto cpu = read_number(below(mount_point / "cpuacct", path) / "cpuacct.usage");
+  const auto memory = read_number(below(kMountPoint / "memory", path) / "memory.usage_in_bytes");
+  const auto pids = read_number(below(kMountPoint / "pids", path) / "pids.current");
+  const auto cpu = read_number(below(kMountPoint / "cpuacct", path) / "cpuacct.usage");
   if (!memory && !pids && !cpu) return std::nullopt;
   usage = {memory.value_or(0), cpu.value_or(0), pids.value_or(0)};
   return usage;
@@ -105,8 +105,8 @@ std::optional<CgroupUsage> read_usage(const std::string& path) {
 bool was_oom_killed(const std::string& path) {
   const auto kills =
       is_unified()
-          ? read_keyed(below(mount_point, path) / "memory.events", "oom_kill")
-          : read_keyed(below(mount_point / "memory", path) / "memory.oom_control", "oom_kill");
+          ? read_keyed(below(kMountPoint, path) / "memory.events", "oom_kill")
+          : read_keyed(below(kMountPoint / "memory", path) / "memory.oom_control", "oom_kill");
   return kills.value_or(0) > 0;
 }
 

@@ -12,7 +12,7 @@ namespace skep::containerd {
 
 namespace fs = std::filesystem;
 
-const char* const config_schema = R"({
+const char* const kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {

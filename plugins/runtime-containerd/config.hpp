@@ -11,7 +11,7 @@
 namespace skep::containerd {
 
 // The JSON Schema of configure's "config" member.
-extern const char* const config_schema;
+extern const char* const kConfigSchema;
 
 struct Config {
   std::string address = "/run/containerd/containerd.sock";

@@ -278,7 +278,7 @@ const skep_plugin* skep_plugin_query(void) {
       "0.1.0",
       "skep",
       SKEP_CONTAINERD_INTERFACES,
-      skep::containerd::config_schema,
+      skep::containerd::kConfigSchema,
       skep::sdk::make_instance<skep::containerd::ContainerdDriver>,
   };
   return &plugin;

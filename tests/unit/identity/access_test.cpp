@@ -1,4 +1,4 @@
-// Tests the design's access table, row by row.
+// Tests the access table, row by row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/access.hpp"
 
