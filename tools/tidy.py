@@ -84,6 +84,7 @@ FORBIDDEN_CODE = [
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
+    (r"\basio::detached\b", r"daemon/", None, "it drops exceptions: use async::spawn"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
     (r"\bsystem_clock\b", EVERYWHERE,
      # gRPC's alarms accept no other clock.

@@ -11,4 +11,4 @@ skep_library(skep_api
     api_volumes.cpp lookup.cpp net_trace.cpp pull_stream.cpp task_views.cpp time_query.cpp
   LINK skep_drivers skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
-    ${SKEP_RE2} skep_base fmt::fmt)
+    ${SKEP_RE2} skep_async skep_base fmt::fmt)

@@ -6,8 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -20,6 +18,7 @@
 #include "daemon/api/connection.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/dispatch.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::api {
 namespace {
@@ -97,7 +96,7 @@ asio::awaitable<void> ApiServer::Impl::accept() {
       continue;
     }
     if (connections.size() >= kConnectionsMax) continue;  // closes it
-    asio::co_spawn(loop, serve(std::move(socket)), asio::detached);
+    async::spawn(loop.get_executor(), serve(std::move(socket)));
   }
 }
 
@@ -108,7 +107,8 @@ asio::awaitable<void> ApiServer::Impl::serve(Protocol::socket socket) {
   try {
     co_await connection->run();
   } catch (const std::exception&) {
-    // Top-level catch, most likely out of memory. Only this connection is lost.
+    // Most likely out of memory. Only this connection is lost.
+    async::log_unless_cancelled(std::current_exception());
   }
   connections.erase(connection.get());
 }
@@ -140,7 +140,7 @@ Status ApiServer::listen() {
   SKEP_TRY(grant(path, impl_->options.group));
   impl_->acceptor.listen(asio::socket_base::max_listen_connections, error);
   if (error) return system_failure("listen on " + path, error.value());
-  asio::co_spawn(impl_->loop, impl_->accept(), asio::detached);
+  async::spawn(impl_->loop.get_executor(), impl_->accept());
   return {};
 }
 

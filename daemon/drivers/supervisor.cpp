@@ -9,11 +9,10 @@
 
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/drivers/driver_setup.hpp"
 
 namespace skep::drivers {
@@ -132,8 +131,7 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
 void Supervisor::try_in(milliseconds wait) {
   if (trying_ || stopped_) return;
   trying_ = true;
-  asio::co_spawn(
-      loop_, [self = shared_from_this(), wait] { return self->keep_trying(wait); }, asio::detached);
+  async::spawn(loop_, keep_trying(wait), shared_from_this());
 }
 
 asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {

@@ -2,11 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/forwarder.hpp"
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <optional>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::manager {
 namespace {
@@ -36,12 +35,7 @@ struct Forwarder::Dial {
 std::shared_ptr<Forwarder::Dial> Forwarder::dial_to(const std::string& address) {
   if (dial_ && dial_->address == address && dial_->good()) return dial_;
   dial_ = std::make_shared<Dial>(loop_, address);
-  asio::co_spawn(
-      loop_,
-      [self = shared_from_this(), dial = dial_]() -> asio::awaitable<void> {
-        co_await self->run(dial);
-      },
-      asio::detached);
+  async::spawn(loop_, run(dial_), shared_from_this());
   return dial_;
 }
 

@@ -3,13 +3,12 @@
 #include "daemon/manager/members.hpp"
 
 #include <algorithm>
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <chrono>
 #include <map>
 #include <set>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -46,11 +45,7 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
         joiner_wait_(joiner_wait),
         wake_(loop.get_executor()) {}
 
-  void start() {
-    asio::co_spawn(
-        loop_, [self = shared_from_this()]() -> asio::awaitable<void> { co_await self->run(); },
-        asio::detached);
-  }
+  void start() { async::spawn(loop_.get_executor(), run(), shared_from_this()); }
   void look() { wake_.notify(); }
   void stop() {
     stopped_ = true;

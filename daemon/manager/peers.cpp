@@ -7,14 +7,13 @@
 #include "daemon/manager/peers.hpp"
 
 #include <algorithm>
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/post.hpp>
 #include <deque>
 #include <random>
 
 #include "core/raft/codec/message_codec.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -73,12 +72,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
         method_(method),
         wake_(shared_->loop) {}
 
-  void start() {
-    asio::co_spawn(
-        shared_->loop,
-        [self = shared_from_this()]() -> asio::awaitable<void> { co_await self->run(); },
-        asio::detached);
-  }
+  void start() { async::spawn(shared_->loop, run(), shared_from_this()); }
 
   void add(std::string message) {
     if (queue_.size() >= kQueueMessagesMax || queued_ + message.size() > kQueueBytesMax) return;
@@ -209,11 +203,7 @@ asio::awaitable<Status> Peers::Lane::deliver() {
   asking_ = true;
   asked_at_ = base::mono_now();
   unacked_bytes_ = 0;
-  asio::co_spawn(
-      shared_->loop,
-      [self = shared_from_this(), client, batch = std::move(batch)]() mutable
-      -> asio::awaitable<void> { co_await self->ask(client, std::move(batch)); },
-      asio::detached);
+  async::spawn(shared_->loop, ask(client, std::move(batch)), shared_from_this());
   co_return Status{};
 }
 

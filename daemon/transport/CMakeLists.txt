@@ -9,4 +9,5 @@ skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity 
 skep_library(skep_transport
   SOURCES address.cpp connection.cpp join.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
     connection_slots.cpp network_report.cpp topic_pages.cpp
-  LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads)
+  LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads
+  PRIVATE_LINK skep_async)

@@ -14,6 +14,7 @@
 #include <random>
 
 #include "core/model/codec/common.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/connection.hpp"
 
@@ -119,7 +120,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
   std::map<uint64_t, std::shared_ptr<Pending>> pending_;
   uint64_t last_stream_ = 0;
   uint64_t last_request_;
-  asio::steady_timer gone_;
+  async::Signal gone_;
 };
 
 RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
@@ -133,7 +134,6 @@ RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
       last_request_(std::random_device()()),
       gone_(loop_) {
   last_request_ <<= 24;  // a distinct range per connection, for the logs
-  gone_.expires_at(asio::steady_timer::time_point::max());  // `cancel` wakes the waiters
 }
 
 void RpcClient::State::start() {
@@ -281,7 +281,7 @@ void RpcClient::State::on_closed(const Error& reason) {
   for (const auto& [stream, pending] : pending_) {
     if (!pending->outcome) settle(*pending, fail(reason));
   }
-  gone_.cancel();
+  gone_.notify();
 }
 
 void RpcClient::State::settle(Pending& pending, Result<std::string> outcome) {
@@ -291,8 +291,7 @@ void RpcClient::State::settle(Pending& pending, Result<std::string> outcome) {
 
 asio::awaitable<Error> RpcClient::State::closed() {
   while (!connection->closed()) {
-    boost::system::error_code code;
-    co_await gone_.async_wait(asio::redirect_error(asio::use_awaitable, code));
+    co_await gone_.changed();
     const asio::cancellation_state cancelled = co_await asio::this_coro::cancellation_state;
     if (cancelled.cancelled() != asio::cancellation_type::none) {
       co_return Error{ErrorKind::cancelled, "cancelled"};

@@ -5,8 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/rpc_server.hpp"
 
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/ip/network_v6.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
@@ -14,6 +12,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <set>
 
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/server_peer.hpp"
 
@@ -121,9 +120,7 @@ Status RpcServer::State::listen(const std::string& address) {
   if (code) {
     return fail(ErrorKind::precondition, "can't listen on " + address + ": " + code.message());
   }
-  const std::shared_ptr<State> self = shared_from_this();
-  asio::co_spawn(
-      loop_, [self]() -> asio::awaitable<void> { co_await self->accept(); }, asio::detached);
+  async::spawn(loop_, accept(), shared_from_this());
   return {};
 }
 
@@ -146,12 +143,7 @@ asio::awaitable<void> RpcServer::State::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));
       continue;
     }
-    asio::co_spawn(
-        loop_,
-        [self = shared_from_this(), taken = std::move(socket)]() mutable -> asio::awaitable<void> {
-          co_await self->welcome(std::move(taken));
-        },
-        asio::detached);
+    async::spawn(loop_, welcome(std::move(socket)), shared_from_this());
   }
 }
 

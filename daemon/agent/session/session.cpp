@@ -7,8 +7,6 @@
 #include "daemon/agent/session/session.hpp"
 
 #include <algorithm>
-#include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <random>
@@ -19,6 +17,7 @@
 #include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/agent/session/status_queue.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/transport/join.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -138,8 +137,9 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   Status follow_redirect(const LinkPtr& link, const rpc::SessionItem& item);
   Status take_managers(const rpc::SessionItem& item);
   void stand(const LinkPtr& link);
-  template <class Coroutine>
-  void spawn(Coroutine coroutine, LinkPtr link);
+  void spawn(asio::awaitable<void> body) {
+    async::spawn(loop, std::move(body), shared_from_this());
+  }
   asio::awaitable<void> wait_before_next(bool good);
   void reconnect(const std::string& why);
   void stop();
@@ -222,7 +222,7 @@ asio::awaitable<void> AgentSession::State::wait_before_next(bool good) {
 asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
   if (hurry) co_return Error{ErrorKind::cancelled, "this node has changed meanwhile"};
   current = link;
-  spawn([this](LinkPtr l) { return session_stream(std::move(l)); }, link);
+  spawn(session_stream(link));
   link->first.expires_after(kFirstItem);
   link->first.async_wait([link](const boost::system::error_code& code) {
     if (code || !link->session.empty()) return;
@@ -233,16 +233,6 @@ asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
   link->close(reason);  // wakes the timers of the link
   if (current == link) current.reset();
   co_return reason;
-}
-
-template <class Coroutine>
-void AgentSession::State::spawn(Coroutine coroutine, LinkPtr link) {
-  asio::co_spawn(
-      loop,
-      [self = shared_from_this(), coroutine, link]() -> asio::awaitable<void> {
-        co_await coroutine(link);
-      },
-      asio::detached);
 }
 
 asio::awaitable<void> AgentSession::State::session_stream(LinkPtr link) {
@@ -284,7 +274,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   take_trust(link, item);
   if (item.network_check() > link->network_check) {
     link->network_check = item.network_check();
-    spawn([this](LinkPtr l) { return answer_network_check(std::move(l)); }, link);
+    spawn(answer_network_check(link));
   }
   if (node && events.on_node && !stopped) events.on_node(*node);
   return {};
@@ -433,10 +423,10 @@ void AgentSession::State::stand(const LinkPtr& link) {
   refused = false;
   redirected = false;
   log("session with the manager at " + link->address + " stands");
-  spawn([this](LinkPtr l) { return assignments(std::move(l)); }, link);
-  spawn([this](LinkPtr l) { return beats(std::move(l)); }, link);
-  spawn([this](LinkPtr l) { return statuses(std::move(l)); }, link);
-  spawn([this](LinkPtr l) { return renewals(std::move(l)); }, link);
+  spawn(assignments(link));
+  spawn(beats(link));
+  spawn(statuses(link));
+  spawn(renewals(link));
   if (events.on_connected && !stopped) events.on_connected(true, "");
 }
 
@@ -570,9 +560,7 @@ void AgentSession::start() {
   SKEP_ASSERT(!state_->started, "a session is started once");
   SKEP_ASSERT(!state_->options.managers.empty(), "a session knows a manager");
   state_->started = true;
-  asio::co_spawn(
-      state_->loop, [state = state_]() -> asio::awaitable<void> { co_await state->run(); },
-      asio::detached);
+  state_->spawn(state_->run());
 }
 
 void AgentSession::stop() {

@@ -5,31 +5,14 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
-#include <boost/asio/error.hpp>
-#include <boost/system/system_error.hpp>
 #include <exception>
 #include <list>
 #include <utility>
 
 #include "daemon/base/async/signal.hpp"
-#include "daemon/base/log.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::async {
-namespace {
-
-void log_unless_cancelled(const std::exception_ptr& failure) {
-  if (!failure) return;
-  try {
-    std::rethrow_exception(failure);
-  } catch (const boost::system::system_error& error) {
-    if (error.code() == boost::asio::error::operation_aborted) return;
-    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
-  } catch (const std::exception& error) {
-    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
-  }
-}
-
-}  // namespace
 
 struct CoroutineGroup::State {
   explicit State(const boost::asio::any_io_executor& on) : loop(on), ended(on) {}

@@ -1,12 +1,14 @@
-// Tests waiting for a group of coroutines, cancelling it and leaving it behind.
+// Tests waiting for a group of coroutines, cancelling it and leaving it behind, and single ones.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <catch2/catch.hpp>
 #include <optional>
+#include <stdexcept>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::async {
 namespace {
@@ -14,6 +16,15 @@ namespace {
 boost::asio::awaitable<void> set_after(boost::asio::awaitable<void> wait, bool& flag) {
   co_await std::move(wait);
   flag = true;
+}
+
+boost::asio::awaitable<Status> throwing() {
+  throw std::runtime_error("no memory");
+  co_return Status{};
+}
+
+boost::asio::awaitable<void> store_outcome(boost::asio::awaitable<Status> work, Status& outcome) {
+  outcome = co_await std::move(work);
 }
 
 // A group with one coroutine that waits for `release`.
@@ -30,6 +41,28 @@ struct WaitingGroup {
   bool finished = false;
   bool returned = false;
 };
+
+TEST_CASE("a spawned coroutine keeps its owner alive until it has finished") {
+  boost::asio::io_context loop;
+  auto owner = std::make_shared<Signal>(loop.get_executor());
+  const std::weak_ptr<Signal> watched = owner;
+  spawn(loop.get_executor(), owner->changed(), owner);
+  owner.reset();
+  loop.poll();
+  REQUIRE_FALSE(watched.expired());
+  watched.lock()->notify();
+  loop.run();
+  CHECK(watched.expired());
+}
+
+TEST_CASE("a caught exception becomes an internal error") {
+  boost::asio::io_context loop;
+  Status outcome;
+  spawn(loop.get_executor(), store_outcome(catching(throwing()), outcome));
+  loop.run();
+  REQUIRE_FALSE(outcome);
+  CHECK(outcome.error() == Error{ErrorKind::internal, "no memory"});
+}
 
 TEST_CASE_METHOD(WaitingGroup, "a group is done once its coroutines are cancelled") {
   observer.start(set_after(group->done(), returned));

@@ -1,0 +1,33 @@
+// The completion handler holds the owner, so it outlives the coroutine's frame.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/base/async/spawn.hpp"
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/error.hpp>
+#include <boost/system/system_error.hpp>
+
+#include "daemon/base/log.hpp"
+
+namespace skep::async {
+
+void spawn(const boost::asio::any_io_executor& loop, boost::asio::awaitable<void> body,
+           std::shared_ptr<const void> owner) {
+  boost::asio::co_spawn(loop, std::move(body),
+                        [owner = std::move(owner)](const std::exception_ptr& failure) {
+                          log_unless_cancelled(failure);
+                        });
+}
+
+void log_unless_cancelled(const std::exception_ptr& failure) {
+  if (!failure) return;
+  try {
+    std::rethrow_exception(failure);
+  } catch (const boost::system::system_error& error) {
+    if (error.code() == boost::asio::error::operation_aborted) return;
+    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
+  } catch (const std::exception& error) {
+    base::log_error("async", "a coroutine ended with " + std::string(error.what()));
+  }
+}
+
+}  // namespace skep::async
