@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/typed_call.hpp"
@@ -119,7 +120,8 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnviro
   const std::shared_ptr<Member> self = shared_from_this();
   state.name = config.name;
   state.path = config.path;
-  const Status opened = co_await open(std::move(config), std::move(place), std::move(changed));
+  const Status opened =
+      co_await async::catching(open(std::move(config), std::move(place), std::move(changed)));
   if (!opened) {
     refuse(opened.error());
     co_return;
@@ -181,8 +183,8 @@ asio::awaitable<void> DriverSet::Member::probe() {
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, probe);
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
-  const Result<std::string> reply =
-      co_await plugin->call(operation, std::string(), std::string("{}"), std::move(options));
+  const Result<std::string> reply = co_await async::catching(
+      plugin->call(operation, std::string(), std::string("{}"), std::move(options)));
   if (!plugin) co_return;
   Probe probe;
   Status understood =

@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <mutex>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -120,16 +121,21 @@ void InProcess::start(std::shared_ptr<PendingCall> call) {
   // A driver that does its own locking needs no ordering.
   std::string key = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0 ? std::string() : call->key;
   const uint64_t number = call->number;
-  const bool taken = instance_ && workers_->run(std::move(key), [table = table_,
-                                                                 instance = instance_.get(), call] {
+  auto job = [table = table_, instance = instance_.get(), call] {
     if (call->cancelled) {
       table->finish(call->number,
                     fail(ErrorKind::cancelled, "the caller is no longer waiting for this call"));
       return;
     }
     instance->call(*call->operation, call->number, call->request);
-  });
-  if (!taken) table_->finish(number, fail(ErrorKind::cancelled, "the driver is being stopped"));
+  };
+  try {
+    if (instance_ && workers_->run(std::move(key), std::move(job))) return;
+    table_->finish(number, fail(ErrorKind::cancelled, "the driver is being stopped"));
+  } catch (const std::system_error& error) {
+    table_->finish(number, fail(ErrorKind::exhausted,
+                                "can't start a thread for the driver: " + error.code().message()));
+  }
 }
 
 void InProcess::give_up(uint64_t number) {

@@ -154,9 +154,9 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
 }
 
 asio::awaitable<bool> Supervisor::try_once() {
-  const Result<ProcessPtr> up = co_await bring_up(program_);
+  const Result<ProcessPtr> up = co_await async::catching(bring_up(program_));
   Status done = up ? Status() : Status(fail(up.error()));
-  if (up) done = co_await restore(*up);
+  if (up) done = co_await async::catching(restore(*up));
   if (stopped_) co_return true;
   if (up && (reloading_ || process_)) {
     co_await (*up)->end("a reload replaced it", kExitTimeout);

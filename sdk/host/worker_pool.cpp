@@ -13,18 +13,17 @@ WorkerPool::~WorkerPool() {
 bool WorkerPool::run(std::string key, std::function<void()> job) {
   const std::lock_guard lock(mutex_);
   if (closed_) return false;
-  ++unfinished_;
-  if (!key.empty()) {
-    const auto [found, first] = held_.try_emplace(key);
-    if (!first) {
-      found->second.push_back({std::move(key), std::move(job)});
-      return true;
-    }
+  if (const auto found = held_.find(key); found != held_.end()) {
+    found->second.push_back({std::move(key), std::move(job)});
+    ++unfinished_;
+    return true;
   }
+  if (ready_.size() >= idle_ && threads_.size() < threads_max_) {
+    threads_.emplace_back([this] { serve(); });  // may throw, so it comes before any change
+  }
+  if (!key.empty()) held_.try_emplace(key);
   ready_.push_back({std::move(key), std::move(job)});
-  if (ready_.size() > idle_ && threads_.size() < threads_max_) {
-    threads_.emplace_back([this] { serve(); });
-  }
+  ++unfinished_;
   ready_changed_.notify_one();
   return true;
 }

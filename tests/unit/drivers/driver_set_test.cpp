@@ -4,6 +4,7 @@
 
 #include <unistd.h>
 
+#include <pthread.h>
 #include <boost/asio/io_context.hpp>
 #include <catch2/catch.hpp>
 #include <chrono>
@@ -91,6 +92,21 @@ TEST_CASE_METHOD(Fixture, "each plugin's state is reported, with the reason if i
   CHECK(set->network("absent").error().kind == ErrorKind::unavailable);
   CHECK(set->network_ids().empty());
   CHECK(set->plugin("good").has_value());
+}
+
+// The exception of std::thread left the plugin neither loaded nor refused, and skepd crashed.
+TEST_CASE_METHOD(Fixture, "a plugin for which no thread can be started is refused") {
+  pthread_attr_t usual;
+  pthread_attr_t impossible;
+  REQUIRE(pthread_getattr_default_np(&usual) == 0);
+  REQUIRE(pthread_attr_init(&impossible) == 0);
+  REQUIRE(pthread_attr_setstacksize(&impossible, size_t{1} << 60) == 0);
+  REQUIRE(pthread_setattr_default_np(&impossible) == 0);
+  load({inside("starved", "fake-behaviour")});
+  REQUIRE(pthread_setattr_default_np(&usual) == 0);
+  const std::optional<skep::Error> refused = set->states().at(0).refused;
+  REQUIRE(refused);
+  CHECK_THAT(refused->message, Catch::Contains("can't start a thread"));
 }
 
 TEST_CASE_METHOD(Fixture, "the runtime client sends a request and returns a state") {
