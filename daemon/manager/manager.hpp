@@ -126,8 +126,7 @@ class Manager {
   raft::Generation generation() const { return queue_->member().identity().generation; }
   // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
-  // Applies to new connections, both at the listener and in responses. Existing connections stay
-  // open.
+  // Applies to the listener and to connections to other managers: see RpcServer::set_credentials.
   Status set_credentials(transport::NodeCredentials credentials);
   // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);

@@ -91,6 +91,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> accept();
   asio::awaitable<void> welcome(tcp::socket socket);
   void enter(std::unique_ptr<TlsStream> stream, Caller caller, const std::string& source);
+  void close_all(const std::string& why);
   void log(const std::string& sentence) const { context->anonymous_log.write(sentence); }
 
   asio::any_io_executor loop_;
@@ -126,7 +127,10 @@ Status RpcServer::State::listen(const std::string& address) {
 
 Status RpcServer::State::set_credentials(NodeCredentials credentials) {
   SKEP_TRY_ASSIGN(tls_, server_context(credentials));
+  // Roots are canonical PEM, and a new one is appended (identity::trusted_roots).
+  const bool keeps_roots = credentials.root_pem.starts_with(context->options.credentials.root_pem);
   context->options.credentials = std::move(credentials);
+  if (!keeps_roots) close_all("this manager no longer trusts an earlier root certificate");
   return {};
 }
 
@@ -251,9 +255,13 @@ void RpcServer::State::stop() {
   stopped_ = true;
   boost::system::error_code ignored;  // it is closed either way
   acceptor_.close(ignored);
+  close_all("this manager is stopping");
+}
+
+void RpcServer::State::close_all(const std::string& why) {
   for (const std::shared_ptr<Handshake>& handshake : handshakes_) handshake->abort();
   for (const std::shared_ptr<ServerPeer>& peer : peers_) {
-    peer->close(Error{ErrorKind::unavailable, "this manager is stopping"});
+    peer->close(Error{ErrorKind::unavailable, why});
   }
 }
 

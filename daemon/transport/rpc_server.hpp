@@ -60,7 +60,8 @@ class RpcServer {
   Status listen(const std::string& address);
   uint16_t port() const;  // Requires: listen() succeeded
 
-  // Applies to new connections. Existing ones stay authenticated.
+  // Applies to new connections. Existing ones stay open, unless a root is no longer trusted. Then
+  // all are closed (`unavailable`), so that every peer has to authenticate again.
   Status set_credentials(NodeCredentials credentials);
   // Closes all of the node's connections and sends it the reason (`unauthenticated`).
   void disconnect(model::NodeId node, const std::string& why);

@@ -62,7 +62,7 @@ struct Change {
 
 }  // namespace
 
-TEST_CASE("a connection survives the rotation, during which either root's certificates work") {
+TEST_CASE("during a rotation connections stay open, and either root's certificates work") {
   Change change;
   const std::string& a = change.world.root.certificate_pem;
   const std::string& b = change.next.certificate_pem;
@@ -85,9 +85,10 @@ TEST_CASE("a connection survives the rotation, during which either root's certif
   CHECK(change.call_of(change.of_b(14, worker, a)).empty());
   CHECK(change.call_of(change.of_b(15, worker, b)).empty());
 
+  CHECK(change.call_on(**standing).empty());
+
   // The rotation is complete.
   REQUIRE(change.server.set_credentials(change.of_b(1, manager, b)));
-  CHECK(change.call_on(**standing).empty());
   CHECK(change.call_of(change.of_b(16, worker, change.both)).empty());
   CHECK(change.call_of(change.of_b(17, worker, b)).empty());
   const std::string refused = change.call_of(change.of_a(18, worker, a));
@@ -97,6 +98,20 @@ TEST_CASE("a connection survives the rotation, during which either root's certif
   const auto deceived = change.dial(change.of_b(19, worker, b));
   REQUIRE_FALSE(deceived);
   CHECK(deceived.error().message.find("doesn't belong to this cluster") != std::string::npos);
+}
+
+// A certificate forged with a stolen root key used to keep its rights on an open connection.
+TEST_CASE("the end of a rotation closes the connections that the old root authenticated") {
+  Change change;
+  const auto manager = model::NodeRole::manager;
+  REQUIRE(change.server.set_credentials(change.of_b(1, manager, change.both)));
+  const auto forged = change.dial(change.of_a(2, manager, change.both));
+  REQUIRE(forged);
+  REQUIRE(change.call_on(**forged).empty());
+  REQUIRE(change.server.set_credentials(change.of_b(1, manager, change.next.certificate_pem)));
+  REQUIRE_FALSE(change.call_on(**forged).empty());
+  // Not `unauthenticated`, which would tell an honest node that it was removed.
+  CHECK(change.world.run((*forged)->closed()).kind == ErrorKind::unavailable);
 }
 
 TEST_CASE("a server unaware of the rotation accepts the new root's certificates") {
