@@ -46,7 +46,8 @@ Result<netcheck::NodeReport> read_network_report(const rpc::StatusRequest& reque
 
 // Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
 Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest& request,
-                                                        model::NodeId node) {
+                                                        model::NodeId node,
+                                                        transport::LimitedLog& log) {
   if (request.updates_size() > kStatusUpdatesMax) {
     return fail(ErrorKind::too_large, "too many status updates in one call");
   }
@@ -58,8 +59,8 @@ Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest
     if (task && observed) {
       reports.push_back({*task, std::move(*observed)});
     } else if (!std::exchange(logged, true)) {
-      base::log_warning("manager", "a report of node " + node.str() + " is ignored: " +
-                                       (task ? observed.error() : task.error()).message);
+      log.write("a report of node " + node.str() +
+                " is ignored: " + (task ? observed.error() : task.error()).message);
     }
   }
   return reports;
@@ -78,6 +79,8 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
       detector_(
           loop, queue, [this](model::NodeId node) { end_session(node, "the lease has run out"); },
           alive),
+      notices_([](std::string_view line) { base::log_info("manager", line); }),
+      warnings_([](std::string_view line) { base::log_warning("manager", line); }),
       alive_(std::move(alive)) {}
 
 asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
@@ -189,7 +192,8 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     session->check_signal.notify();
   }
   if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
-  SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports, read_reports(request, node));
+  SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
+                     read_reports(request, node, warnings_));
   Queue::Request report = [this, node, reports = std::move(reports)](store::Draft& draft) {
     planner::report_status(draft, node, reports, queue_.now());
     return Status{};
@@ -219,7 +223,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
 asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller, std::string) {
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
-  base::log_info("manager", "node " + node.str() + " leaves the cluster");
+  notices_.write("node " + node.str() + " leaves the cluster");
   Queue::Request down = [node](store::Draft& draft) {
     planner::node_down(draft, node, "node left the cluster");
     return Status{};

@@ -18,6 +18,7 @@
 #include "daemon/manager/node_limits.hpp"
 #include "daemon/manager/session_items.hpp"
 #include "daemon/transport/call.hpp"
+#include "daemon/transport/limited_log.hpp"
 
 namespace skep::manager {
 
@@ -71,6 +72,9 @@ class Dispatcher {
   FailureDetector detector_;
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
   std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
+  // For log lines that a node can cause at will.
+  transport::LimitedLog notices_;
+  transport::LimitedLog warnings_;
   Alive alive_;
 };
 

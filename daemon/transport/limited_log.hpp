@@ -17,6 +17,8 @@ class LimitedLog {
  public:
   // The burst shows an incident in full; a lasting flood writes a line a second.
   static constexpr Rate kLines = {1, 100};
+  // Enough for any sentence of ours. A peer's text, such as a Goodbye, can be much longer.
+  static constexpr size_t kLineBytesMax = 512;
 
   // `sink` may be null.
   explicit LimitedLog(std::function<void(std::string_view)> sink) : sink_(std::move(sink)) {}
@@ -26,6 +28,7 @@ class LimitedLog {
       ++suppressed_;
       return;
     }
+    if (line.size() > kLineBytesMax) line.replace(kLineBytesMax, std::string::npos, "...");
     if (const uint64_t count = std::exchange(suppressed_, 0); count > 0) {
       line += " (" + std::to_string(count) + " earlier lines were suppressed)";
     }

@@ -1,11 +1,11 @@
 // Peers that try to exhaust a manager's memory, connections or log, and the members that must get
 // through meanwhile. Addresses of 127.0.0.0/8 stand for different machines.
 // SPDX-License-Identifier: Apache-2.0
-#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 #include <list>
 
+#include "daemon/base/async/signal.hpp"
 #include "daemon/transport/server_peer.hpp"
 #include "tests/unit/transport/world.hpp"
 
@@ -40,9 +40,8 @@ struct Flood {
 
   asio::awaitable<Result<std::string>> hang() {
     ++calls;
-    asio::steady_timer never(world.loop, 1h);
-    co_await never.async_wait(asio::use_awaitable);
-    co_return std::string();
+    co_await release.changed();
+    co_return std::string(60'000, 'r');
   }
   TlsStream& connect_from(const char* address) {
     tcp::socket socket(world.loop, tcp::endpoint(asio::ip::make_address(address), 0));
@@ -91,6 +90,7 @@ struct Flood {
   bool serves_worker(uint64_t id) { return serves(world.node(id, model::NodeRole::worker)); }
 
   World world;
+  async::Signal release{world.loop.get_executor()};  // answers the calls in hang()
   TlsContext context = *client_context("", nullptr);
   std::optional<RpcServer> server;
   std::list<TlsStream> streams;
@@ -110,6 +110,14 @@ TEST_CASE("an anonymous peer that reads no answers is not served until it does")
   flood.world.loop.poll();
   CHECK(flood.calls < kRequests / 2);  // most of these answers are in the peer's receive buffer
   flood.read_answers(stream, kRequests);
+}
+
+TEST_CASE("an anonymous peer is disconnected if more than 128 KiB of answers wait for it") {
+  Flood flood;
+  flood.request(Method::certificate_status, 8);
+  flood.world.until([&] { return flood.calls == 8; });
+  flood.release.notify();
+  flood.world.until([&] { return flood.world.was_logged("doesn't read what it is sent"); });
 }
 
 TEST_CASE("an anonymous peer has at most 64 calls in progress") {
@@ -164,6 +172,13 @@ TEST_CASE("the log reports how many lines were suppressed") {
   for (int i = 0; i < LimitedLog::kLines.burst + 7; ++i) log.write("flood", start);
   log.write("later", start + 1s);
   CHECK(last == "later (7 earlier lines were suppressed)");
+}
+
+TEST_CASE("a long line about a peer is cut") {
+  std::string last;
+  LimitedLog log([&](std::string_view line) { last = line; });
+  log.write(std::string(16'384, 'x'));
+  CHECK(last == std::string(512, 'x') + "...");
 }
 
 TEST_CASE("a connection is evicted only if it is stale or its source has more than its share") {
