@@ -12,6 +12,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/printable.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/transport/network_report.hpp"
@@ -26,19 +27,40 @@ bool changes_trust(const store::Replaced<model::Cluster>& change) {
          change.before->root_rotation != change.after->root_rotation;
 }
 
-Result<model::NodeDescription> read_description(const rpc::SessionRequest& request) {
-  const size_t bytes = request.description().ByteSizeLong();
-  if (bytes <= kDescriptionBytesMax) return codec::decode(request.description());
+// Clients print a node's text as it is, so it must not forge lines or control the terminal.
+void escape(std::string* text) {
+  *text = model::printable(*text);
+}
+
+Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
+  escape(sent.mutable_hostname());
+  escape(sent.mutable_engine_version());
+  escape(sent.mutable_trouble());
+  escape(sent.mutable_platform()->mutable_os());
+  escape(sent.mutable_platform()->mutable_architecture());
+  for (proto::KeyValue& label : *sent.mutable_engine_labels()) {
+    escape(label.mutable_key());
+    escape(label.mutable_value());
+  }
+  for (proto::EnginePlugin& plugin : *sent.mutable_plugins()) {
+    escape(plugin.mutable_type());
+    escape(plugin.mutable_name());
+  }
+  const size_t bytes = sent.ByteSizeLong();
+  if (bytes <= kDescriptionBytesMax) return codec::decode(sent);
   return fail(ErrorKind::too_large, "this node's description (engine labels, drivers) has " +
                                         std::to_string(bytes) + " bytes; the limit is " +
                                         std::to_string(kDescriptionBytesMax));
 }
 
 // The session keeps the report, so an oversized one is replaced by a single finding.
-Result<netcheck::NodeReport> read_network_report(const rpc::StatusRequest& request) {
-  if (request.network_report().ByteSizeLong() <= kNetworkReportBytesMax) {
-    return transport::decode_report(request.network_report());
+Result<netcheck::NodeReport> read_network_report(rpc::NetworkReport sent) {
+  escape(sent.mutable_name());
+  for (rpc::NetworkFinding& finding : *sent.mutable_findings()) {
+    escape(finding.mutable_network());
+    escape(finding.mutable_text());
   }
+  if (sent.ByteSizeLong() <= kNetworkReportBytesMax) return transport::decode_report(sent);
   netcheck::NodeReport report;
   report.findings.push_back({"", "too much to list: see this node's log"});
   return report;
@@ -57,6 +79,9 @@ Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest
     const auto task = codec::decode_id<model::TaskId>(update.task(), "task");
     Result<model::TaskStatus> observed = codec::decode(update.status());
     if (task && observed) {
+      escape(&observed->message);
+      escape(&observed->error);
+      if (observed->container) escape(&observed->container->container_id);
       reports.push_back({*task, std::move(*observed)});
     } else if (!std::exchange(logged, true)) {
       log.write("a report of node " + node.str() +
@@ -86,7 +111,8 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
 asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
                                             transport::ItemSink& sink) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
-  SKEP_CO_TRY_ASSIGN(const model::NodeDescription description, read_description(request));
+  SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
+                     read_description(request.description()));
   const model::NodeTrust trust = codec::decode(request.trust());
   if (!queue_.leading()) {
     SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
@@ -187,7 +213,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   if (request.network_check() > session->checks_answered) {
-    SKEP_CO_TRY_ASSIGN(session->network_report, read_network_report(request));
+    SKEP_CO_TRY_ASSIGN(session->network_report, read_network_report(request.network_report()));
     session->checks_answered = std::min(request.network_check(), session->checks_asked);
     session->check_signal.notify();
   }

@@ -1,5 +1,7 @@
 // A worker with a valid certificate that sends too much, or too often.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/common.hpp"
 #include "tests/unit/manager/manager_fixture.hpp"
 
 namespace skep::manager {
@@ -20,14 +22,27 @@ struct HostileWorker : ManagerFixture {
     return *first;
   }
   // Gives the id of the new session.
-  Result<std::string> open_session(const Client& client, size_t hostname_bytes = 1) {
+  Result<std::string> open_session(const Client& client, const std::string& hostname = "x") {
     rpc::SessionRequest request;
-    request.mutable_description()->set_hostname(std::string(hostname_bytes, 'x'));
+    request.mutable_description()->set_hostname(hostname);
     request.set_checks_networks(true);
     SKEP_TRY_ASSIGN(const std::string bytes, first_item(client, Method::session, request));
     rpc::SessionItem item;
     REQUIRE(item.ParseFromString(bytes));
     return item.session();
+  }
+  // Answers a network check with one finding, and gives the text that the manager reports.
+  std::string reported(const std::string& finding) {
+    std::optional<Result<netcheck::Reports>> reports;
+    asio::co_spawn(
+        loop, manager->check_networks({id(2)}),
+        [&](std::exception_ptr, Result<netcheck::Reports> all) { reports = std::move(all); });
+    auto request = in_session<rpc::StatusRequest>();
+    request.set_network_check(1);
+    request.mutable_network_report()->add_findings()->set_text(finding);
+    CHECK(call(worker, Method::status, request));
+    until([&] { return reports.has_value(); });
+    return reports->value().at(0).findings.at(0).text;
   }
   template <class Request>
   Request in_session() const {
@@ -43,8 +58,9 @@ struct HostileWorker : ManagerFixture {
 }  // namespace
 
 TEST_CASE_METHOD(HostileWorker, "a description of more than 32 KiB is refused") {
-  CHECK(open_session(worker, 31 * 1024));
-  CHECK(failed_with(ErrorKind::too_large, open_session(worker, 33 * 1024)));
+  CHECK(open_session(worker, std::string(31 * 1024, 'x')));
+  CHECK(failed_with(ErrorKind::too_large, open_session(worker, std::string(33 * 1024, 'x'))));
+  CHECK(failed_with(ErrorKind::too_large, open_session(worker, std::string(9 * 1024, '\a'))));
   CHECK(row(2)->description.hostname.size() == 31 * 1024);
 }
 
@@ -87,16 +103,37 @@ TEST_CASE_METHOD(HostileWorker, "a status call with too many updates is refused"
 }
 
 TEST_CASE_METHOD(HostileWorker, "an oversized network report isn't kept") {
-  std::optional<Result<netcheck::Reports>> reports;
-  asio::co_spawn(
-      loop, manager->check_networks({id(2)}),
-      [&](std::exception_ptr, Result<netcheck::Reports> all) { reports = std::move(all); });
-  auto request = in_session<rpc::StatusRequest>();
-  request.set_network_check(1);
-  request.mutable_network_report()->add_findings()->set_text(std::string(1 << 20, 'x'));
-  CHECK(call(worker, Method::status, request));
-  until([&] { return reports.has_value(); });
-  CHECK(reports->value().at(0).findings.at(0).text.starts_with("too much to list"));
+  CHECK(reported(std::string(1 << 20, 'x')).starts_with("too much to list"));
+}
+
+TEST_CASE_METHOD(HostileWorker, "a worker can't forge lines in the lists that users read") {
+  const std::string forged = "a\nb\x1b[2J";
+  const std::string escaped = "a\\nb\\x1b[2J";
+  SECTION("its description") {
+    REQUIRE(open_session(worker, forged));
+    CHECK(row(2)->description.hostname == escaped);
+  }
+  SECTION("a network report") {
+    CHECK(reported(forged) == escaped);
+  }
+  SECTION("a task's status") {
+    model::ServiceSpec spec{.name = "web"};
+    spec.task.container.image = "httpd";
+    REQUIRE(run(manager->write(CreateService{spec})));
+    const auto task = [&] {
+      store::Row<model::Task> found;
+      manager->queue().store().each_task_of_node(id(2), [&](const auto& one) { found = one; });
+      REQUIRE(found);
+      return found;
+    };
+    auto request = in_session<rpc::StatusRequest>();
+    rpc::TaskStatusUpdate* update = request.add_updates();
+    update->set_task(codec::encode_id(task()->id));
+    codec::encode(model::TaskStatus{.state = model::TaskState::running, .error = forged},
+                  update->mutable_status());
+    REQUIRE(call(worker, Method::status, request));
+    CHECK(task()->status.error == escaped);
+  }
 }
 
 }  // namespace skep::manager
