@@ -131,6 +131,8 @@ void Store::load(uint64_t index_loaded, State state) {
 }
 
 void Store::index(const Row<model::Node>& before, const Row<model::Node>& after) {
+  if (before && before->manager) managers_.erase(before->id);
+  if (after && after->manager) managers_.insert(after->id);
   if (before && after && before->spec.name == after->spec.name &&
       before->description.hostname == after->description.hostname) {
     return;
@@ -239,6 +241,10 @@ std::vector<Row<model::Node>> Store::nodes_by_name(std::string_view name) const 
     nodes.push_back(node(it->second));
   }
   return nodes;
+}
+
+void Store::each_manager(const Visit<model::Node>& visit) const {
+  for (const model::NodeId id : managers_) visit(node(id));
 }
 
 void Store::each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const {

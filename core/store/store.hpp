@@ -1,7 +1,7 @@
 // The replicated state machine: tables of immutable rows, changed only by apply().
 //
 // apply() makes no decisions and can't fail. It stores rows with the raft index as their version,
-// and maintains the indexes (names; tasks by service, slot and node). It removes a spec row with
+// and maintains the indexes (names; managers; tasks by service, slot and node). It removes a spec row with
 // its last reference. It also records answered requests, which expire by the entries' timestamps.
 // The same entries produce byte-identical state everywhere; dump() and load() cover all of it
 // except the indexes.
@@ -48,6 +48,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
                          const Visit<model::Task>& visit) const override;
   void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const override;
 
+  // Visits the nodes that have a manager status, in id order, without walking the others.
+  void each_manager(const Visit<model::Node>& visit) const;
   size_t task_count() const { return stored<model::Task>().table.size(); }
 
  private:
@@ -84,6 +86,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
 
   // Derived from the rows. Names are in lower case.
   std::set<std::pair<std::string, model::NodeId>> node_names_;
+  std::set<model::NodeId> managers_;
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::map<model::NodeId, std::set<model::TaskId>> tasks_by_node_;
   std::map<model::SpecKey, uint64_t> spec_references_;

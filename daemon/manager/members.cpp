@@ -98,8 +98,7 @@ asio::awaitable<bool> Members::Loop::step() {
   const raft::Configuration configuration = queue_.member().raft().configuration();
   std::set<RaftId> known;
   std::vector<store::Row<model::Node>> managers;
-  queue_.store().each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
+  queue_.store().each_manager([&](const store::Row<model::Node>& node) {
     known.insert(RaftId{node->manager->raft_id});
     managers.push_back(node);
   });
@@ -262,8 +261,7 @@ asio::awaitable<bool> Members::Loop::submit(Queue::Request request, std::string 
 asio::awaitable<bool> Members::Loop::note_reachability() {
   const raft::Configuration group = queue_.member().raft().configuration();
   std::map<model::NodeId, Reachability> news;
-  queue_.store().each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
+  queue_.store().each_manager([&](const store::Row<model::Node>& node) {
     const RaftId member{node->manager->raft_id};
     const bool counts = group.is_voter(member) && answers(member);
     const Reachability seen = counts ? Reachability::reachable : Reachability::unreachable;

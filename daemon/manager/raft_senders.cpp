@@ -1,4 +1,4 @@
-// The configuration is checked first, so ordinary messages never scan the node rows.
+// The configuration is checked first, so ordinary messages never read the node rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/raft_senders.hpp"
 
@@ -10,8 +10,8 @@ Status check_raft_sender(raft::RaftId sender, const raft::Raft& raft, const stor
   const bool may_be_new = !cluster || sender.value > cluster->last_raft_id;
   if (may_be_new && !raft.leader()) return {};
   bool has_row = false;
-  store.each_node([&](const store::Row<model::Node>& node) {
-    if (node->manager && node->manager->raft_id == sender.value) has_row = true;
+  store.each_manager([&](const store::Row<model::Node>& node) {
+    if (node->manager->raft_id == sender.value) has_row = true;
   });
   if (has_row) return {};
   return fail(ErrorKind::denied, "it is not a manager of this cluster");

@@ -1,4 +1,4 @@
-// Only refresh() walks the node table.
+// Only refresh() reads the store.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/roster.hpp"
 
@@ -8,8 +8,7 @@ void Roster::refresh() {
   managers_.clear();
   nodes_.clear();
   peers_.clear();
-  queue_.store().each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
+  queue_.store().each_manager([&](const store::Row<model::Node>& node) {
     const raft::RaftId id{node->manager->raft_id};
     managers_.push_back({node->id, node->manager->address});
     nodes_[id] = node->id;

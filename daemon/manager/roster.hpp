@@ -19,7 +19,7 @@ class Roster {
   // Empty until refresh(). `queue` must outlive the roster.
   Roster(const Queue& queue, model::NodeId self) : queue_(queue), self_(self) {}
 
-  // Reads all node rows again.
+  // Reads the managers' rows again.
   void refresh();
 
   // The node with this raft id; none if no row has it.

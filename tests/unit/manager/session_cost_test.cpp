@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/manager/raft_senders.hpp"
 #include "daemon/manager/session_items.hpp"
 #include "tests/unit/manager/managers.hpp"
 
@@ -24,7 +25,26 @@ int64_t fastest_run_ns(const std::function<void()>& step) {
   return fastest.count();
 }
 
+void add_many_nodes(Managers& group) {
+  REQUIRE(group.submit(1, [](store::Draft& draft) {
+    for (uint64_t n = 2; n <= kManyNodes; ++n) draft.put(model::Node{.id = Managers::node_id(n)});
+    return Status{};
+  }));
+}
+
 }  // namespace
+
+// One request holds thousands of messages, so a demoted manager could stall the leader.
+TEST_CASE("refusing a raft message doesn't slow down with the number of nodes") {
+  Managers group(1);
+  Queue& queue = group.queue(1);
+  const auto refuse = [&] {
+    REQUIRE_FALSE(check_raft_sender({9}, queue.member().raft(), queue.store()));
+  };
+  const int64_t with_one = fastest_run_ns(refuse);
+  add_many_nodes(group);
+  CHECK(fastest_run_ns(refuse) < kSlowdownMax * with_one);
+}
 
 TEST_CASE("listing the managers for a session doesn't slow down with the number of nodes") {
   Managers group(1);
@@ -33,10 +53,7 @@ TEST_CASE("listing the managers for a session doesn't slow down with the number 
   const SessionItems items(group.queue(1), roster, LocalNode{});
   const auto list = [&] { items.redirect(Managers::node_id(2)); };
   const int64_t with_one = fastest_run_ns(list);
-  REQUIRE(group.submit(1, [](store::Draft& draft) {
-    for (uint64_t n = 2; n <= kManyNodes; ++n) draft.put(model::Node{.id = Managers::node_id(n)});
-    return Status{};
-  }));
+  add_many_nodes(group);
   roster.refresh();
   CHECK(fastest_run_ns(list) < kSlowdownMax * with_one);
 }
