@@ -34,6 +34,19 @@ void insert(std::vector<RaftId>& to, RaftId id) {
   to.insert(std::lower_bound(to.begin(), to.end(), id), id);
 }
 
+// Records that the node is no longer `member` of the group. If it was demoted, its role follows.
+Queue::Request forget_member(model::NodeId id, RaftId member) {
+  return [id, member](store::Draft& draft) -> Status {
+    const store::Row<model::Node> row = draft.node(id);
+    if (!row || !row->manager || row->manager->raft_id != member.value) return {};
+    model::Node updated = *row;
+    updated.manager.reset();
+    if (updated.spec.role == NodeRole::worker) updated.role = NodeRole::worker;
+    draft.put(std::move(updated));
+    return {};
+  };
+}
+
 }  // namespace
 
 class Members::Loop : public std::enable_shared_from_this<Loop> {
@@ -134,16 +147,8 @@ asio::awaitable<bool> Members::Loop::take_out(const model::Node& node, RaftId me
   raft::Configuration wanted = queue_.member().raft().configuration();
   const model::NodeId id = node.id;
   if (!wanted.contains(member)) {
-    Queue::Request forget = [id, member](store::Draft& draft) -> Status {
-      const store::Row<model::Node> row = draft.node(id);
-      if (!row || !row->manager || row->manager->raft_id != member.value) return {};
-      model::Node updated = *row;
-      updated.manager.reset();
-      if (updated.spec.role == NodeRole::worker) updated.role = NodeRole::worker;
-      draft.put(std::move(updated));
-      return {};
-    };
-    co_return co_await submit(std::move(forget), "recording that node " + id.str() + " left");
+    co_return co_await submit(forget_member(id, member),
+                              "recording that node " + id.str() + " left");
   }
   if (wanted.is_joint()) co_return false;
   if (member == queue_.member().raft().self()) {
@@ -175,16 +180,7 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
       drop(wanted.learners, member);
       if (!co_await change(std::move(wanted), name + " took too long")) co_return false;
     }
-    const model::NodeId id = node.id;
-    Queue::Request forget = [id, member](store::Draft& draft) -> Status {
-      const store::Row<model::Node> row = draft.node(id);
-      if (!row || !row->manager || row->manager->raft_id != member.value) return {};
-      model::Node updated = *row;
-      updated.manager.reset();
-      draft.put(std::move(updated));
-      return {};
-    };
-    co_return co_await submit(std::move(forget), name + " took too long");
+    co_return co_await submit(forget_member(node.id, member), name + " took too long");
   }
   if (!reach_.answers(member)) {
     reach_.probe(member);
