@@ -25,6 +25,10 @@ expect "$((inherited + 1)) $((inherited + 1))" status plain Seccomp_filters
 expect '0 0' status plain NoNewPrivs
 expect_match 'not permitted' inside plain unshare -U true
 expect '' inside plain cat /proc/interrupts
+for path in /proc/{acpi,kcore,keys,scsi,timer_list} /sys/firmware; do
+  [[ ! -e $path ]] || expect_match " $path .* - (dev)?tmpfs " inside plain cat /proc/1/mountinfo
+done
+expect_match 'Read-only file system' inside plain sh -c 'echo 1 >/proc/sys/net/ipv4/ip_forward'
 expect '' inside plain linux32 chroot / true
 
 # A capability unlocks its system calls.

@@ -22,6 +22,16 @@ void check_refused(const ServiceSpec& spec, const std::string& field) {
   CHECK(status.error().message.starts_with(field + ":"));
 }
 
+TEST_CASE("a cluster's durations are at most ten years, so that no date overflows") {
+  for (const auto field : {&ClusterSpec::node_cert_expiry, &ClusterSpec::heartbeat_period}) {
+    ClusterSpec spec;
+    spec.*field = std::chrono::hours(87'600);
+    CHECK(validate_cluster_spec(spec));
+    spec.*field = std::chrono::hours(87'601);
+    CHECK_FALSE(validate_cluster_spec(spec));
+  }
+}
+
 TEST_CASE("a plain service is accepted, named or not") {
   ServiceSpec spec = good();
   CHECK(validate_service_spec(spec));

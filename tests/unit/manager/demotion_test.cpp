@@ -1,6 +1,7 @@
 // A manager's certificate gives a manager's rights only while the node's row agrees.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/common.hpp"
+#include "core/raft/codec/message_codec.hpp"
 #include "tests/unit/manager/manager_fixture.hpp"
 
 namespace skep::manager {
@@ -36,6 +37,14 @@ TEST_CASE_METHOD(ManagerFixture,
 
   put_node(2, Role::manager);
   CHECK(call(client, Method::write, write));
+}
+
+TEST_CASE_METHOD(ManagerFixture, "a manager can't send raft messages in another manager's name") {
+  const Client client = add_node(2, Role::manager);
+  rpc::RaftRequest request;
+  request.add_messages(raft::encode(
+      raft::Message{cluster, {1}, {101}, {1}, {1}, {9}, raft::AppendRequest{{}, {}, {}, {}, 1}}));
+  CHECK(failed_with(ErrorKind::denied, call(client, Method::raft, request)));
 }
 
 TEST_CASE_METHOD(ManagerFixture, "a manager that repeats its own demotion gets the first answer") {
