@@ -2,8 +2,7 @@
 #
 # A test's label is its top folder: unit, script, sim, integration or endurance (long runs on real nodes, for `./dev
 # test --all`). `./dev` selects by label. The target skep_unit_tests builds only the unit suites. Test code is built
-# without optimisation, which halves its compile time; the modules under test are built as shipped. Catch2's main must
-# define its macros before it sees catch.hpp.
+# without optimisation, which halves its compile time; the modules under test are built as shipped.
 set(SKEP_HEADERS test)
 set(units ${SKEP_UNITS})
 add_compile_options(-O0)
@@ -14,7 +13,8 @@ if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
     target_include_directories(skep_headers_test SYSTEM PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/catch3)
   endif()
 endif()
-add_library(skep_test_main STATIC unit/main.cpp)
+add_library(skep_test_main STATIC unit/main.cpp unit/runner.cpp)
+target_include_directories(skep_test_main PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep_test_main PUBLIC Catch2::Catch2)
 add_custom_target(skep_unit_tests)
 

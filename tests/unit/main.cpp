@@ -1,4 +1,7 @@
-// Catch2's main, compiled once for all unit test programs.
+// The default main() of test programs. The linker leaves it out if a program has its own.
 // SPDX-License-Identifier: Apache-2.0
-#define CATCH_CONFIG_MAIN
-#include <catch2/catch.hpp>
+#include "tests/unit/runner.hpp"
+
+int main(int count, char** arguments) {
+  return skep::test::run_tests(count, arguments);
+}

@@ -2,9 +2,8 @@
 if(TARGET runtime-containerd AND TARGET net-bridge)
   find_package(nlohmann_json REQUIRED)
   add_executable(agent_integration_test main.cpp node.cpp tasks_test.cpp)
-  set_source_files_properties(main.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
   target_include_directories(agent_integration_test PRIVATE ${CMAKE_SOURCE_DIR})
-  target_link_libraries(agent_integration_test PRIVATE skep_agent Catch2::Catch2 nlohmann_json::nlohmann_json)
+  target_link_libraries(agent_integration_test PRIVATE skep_agent skep_test_main nlohmann_json::nlohmann_json)
   target_compile_definitions(agent_integration_test PRIVATE
     SKEP_TEST_RUNTIME="$<TARGET_FILE:runtime-containerd>"
     SKEP_TEST_NETWORK="$<TARGET_FILE:net-bridge>"

@@ -1,13 +1,13 @@
 // The entry point. Enters private namespaces first, while still single-threaded.
 // SPDX-License-Identifier: Apache-2.0
-#define CATCH_CONFIG_RUNNER
 #include <sched.h>
 #include <sys/mount.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cstdio>
 #include <cstdlib>
+
+#include "tests/unit/runner.hpp"
 
 int main(int count, char** arguments) {
   if (geteuid() != 0) {
@@ -24,5 +24,5 @@ int main(int count, char** arguments) {
     return 1;
   }
   if (std::system("ip link set lo up") != 0) return 1;
-  return Catch::Session().run(count, arguments);
+  return skep::test::run_tests(count, arguments);
 }

@@ -1,7 +1,6 @@
 # net-bridge against a real kernel, through the daemon's own plugin loader.
 add_executable(net_bridge_test net_bridge_test.cpp out_of_memory_test.cpp namespaces.cpp)
-set_source_files_properties(net_bridge_test.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
-target_link_libraries(net_bridge_test PRIVATE skep_drivers skep_json_schema Catch2::Catch2)
+target_link_libraries(net_bridge_test PRIVATE skep_drivers skep_json_schema skep_test_main)
 target_compile_definitions(net_bridge_test PRIVATE
   SKEP_TEST_NET_BRIDGE="$<TARGET_FILE:net-bridge>")
 add_dependencies(net_bridge_test net-bridge)

@@ -3,7 +3,6 @@
 // The test thread enters the node's namespace before opening the plugin, because the driver works
 // in its loader's namespace. Skipped with a message unless run as root.
 // SPDX-License-Identifier: Apache-2.0
-#define CATCH_CONFIG_RUNNER
 #include <arpa/inet.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -28,6 +27,7 @@
 #include "sdk/schema/documents.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace {
 
@@ -464,5 +464,5 @@ int main(int argc, char** argv) {
     std::cout << "SKIP: network namespaces need root\n";
     return 77;  // ctest's skip code
   }
-  return Catch::Session().run(argc, argv);
+  return skep::test::run_tests(argc, argv);
 }

@@ -1,10 +1,9 @@
 # The containerd driver against a real containerd that the test starts for itself. Needs root.
 add_executable(runtime_plugin_test main.cpp world.cpp plugin_host.cpp container_test.cpp exec_test.cpp
   image_test.cpp latency_test.cpp recovery_test.cpp)
-set_source_files_properties(main.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 target_include_directories(runtime_plugin_test PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(runtime_plugin_test PRIVATE skep_json_schema skep_plugin_host_lib
-  Catch2::Catch2 Threads::Threads ${CMAKE_DL_LIBS})
+  skep_test_main Threads::Threads ${CMAKE_DL_LIBS})
 target_compile_definitions(runtime_plugin_test PRIVATE
   SKEP_TEST_PLUGIN="$<TARGET_FILE:runtime-containerd>"
   SKEP_TEST_REGISTRY="${CMAKE_CURRENT_SOURCE_DIR}/../conformance/registry.py"

@@ -1,15 +1,14 @@
 // The entry point. With "list FOLDER ADDRESS" it loads the driver and prints what it finds. The
 // recovery tests run that as a second process to show that no state lives in the first.
 // SPDX-License-Identifier: Apache-2.0
-#define CATCH_CONFIG_RUNNER
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cstdio>
 #include <exception>
 #include <string_view>
 
 #include "tests/integration/runtime_plugin/world.hpp"
+#include "tests/unit/runner.hpp"
 
 int main(int count, char** arguments) {
   using skep::test::json;
@@ -34,7 +33,7 @@ int main(int count, char** arguments) {
     std::printf("the tests' containerd can't be set up: %s\n", error.what());
     return 1;
   }
-  const int result = Catch::Session().run(count, arguments);
+  const int result = skep::test::run_tests(count, arguments);
   skep::test::World::end();
   return result;
 }

@@ -2,12 +2,11 @@
 find_package(nlohmann_json REQUIRED)
 add_executable(volume_local_mounts_test mounts_test.cpp)
 target_link_libraries(volume_local_mounts_test PRIVATE skep::sdk nlohmann_json::nlohmann_json
-  Catch2::Catch2 ${CMAKE_DL_LIBS})
+  skep_test_main ${CMAKE_DL_LIBS})
 target_include_directories(volume_local_mounts_test PRIVATE ${CMAKE_SOURCE_DIR})
 target_compile_definitions(volume_local_mounts_test PRIVATE
   SKEP_TEST_VOLUME_LOCAL="$<TARGET_FILE:volume-local>")
 add_dependencies(volume_local_mounts_test volume-local)
-set_source_files_properties(mounts_test.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 skep_warnings(volume_local_mounts_test)
 add_test(NAME integration.volume_local COMMAND volume_local_mounts_test)
 set_tests_properties(integration.volume_local PROPERTIES LABELS integration SKIP_RETURN_CODE 77)

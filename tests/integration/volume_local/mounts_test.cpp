@@ -4,7 +4,6 @@
 // exit. Skipped with a message unless run as root. A second host on the same folders simulates a
 // driver restart.
 // SPDX-License-Identifier: Apache-2.0
-#define CATCH_CONFIG_RUNNER
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sched.h>
@@ -24,6 +23,7 @@
 #include <vector>
 
 #include "skep/cpp/members.hpp"
+#include "tests/unit/runner.hpp"
 #include "tests/unit/sdk/fake_host.hpp"
 
 namespace skep::sdk::test {
@@ -354,5 +354,5 @@ int main(int count, char** arguments) {
     std::cout << "SKIP: mounting needs root\n";
     return 77;
   }
-  return Catch::Session().run(count, arguments);
+  return skep::test::run_tests(count, arguments);
 }
