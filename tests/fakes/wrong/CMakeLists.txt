@@ -1,10 +1,11 @@
 # One driver per mistake, plus a correct one of each kind: wrong-volumes-nothing.so and so on.
 #
-# The bodies are compiled once. Each fake is a short entry point that names its mistake. The kit's expected findings are
+# The bodies are compiled once. Each fake adds a short C file that names its mistake. The kit's expected findings are
 # in tests/unit/conformance.
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 find_package(nlohmann_json REQUIRED)
 
+add_library(wrong_entry OBJECT entry.cpp)
 add_library(wrong_volumes OBJECT volumes.cpp volumes_kept.cpp)
 add_library(wrong_balancer OBJECT balancer.cpp)
 add_library(wrong_networks OBJECT networks.cpp)
@@ -13,7 +14,7 @@ add_library(wrong_ebpf OBJECT ebpf.cpp)
 add_library(wrong_vxlan OBJECT vxlan.cpp)
 target_compile_definitions(wrong_ebpf PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:lb-ebpf>")
 target_compile_definitions(wrong_vxlan PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:net-vxlan>")
-foreach(body volumes balancer networks containers ebpf vxlan)
+foreach(body entry volumes balancer networks containers ebpf vxlan)
   target_include_directories(wrong_${body} PRIVATE ${CMAKE_SOURCE_DIR})
   target_link_libraries(wrong_${body} PRIVATE skep::sdk nlohmann_json::nlohmann_json)
   target_compile_options(wrong_${body} PRIVATE -Oz -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
@@ -25,16 +26,15 @@ add_dependencies(wrong_drivers lb-ebpf net-vxlan)
 function(wrong_driver body mistake)
   cmake_parse_arguments(ARG "OPEN" "DEFINE;LINK" "" ${ARGN})
   set(name wrong-${body}-${mistake})
-  set(sources entry.cpp $<TARGET_OBJECTS:wrong_${body}>)
+  set(sources identity.c $<TARGET_OBJECTS:wrong_entry> $<TARGET_OBJECTS:wrong_${body}>)
   if(ARG_OPEN)
     add_library(${name} MODULE ${sources})
-    set_target_properties(${name} PROPERTIES PREFIX "" CXX_VISIBILITY_PRESET hidden
+    set_target_properties(${name} PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
       LIBRARY_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
     target_link_libraries(${name} PRIVATE skep::sdk)
   else()
     skep_add_plugin(${name} ${sources})
   endif()
-  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
   set(interfaces_volumes skep.volume/1)
   set(interfaces_balancer skep.lb/1)
   set(interfaces_networks skep.network/1)

@@ -1,6 +1,4 @@
-// A fake's descriptor and ELF note, and the mistakes made at load time.
-//
-// SKEP_WRONG names the mistake. SKEP_WRONG_ID and SKEP_WRONG_INTERFACES fill the note.
+// A fake's descriptor, and the mistakes made at load time.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <pthread.h>
@@ -15,8 +13,6 @@
 #include "tests/fakes/wrong/wrong.hpp"
 
 namespace wrong_driver {
-
-const std::string_view mistake = SKEP_WRONG;
 
 namespace {
 
@@ -51,34 +47,13 @@ const skep_instance* create(const skep_host* host) {
 
 }  // namespace wrong_driver
 
-SKEP_DECLARE_NOTE(SKEP_WRONG_ID, "1.0", SKEP_WRONG_INTERFACES);
-
-#ifdef SKEP_WRONG_SECOND_SYMBOL
-extern "C" __attribute__((visibility("default"))) int wrong_driver_second_symbol() {
-  return 2;
-}
-#endif
-
-#ifdef SKEP_WRONG_UNIQUE_SYMBOL
-// g++ emits this for an inline variable with default visibility. clang never does, hence the
-// assembly.
-asm(".data\n.globl wrong_driver_unique\n.type wrong_driver_unique, @gnu_unique_object\n"
-    ".size wrong_driver_unique, 4\nwrong_driver_unique:\n.long 0\n.text\n");
-#endif
-
-#ifdef SKEP_WRONG_TEXT_RELOCATION
-// A text relocation: an absolute address in code that the loader must patch.
-asm(".text\n.globl wrong_driver_text\n.hidden wrong_driver_text\nwrong_driver_text:\n.quad "
-    "malloc\n");
-#endif
-
 const skep_plugin* skep_plugin_query(void) {
   static const skep_plugin plugin = {
       sizeof plugin,
       SKEP_ABI_MAJOR,
       SKEP_ABI_MINOR,
       0,
-      wrong_driver::wrong("another-id-in-the-note") ? "wrong-other" : SKEP_WRONG_ID,
+      wrong_driver::wrong("another-id-in-the-note") ? "wrong-other" : wrong_driver_id,
       "1.0",
       "test",
       wrong_driver::interfaces,

@@ -1,6 +1,6 @@
 // Shared declarations for the fakes in this folder: one driver per mistake.
 //
-// Each fake links a correct body (volumes*.cpp, balancer.cpp, ...), compiled once, with entry.cpp,
+// Each fake links a correct body (volumes*.cpp, balancer.cpp, ...), compiled once, with identity.c,
 // compiled per fake with its mistake's name. The body calls wrong("...") wherever a mistake
 // applies; "nothing" enables none. So a fake differs from the correct driver only as its name says,
 // and the kit must find exactly that.
@@ -11,12 +11,14 @@
 
 #include "skep/abi.h"
 
+// The mistake that this library was built for, and its id; defined by identity.c.
+extern "C" const char wrong_driver_mistake[];
+extern "C" const char wrong_driver_id[];
+
 namespace wrong_driver {
 
-// The mistake this library was built for; defined by entry.cpp.
-extern const std::string_view mistake;
 inline bool wrong(std::string_view name) {
-  return mistake == name;
+  return name == wrong_driver_mistake;
 }
 
 // Creates an instance of the linked body.
