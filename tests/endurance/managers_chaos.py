@@ -1,4 +1,4 @@
-"""Kills, crashes, partitions or pauses a machine of a three-manager cluster fifty times, while users work.
+"""Kills, crashes, partitions or pauses a machine of a three-manager cluster again and again, while users work.
 
 Each user calls a random manager and tracks each service's possible states. An answered request determines the state;
 an unanswered one leaves two possibilities until the next read. Reads are linearizable, but a request on a broken
@@ -23,7 +23,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from chaos import complaint, complaint_of_all
 from playground import NODES, Lost, engine, playground, service_spec, wait_until
 
-ROUNDS = 50
+ROUNDS = 20  # `./dev soak managers` has more
 USERS = 3
 SERVICES_PER_USER = 3
 REPLICAS_MAX = 4

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Injects faults into three managers and two workers while users keep working: see managers_chaos.py.
-# `managers_chaos_test.sh SEED` or SKEP_SEED=SEED repeats a run's choices.
+# `managers_chaos_test.sh [--rounds N] [--seed SEED]`; the seed, also in SKEP_SEED, repeats a run's choices.
 # SPDX-License-Identifier: Apache-2.0
 export SKEP_PLAYGROUND_NODES=5
 source "$(dirname "$0")/../integration/lib.sh"
@@ -11,4 +11,4 @@ at 1 node promote "${SKEP_PLAYGROUND_PREFIX}2" "${SKEP_PLAYGROUND_PREFIX}3"
 for node in 1 2 3; do
   wait_until 30 eval "at $node node ls --format '{{.ManagerStatus}}' | grep -cE 'Leader|Reachable' | grep -qx 3"
 done
-python3 "$(dirname "$0")/managers_chaos.py" ${1:+--seed "$1"}
+python3 "$(dirname "$0")/managers_chaos.py" "$@"
