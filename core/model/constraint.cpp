@@ -1,4 +1,5 @@
 // Parsing and matching of constraints, and the small address arithmetic that node.ip needs.
+// The keys are the table kPlainKeys.
 //
 // Addresses are compared as bits. IPv4 and IPv6 are parsed here rather than by the system's
 // resolver functions, because the core never calls the operating system.
@@ -135,7 +136,8 @@ std::string_view label(const Labels& labels, std::string_view key) {
   return found == labels.end() ? std::string_view{} : std::string_view(found->second);
 }
 
-// The keys other than labels. A new key needs only a line here, and one in docs/semantics.md.
+// The keys other than labels. A new key needs a line here, one in docs/semantics.md and a case in
+// constraint_test.cpp. Values are compared as text; for an exception, see node.ip in same().
 struct ConstraintKey {
   std::string_view name;
   std::string (*read)(const Node&);
@@ -231,6 +233,14 @@ bool matches(const Constraint& constraint, const Node& node) {
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node) {
   return std::all_of(constraints.begin(), constraints.end(),
                      [&](const Constraint& c) { return matches(c, node); });
+}
+
+bool constraint_values_differ(const Node& before, const Node& after) {
+  return before.spec.labels != after.spec.labels ||
+         before.description.engine_labels != after.description.engine_labels ||
+         std::ranges::any_of(kPlainKeys, [&](const ConstraintKey& key) {
+           return key.read(before) != key.read(after);
+         });
 }
 
 }  // namespace skep::model

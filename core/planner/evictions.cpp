@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/model/constraint.hpp"
 #include "core/orchestrator/replicated.hpp"
 #include "core/scheduler/scheduler.hpp"
 
@@ -38,11 +39,9 @@ void Evictions::follow_node(const store::Replaced<model::Node>& change) {
   } else if (after->spec.availability == NodeAvailability::drain && !was_drained) {
     lost_.emplace(id, RestartCause::node_drained);
   }
-  const bool changed =
-      after && (!before || before->description != after->description ||
-                before->spec.labels != after->spec.labels ||
-                before->spec.availability != after->spec.availability ||
-                before->role != after->role || before->status.address != after->status.address);
+  const bool changed = after && (!before || before->description != after->description ||
+                                 before->spec.availability != after->spec.availability ||
+                                 model::constraint_values_differ(*before, *after));
   if (changed) changed_.insert(id);
 }
 

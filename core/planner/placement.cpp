@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "core/model/constraint.hpp"
 #include "core/scheduler/scheduler.hpp"
 
 namespace skep::planner {
@@ -57,8 +58,7 @@ void Placement::follow_node(const store::Replaced<model::Node>& change) {
   const store::Row<model::Node>& after = change.after;
   if (!after) return;
   const bool changed = !before || before->description != after->description ||
-                       before->spec.labels != after->spec.labels || before->role != after->role ||
-                       before->status.address != after->status.address;
+                       model::constraint_values_differ(*before, *after);
   if (changed || usable(before) != usable(after)) retry_all_ = true;
 }
 

@@ -54,6 +54,18 @@ TEST_CASE("node.ip takes an address or a CIDR block") {
   CHECK_FALSE(matches(*parse_constraint("node.ip==fd00::1:3"), node));
 }
 
+TEST_CASE("two nodes differ for constraints only in what a key reads") {
+  const auto differs_after = [](void (*change)(Node&)) {
+    Node changed = sample_node();
+    change(changed);
+    return constraint_values_differ(sample_node(), changed);
+  };
+  CHECK(differs_after([](Node& node) { node.status.address = "10.9.9.9"; }));
+  CHECK(differs_after([](Node& node) { node.spec.labels["new"] = "x"; }));
+  CHECK(differs_after([](Node& node) { node.description.engine_labels["new"] = "x"; }));
+  CHECK_FALSE(differs_after([](Node& node) { node.status.message = "other"; }));
+}
+
 TEST_CASE("an invalid constraint is rejected with an error that quotes it") {
   for (const char* text : {"node.role", "node.role=worker", "node.rol==worker", "==x",
                            "node.labels.==x", "node.role==", "node.ip==10.1.2",
