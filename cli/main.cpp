@@ -1,7 +1,7 @@
 // skep, the command line: declares every family of commands, then runs the one that was named.
 //
 // Syntax and columns match docker's, so `skep` can be typed in its place. This file only lists the
-// families; each declares its own grammar.
+// families; each declares its own grammar, in a file of commands/ that is named after it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 #include "cli/grammar.hpp"

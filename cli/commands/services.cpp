@@ -1,4 +1,4 @@
-// `skep service`: create, inspect, scale, update and remove services.
+// `skep service`: create, ls, ps, inspect, scale, update, rollback and rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <charconv>
