@@ -42,9 +42,9 @@ std::span<const Field<NodeView>> resource_rows() {
       field<T, [](auto& n) -> auto& { return n.node.description.resources.memory_bytes; }>(
           "MemoryBytes"),
   };
+  return rows;
+}
 // clang-format on
-return rows;
-}  // namespace skep::docker_json
 
 std::span<const Field<NodeView>> engine_rows() {
   using T = NodeView;
@@ -55,9 +55,9 @@ std::span<const Field<NodeView>> engine_rows() {
           "Labels", Show::if_not_empty),
       field<T, [](auto& n) -> auto& { return n.node.description.plugins; }>("Plugins"),
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 std::span<const Field<NodeView>> description_rows() {
   using T = NodeView;
@@ -69,9 +69,9 @@ std::span<const Field<NodeView>> description_rows() {
       group<T, &engine_rows>("Engine"),
       field<T, &NodeView::trust>("TLSInfo", Show::if_not_null),
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 std::span<const Field<NodeView>> status_rows() {
   using T = NodeView;
@@ -82,9 +82,9 @@ std::span<const Field<NodeView>> status_rows() {
           "Message", Show::if_not_empty),
       field<T, [](auto& n) -> auto& { return n.node.status.address; }>("Addr"),
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 Json print_manager(const NodeView& view) {
   if (!view.node.manager) return nullptr;
@@ -166,9 +166,9 @@ std::span<const Field<NodeView>> Table<NodeView>::fields() {
       group<T, &status_rows>("Status"),
       {"ManagerStatus", Show::if_not_null, &parse_manager, &print_manager},
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 std::string node_to_json(const NodeView& node) {
   return value_text(node);

@@ -85,9 +85,9 @@ std::span<const Field<SwarmView>> token_rows() {
       field<T, [](auto& s) -> auto& { return s.cluster.worker_token; }>("Worker"),
       field<T, [](auto& s) -> auto& { return s.cluster.manager_token; }>("Manager"),
   };
+  return rows;
+}
 // clang-format on
-return rows;
-}  // namespace skep::docker_json
 
 }  // namespace
 
@@ -125,9 +125,9 @@ std::span<const Field<SwarmView>> Table<SwarmView>::fields() {
       field<T, [](auto& s) -> auto& { return s.cluster.data_path_port; }>("DataPathPort"),
       group<T, &token_rows>("JoinTokens"),
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 std::span<const Field<SwarmInit>> Table<SwarmInit>::fields() {
   using T = SwarmInit;

@@ -69,9 +69,9 @@ std::span<const Field<TaskView>> task_status_rows() {
           "ContainerStatus", Show::if_not_null),
       group<T, &port_status_rows>("PortStatus"),
   };
+  return rows;
+}
 // clang-format on
-return rows;
-}  // namespace skep::docker_json
 
 }  // namespace
 
@@ -105,9 +105,9 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),
       shown<T>("NetworksAttachments", &print_attachments, Show::if_not_empty),
   };
-// clang-format on
-return rows;
+  return rows;
 }
+// clang-format on
 
 std::string task_to_json(const TaskView& task) {
   return value_text(task);
