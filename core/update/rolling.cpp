@@ -86,7 +86,8 @@ class Look {
   bool may_stop_old(const Task& old, const Task& next);
   bool may_take_slot_down();
 
-  bool is_slot_down(const Slot& slot);
+  bool is_slot_down(const Slot& slot, bool adopting);
+  bool is_unfinished(const Slot& slot) const;
   bool to_change(const Slot& slot);
   void count_progress();
   static bool waits_for_a_node(const Slot& slot, const Task& task);
@@ -269,12 +270,21 @@ void Look::let_take_over(Slot& slot) {
   if (!slot.old.empty()) watch_.tasks = true;
 }
 
-// Whether its old task was stopped and the next one is about to run.
-bool Look::is_slot_down(const Slot& slot) {
+// Whether its old task was stopped and the next one is about to run. `adopting`: this pass will call
+// adopt(), which ends restart delays.
+bool Look::is_slot_down(const Slot& slot, bool adopting) {
+  if (!slot.next || serves(*slot.next) || slot.next->status.state < TaskState::ready) return false;
+  const bool starts = slot.next->start_at <= now_ || (adopting && is_unfinished(slot));
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
-  return slot.next && !serves(*slot.next) && slot.next->status.state >= TaskState::ready &&
-         slot.next->start_at <= now_ && std::ranges::any_of(slot.all, is_old) &&
+  return starts && std::ranges::any_of(slot.all, is_old) &&
          std::ranges::none_of(slot.old, [](const TaskRow& task) { return serves(*task); });
+}
+
+// Whether an earlier update started this slot but didn't finish it.
+bool Look::is_unfinished(const Slot& slot) const {
+  if (!slot.next) return false;
+  const bool older = slot.next->spec_version != service_->spec_version;
+  return !slot.old.empty() || (older && !serves(*slot.next));
 }
 
 bool Look::to_change(const Slot& slot) {
@@ -371,9 +381,7 @@ void Look::give_up() {
 size_t Look::adopt() {
   size_t count = 0;
   for (auto& [number, slot] : slots_) {
-    if (!slot.next) continue;
-    const bool older = slot.next->spec_version != service_->spec_version;
-    if (slot.old.empty() && (serves(*slot.next) || !older)) continue;
+    if (!is_unfinished(slot)) continue;
     ++count;
     const TaskRow task = draft_.task(slot.next->id);
     if (task->ended()) {  // and would be tried again after its delay
@@ -505,14 +513,15 @@ void Look::keep_status() {
 Watch Look::run(const std::vector<Failure>& failures) {
   if (is_active(status_) && !status_->started_at) status_->started_at = now_;
   take_stock();
-  without_ = static_cast<size_t>(std::ranges::count_if(
-      slots_, [this](const auto& entry) { return is_slot_down(entry.second); }));
-  for (auto& [number, slot] : slots_) let_take_over(slot);
   const auto due = [this] {
     return static_cast<size_t>(std::ranges::count_if(
         slots_, [this](const auto& entry) { return to_change(entry.second); }));
   };
   size_t count = due();
+  const bool adopting = is_active(status_) ? status_->slots == 0 : !is_paused(status_) && count > 0;
+  without_ = static_cast<size_t>(std::ranges::count_if(
+      slots_, [&](const auto& entry) { return is_slot_down(entry.second, adopting); }));
+  for (auto& [number, slot] : slots_) let_take_over(slot);
   if (is_paused(status_) || (!is_active(status_) && count == 0)) {
     recheck_reached(count);
     keep_status();
