@@ -83,9 +83,13 @@ void Output::offer(Lock&, const FrameHead& head, std::string_view rest) {
     ++dropped_;
     return;
   }
+  enqueue(pieces);
+  work_.notify_one();
+}
+
+void Output::enqueue(const FramePieces& pieces) {
   backlog_ += pieces.left();
   queued_ += pieces.size();
-  work_.notify_one();
 }
 
 void Output::log(uint64_t number, int32_t level, std::string_view message) {
@@ -112,9 +116,7 @@ void Output::collect_figures() {
     head.kind = FrameKind::metric;
     head.code = key.second ? 1 : 0;
     head.value = value;
-    const FramePieces pieces(head, {}, {}, key.first);
-    backlog_ += pieces.left();
-    queued_ += pieces.size();
+    enqueue(FramePieces(head, {}, {}, key.first));
   }
   figures_.clear();
   figures_next_ = std::chrono::steady_clock::now() + kFiguresEvery;
@@ -155,7 +157,7 @@ void Output::serve() {
         const std::string line =
             std::to_string(std::exchange(dropped_, 0)) +
             " lines of its log were dropped: they came faster than they could be read";
-        offer(lock, head, line);
+        enqueue(FramePieces(head, {}, {}, line));  // even if the backlog is full
       }
     } else if (figures_.empty()) {
       work_.wait(lock);

@@ -44,6 +44,7 @@ class Output {
   void offer(Lock& lock, const FrameHead& head, std::string_view rest);
   void write_out(Lock& lock, FramePieces& pieces);
   void write_out(Lock& lock, std::string bytes);
+  void enqueue(const FramePieces& pieces);
   void collect_figures();
   bool need_thread();
   void serve();

@@ -210,7 +210,7 @@ TEST_CASE("a driver that prints endlessly is throttled and keeps serving") {
   }));
 }
 
-TEST_CASE("a driver that logs endlessly is throttled and keeps serving") {
+TEST_CASE("a driver that logs endlessly keeps serving") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
   for (int count = 0; count < 3; ++count) {
@@ -224,5 +224,4 @@ TEST_CASE("a driver that logs endlessly is throttled and keeps serving") {
   CHECK(driver.ends[driver.last].reply == document);
   for (const uint64_t stream : {1, 2, 3}) driver.helper->cancel(stream);
   CHECK(driver.end_of(1).status == SKEP_E_CANCELLED);
-  CHECK(driver.turn_until([&] { return driver.told("lines of its log were dropped"); }));
 }

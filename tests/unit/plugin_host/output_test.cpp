@@ -21,8 +21,10 @@ namespace {
 
 using namespace skep::host;
 
-// Reads frames until the reply with this number arrives, or input stops.
-std::vector<FrameHead> read_until(int socket, uint64_t number) {
+// Reads frames until the reply with this number arrives, or input stops. Collects the text of log
+// lines in `lines`, if given.
+std::vector<FrameHead> read_until(int socket, uint64_t number,
+                                  std::vector<std::string>* lines = nullptr) {
   FrameReader reader(Side::helper);
   std::vector<FrameHead> heads;
   pollfd waiting{socket, POLLIN, 0};
@@ -35,6 +37,7 @@ std::vector<FrameHead> read_until(int socket, uint64_t number) {
     FrameReader::Next next = FrameReader::Next::more;
     while ((next = reader.next(frame)) == FrameReader::Next::frame) {
       heads.push_back(frame.head);
+      if (lines && frame.head.kind == FrameKind::log) lines->emplace_back(frame.rest);
       if (frame.head.kind == FrameKind::reply && frame.head.number == number) return heads;
     }
     REQUIRE(next == FrameReader::Next::more);
@@ -88,6 +91,30 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
   }
   for (uint64_t talker = 1; talker <= kTalkers; ++talker) CHECK(items[talker] == kTurns);
   CHECK(counted == kTalkers * kTurns);
+  close(sockets[1]);
+}
+
+// The notice used to be dropped like any other line if the backlog was full, and its count with it.
+TEST_CASE("log lines that the host doesn't read in time are dropped and counted") {
+  std::array<int, 2> sockets{};
+  REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);
+  Output& output = *new Output(sockets[0]);  // its thread runs forever
+  constexpr size_t kLines = 100'000;         // more than the socket and the backlog hold
+  for (size_t i = 0; i < kLines; ++i) output.log(1, SKEP_LOG_INFO, "line");
+  std::thread last([&] {
+    output.flush();
+    FrameHead head;
+    head.kind = FrameKind::reply;
+    head.number = 99;
+    output.send(head, {}, {});
+  });
+  std::vector<std::string> lines;
+  read_until(sockets[1], 99, &lines);
+  last.join();
+  size_t accounted = 0;
+  for (const std::string& line : lines) accounted += line == "line" ? 1 : std::stoul(line);
+  CHECK(lines.size() < kLines);
+  CHECK(accounted == kLines);
   close(sockets[1]);
 }
 
