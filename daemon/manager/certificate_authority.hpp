@@ -13,8 +13,8 @@
 #include <string>
 
 #include "daemon/manager/calls.hpp"
-#include "daemon/manager/leader_client.hpp"
-#include "daemon/manager/node_limits.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
+#include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/transport/rate_limit.hpp"
 
 namespace skep::manager {

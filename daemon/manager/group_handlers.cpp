@@ -7,7 +7,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/raft/codec/message_codec.hpp"
-#include "daemon/manager/raft_senders.hpp"
+#include "daemon/manager/consensus/raft_senders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {

@@ -12,8 +12,8 @@
 
 #include <string>
 
-#include "daemon/manager/leader_client.hpp"
-#include "daemon/manager/network_check.hpp"
+#include "daemon/manager/dispatch/network_check.hpp"
+#include "daemon/manager/writes/leader_client.hpp"
 
 namespace skep::manager {
 

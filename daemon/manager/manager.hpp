@@ -27,9 +27,9 @@
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/control.hpp"
-#include "daemon/manager/node_limits.hpp"
-#include "daemon/manager/queue.hpp"
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
+#include "daemon/manager/writes/queue.hpp"
+#include "daemon/manager/writes/writes.hpp"
 #include "daemon/transport/rpc_server.hpp"
 
 namespace skep::manager {

@@ -3,7 +3,7 @@
 #include "daemon/manager/routes.hpp"
 
 #include "daemon/manager/certificate_authority.hpp"
-#include "daemon/manager/dispatcher.hpp"
+#include "daemon/manager/dispatch/dispatcher.hpp"
 #include "daemon/manager/group_handlers.hpp"
 
 namespace skep::manager {

@@ -1,4 +1,4 @@
-// The order of the steps. The changes to the log itself are in daemon/manager/recovery.hpp.
+// The order of the steps. The changes to the log itself are in daemon/manager/consensus/recovery.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/recovery.hpp"
 
@@ -12,7 +12,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/manager/recovery.hpp"
+#include "daemon/manager/consensus/recovery.hpp"
 #include "daemon/membership/advertise.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 #include "daemon/transport/address.hpp"

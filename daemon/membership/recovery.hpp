@@ -1,7 +1,7 @@
 // Recovery from a permanent loss of quorum, and snapshots to guard against losing all managers.
 //
 // Forcing a new cluster stops the manager, changes its log in one transaction
-// (daemon/manager/recovery.hpp) and restarts it. All of this happens in one loop iteration, so no
+// (daemon/manager/consensus/recovery.hpp) and restarts it. All of this happens in one loop iteration, so no
 // intermediate state is visible. The agent and its containers are unaffected, and the session
 // simply redials. If the daemon dies at any point, the log determines whether the change happened.
 //

@@ -19,7 +19,7 @@
 
 #include "core/planner/requests.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/writes/queue.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 
 namespace {

@@ -19,7 +19,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/writes/writes.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/pki_store.hpp"
 #include "daemon/transport/rpc_client.hpp"

@@ -1,6 +1,6 @@
 // Tests the manager's assignment feed against the agent's assignment state.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/assignments.hpp"
+#include "daemon/manager/dispatch/assignments.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -6,7 +6,7 @@
 #include "core/endpoints/table.hpp"
 #include "core/store/store.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
-#include "daemon/manager/assignments.hpp"
+#include "daemon/manager/dispatch/assignments.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/topic_pages.hpp"
 

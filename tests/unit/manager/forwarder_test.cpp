@@ -1,6 +1,6 @@
 // A write forwarded to a lost leader gets a prompt and accurate result.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/forwarder.hpp"
+#include "daemon/manager/writes/forwarder.hpp"
 
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/redirect_error.hpp>

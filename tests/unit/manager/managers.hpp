@@ -16,7 +16,7 @@
 
 #include "core/planner/requests.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/manager/members.hpp"
+#include "daemon/manager/consensus/members.hpp"
 #include "tests/unit/manager/memory_log.hpp"
 
 namespace skep::manager {

@@ -1,7 +1,7 @@
 // Tests reconciling raft's configuration with the node rows. "Guard" names the code whose removal
 // was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/members.hpp"
+#include "daemon/manager/consensus/members.hpp"
 
 #include "core/store/state_codec.hpp"
 #include "tests/unit/manager/managers.hpp"

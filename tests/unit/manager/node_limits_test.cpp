@@ -1,6 +1,6 @@
 // Pacing of status calls, on virtual time.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/node_limits.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
 
 #include <catch2/catch.hpp>
 

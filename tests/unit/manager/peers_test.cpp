@@ -1,6 +1,6 @@
 // Tests delivery and reachability between managers, over real TLS on loopback.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/peers.hpp"
+#include "daemon/manager/consensus/peers.hpp"
 
 #include "daemon/transport/node_rpc.pb.h"
 #include "tests/unit/transport/world.hpp"

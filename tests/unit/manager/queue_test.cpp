@@ -1,7 +1,7 @@
 // Tests the queue on an in-memory log: how requests map to entries, and how disk failures reach
 // callers.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/writes/queue.hpp"
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>

@@ -1,6 +1,6 @@
 // Forcing a new group is atomic, whichever disk operation fails.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/recovery.hpp"
+#include "daemon/manager/consensus/recovery.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 #include "daemon/base/clock.hpp"
-#include "daemon/manager/raft_senders.hpp"
-#include "daemon/manager/session_items.hpp"
+#include "daemon/manager/consensus/raft_senders.hpp"
+#include "daemon/manager/dispatch/session_items.hpp"
 #include "tests/unit/manager/managers.hpp"
 
 namespace skep::manager {

@@ -1,6 +1,6 @@
 // Tests the wire encoding of writes, and the rules for becoming and remaining a manager.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/writes/writes.hpp"
 
 #include <catch2/catch.hpp>
 #include <set>

@@ -1,6 +1,6 @@
 // The rates, and why an agent stays below them.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/node_limits.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
 
 namespace skep::manager {
 namespace {

@@ -10,8 +10,8 @@
 
 #include <string>
 
-#include "daemon/manager/dispatcher.hpp"
-#include "daemon/manager/leader_client.hpp"
+#include "daemon/manager/dispatch/dispatcher.hpp"
+#include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/netcheck/report.hpp"
 
 namespace skep::rpc {

@@ -1,6 +1,6 @@
 // All nodes are asked at once and share one deadline.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/network_check.hpp"
+#include "daemon/manager/dispatch/network_check.hpp"
 
 #include <algorithm>
 

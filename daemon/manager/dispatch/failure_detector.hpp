@@ -12,7 +12,7 @@
 
 #include "core/dispatcher/leases.hpp"
 #include "daemon/manager/calls.hpp"
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/writes/queue.hpp"
 
 namespace skep::manager {
 

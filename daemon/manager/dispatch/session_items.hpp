@@ -7,8 +7,8 @@
 
 #include <string>
 
-#include "daemon/manager/roster.hpp"
-#include "daemon/manager/session.hpp"
+#include "daemon/manager/consensus/roster.hpp"
+#include "daemon/manager/dispatch/session.hpp"
 
 namespace skep::rpc {
 class SessionItem;

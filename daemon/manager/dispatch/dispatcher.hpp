@@ -14,9 +14,9 @@
 #include <string>
 
 #include "daemon/manager/calls.hpp"
-#include "daemon/manager/failure_detector.hpp"
-#include "daemon/manager/node_limits.hpp"
-#include "daemon/manager/session_items.hpp"
+#include "daemon/manager/dispatch/failure_detector.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
+#include "daemon/manager/dispatch/session_items.hpp"
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/limited_log.hpp"
 

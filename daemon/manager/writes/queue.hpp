@@ -37,7 +37,7 @@
 #include "core/planner/planner.hpp"
 #include "core/store/split.hpp"
 #include "core/store/store.hpp"
-#include "daemon/manager/raft_member.hpp"
+#include "daemon/manager/consensus/raft_member.hpp"
 
 namespace skep::manager {
 

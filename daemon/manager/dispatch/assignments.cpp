@@ -1,6 +1,6 @@
 // Converts store rows to wire items.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/assignments.hpp"
+#include "daemon/manager/dispatch/assignments.hpp"
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 // Load, decide, persist.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/recovery.hpp"
+#include "daemon/manager/consensus/recovery.hpp"
 
 #include <algorithm>
 

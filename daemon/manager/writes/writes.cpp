@@ -1,6 +1,6 @@
 // Applies writes to a draft, and enforces the rules on which nodes may be managers.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/writes/writes.hpp"
 
 #include <algorithm>
 

@@ -4,7 +4,7 @@
 // own. An occasional batch does request one, to confirm that the peer is still reading. The amount
 // of unacknowledged data is bounded.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/peers.hpp"
+#include "daemon/manager/consensus/peers.hpp"
 
 #include <algorithm>
 #include <boost/asio/post.hpp>

@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/writes/writes.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {

@@ -1,6 +1,6 @@
 // Batches requests, plans and proposes a draft, and applies committed entries to the store.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/writes/queue.hpp"
 
 #include <algorithm>
 #include <boost/asio/async_result.hpp>
@@ -13,7 +13,7 @@
 #include "core/store/transaction_codec.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/manager/raft_senders.hpp"
+#include "daemon/manager/consensus/raft_senders.hpp"
 
 namespace skep::manager {
 namespace {

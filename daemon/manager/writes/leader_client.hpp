@@ -16,9 +16,9 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/manager/calls.hpp"
-#include "daemon/manager/forwarder.hpp"
-#include "daemon/manager/roster.hpp"
-#include "daemon/manager/writes.hpp"
+#include "daemon/manager/consensus/roster.hpp"
+#include "daemon/manager/writes/forwarder.hpp"
+#include "daemon/manager/writes/writes.hpp"
 
 namespace skep::manager {
 

@@ -1,6 +1,6 @@
 // Only refresh() reads the store.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/roster.hpp"
+#include "daemon/manager/consensus/roster.hpp"
 
 namespace skep::manager {
 

@@ -1,6 +1,6 @@
 // A topic that no node has read has no history, and its changes aren't encoded.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/endpoint_feed.hpp"
+#include "daemon/manager/dispatch/endpoint_feed.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 // Retry loops that pause between attempts, unless the leader has changed.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/leader_client.hpp"
+#include "daemon/manager/writes/leader_client.hpp"
 
 #include "core/model/codec/common.hpp"
 #include "daemon/base/clock.hpp"

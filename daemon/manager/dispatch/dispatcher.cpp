@@ -4,7 +4,7 @@
 // only for itself: its identity must match its certificate, and its session must be the one it was
 // given.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/dispatcher.hpp"
+#include "daemon/manager/dispatch/dispatcher.hpp"
 
 #include <algorithm>
 #include <boost/asio/this_coro.hpp>

@@ -19,7 +19,7 @@
 #include <functional>
 #include <memory>
 
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/writes/queue.hpp"
 
 namespace skep::manager {
 

@@ -1,6 +1,6 @@
 // An absent field means "unchanged" to the node (see SessionItem in node_rpc.proto).
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/session_items.hpp"
+#include "daemon/manager/dispatch/session_items.hpp"
 
 #include <algorithm>
 

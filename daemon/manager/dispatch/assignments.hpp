@@ -14,7 +14,7 @@
 
 #include "core/store/changes.hpp"
 #include "core/store/view.hpp"
-#include "daemon/manager/endpoint_feed.hpp"
+#include "daemon/manager/dispatch/endpoint_feed.hpp"
 
 namespace skep::rpc {
 class AssignmentsItem;

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "daemon/base/async/signal.hpp"
-#include "daemon/manager/assignments.hpp"
+#include "daemon/manager/dispatch/assignments.hpp"
 #include "daemon/netcheck/report.hpp"
 
 namespace skep::manager {

@@ -1,6 +1,6 @@
 // Dials, sends the call, and classifies the error if the connection breaks.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/forwarder.hpp"
+#include "daemon/manager/writes/forwarder.hpp"
 
 #include <optional>
 

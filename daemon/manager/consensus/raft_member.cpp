@@ -1,6 +1,6 @@
 // Runs raft steps, handles their outputs and drives the tick.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/raft_member.hpp"
+#include "daemon/manager/consensus/raft_member.hpp"
 
 #include <algorithm>
 #include <boost/asio/async_result.hpp>

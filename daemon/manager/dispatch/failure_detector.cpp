@@ -1,6 +1,6 @@
 // One timer, set to the earliest expiry. Heartbeats don't move it: it may fire with nothing to do.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/failure_detector.hpp"
+#include "daemon/manager/dispatch/failure_detector.hpp"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // The configuration is checked first, so ordinary messages never read the node rows.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/raft_senders.hpp"
+#include "daemon/manager/consensus/raft_senders.hpp"
 
 namespace skep::manager {
 

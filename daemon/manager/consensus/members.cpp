@@ -1,6 +1,6 @@
 // Each pass checks the state and takes at most one step.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/members.hpp"
+#include "daemon/manager/consensus/members.hpp"
 
 #include <algorithm>
 #include <chrono>

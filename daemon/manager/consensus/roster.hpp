@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "daemon/manager/peers.hpp"
-#include "daemon/manager/queue.hpp"
+#include "daemon/manager/consensus/peers.hpp"
+#include "daemon/manager/writes/queue.hpp"
 
 namespace skep::manager {
 
