@@ -23,7 +23,7 @@
 #include <filesystem>
 #include <iostream>
 
-#include "daemon/api/api_server.hpp"
+#include "daemon/api/http/server.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/base/log.hpp"

@@ -42,7 +42,7 @@ LAYERS = [
     (r"daemon/dns/", r"core/(?!model/)|daemon/(?!dns/|base/)", "the resolver gets its data only from the agent"),
     (r"daemon/dns/(records|name_table|answer)\.", r"boost/|daemon/(?!dns/(records|name_table|answer)\.)",
      "names and answers do no I/O"),
-    (r"daemon/(?!dns/|api/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
+    (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
     (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),

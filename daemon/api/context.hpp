@@ -12,7 +12,7 @@
 
 #include "daemon/agent/node_resources.hpp"
 #include "daemon/api/event_log.hpp"
-#include "daemon/api/http.hpp"
+#include "daemon/api/http/http.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 

@@ -19,7 +19,7 @@
 
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
-#include "daemon/api/http.hpp"
+#include "daemon/api/http/http.hpp"
 
 namespace skep::api {
 

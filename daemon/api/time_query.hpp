@@ -8,7 +8,7 @@
 
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
-#include "daemon/api/http.hpp"
+#include "daemon/api/http/http.hpp"
 
 namespace skep::api {
 

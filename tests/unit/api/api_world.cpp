@@ -15,7 +15,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "daemon/api/connection.hpp"
+#include "daemon/api/http/connection.hpp"
 
 namespace skep::api::test {
 namespace {

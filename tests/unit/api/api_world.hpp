@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "core/store/store.hpp"
-#include "daemon/api/dispatch.hpp"
+#include "daemon/api/http/routing.hpp"
 #include "daemon/drivers/driver_set.hpp"
 
 namespace skep::api::test {

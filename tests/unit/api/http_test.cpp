@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "daemon/api/http.hpp"
+#include "daemon/api/http/http.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {

@@ -4,7 +4,7 @@
 
 #include "core/store/draft.hpp"
 #include "core/store/store.hpp"
-#include "daemon/api/net_trace.hpp"
+#include "daemon/api/skep/net_trace.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 
 namespace skep::api {

@@ -10,7 +10,7 @@
 
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/framing.hpp"
+#include "daemon/api/http/framing.hpp"
 
 namespace skep::api {
 namespace {

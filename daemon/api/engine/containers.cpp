@@ -11,7 +11,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/time_text.hpp"
 #include "daemon/api/filters.hpp"
-#include "daemon/api/framing.hpp"
+#include "daemon/api/http/framing.hpp"
 #include "daemon/api/time_query.hpp"
 
 namespace skep::api {

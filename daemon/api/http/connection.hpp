@@ -11,7 +11,7 @@
 #include <memory>
 
 #include "daemon/api/context.hpp"
-#include "daemon/api/dispatch.hpp"
+#include "daemon/api/http/routing.hpp"
 
 namespace skep::api {
 

@@ -1,6 +1,6 @@
 // Query parsing and common responses.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http.hpp"
+#include "daemon/api/http/http.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,6 @@
 // Each Tracer step reports one fact, then calls the next step or returns the outcome.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/net_trace.hpp"
+#include "daemon/api/skep/net_trace.hpp"
 
 #include <fmt/format.h>
 

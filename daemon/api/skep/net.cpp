@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/context.hpp"
-#include "daemon/api/net_trace.hpp"
+#include "daemon/api/skep/net_trace.hpp"
 
 namespace skep::netcheck {
 NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::present, "present"},

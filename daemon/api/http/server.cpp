@@ -1,6 +1,6 @@
 // The socket file and the accept loop.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/api_server.hpp"
+#include "daemon/api/http/server.hpp"
 
 #include <grp.h>
 #include <sys/stat.h>
@@ -15,9 +15,9 @@
 #include <exception>
 #include <unordered_set>
 
-#include "daemon/api/connection.hpp"
 #include "daemon/api/context.hpp"
-#include "daemon/api/dispatch.hpp"
+#include "daemon/api/http/connection.hpp"
+#include "daemon/api/http/routing.hpp"
 #include "daemon/base/async/spawn.hpp"
 
 namespace skep::api {

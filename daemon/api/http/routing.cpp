@@ -1,6 +1,6 @@
 // Follows the order of request processing: prefix, query, route, handler, error.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/dispatch.hpp"
+#include "daemon/api/http/routing.hpp"
 
 #include <charconv>
 #include <exception>
