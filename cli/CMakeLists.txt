@@ -8,26 +8,26 @@ find_package(fmt REQUIRED)
 
 set(SKEP_HEADERS json)
 
-skep_library(skep_engine_client SOURCES engine_client.cpp
+skep_library(skep_engine_client SOURCES client/engine_client.cpp
   LINK skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
 
-skep_library(skep_cli_outcome SOURCES outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
+skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
 
 skep_library(skep_playground
   SOURCES playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp playground/forward.cpp
     playground/image_builder.cpp playground/install.cpp playground/layout.cpp playground/network.cpp
-    playground/node.cpp playground/node_config.cpp playground/node_init.cpp
-    playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
+    playground/node.cpp playground/node_config.cpp playground/node_init.cpp playground/playground.cpp
+    playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
   LINK skep_model skep_engine_client
   PRIVATE_LINK skep_cli_outcome CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)
 
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
-  SOURCES json.cpp listing.cpp progress.cpp table.cpp task_history.cpp template.cpp values.cpp
-    framed_stream.cpp
+  SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp output/table.cpp
+    output/task_history.cpp output/template.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
-skep_library(skep_cli_grammar SOURCES grammar.cpp help_text.cpp
+skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
 
 # The templates are embedded in the binary, so `skep plugin new` works without a source tree.
@@ -48,16 +48,14 @@ skep_library(skep_cli_plugin
   PRIVATE_LINK fmt::fmt nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_commands
-  SOURCES clock.cpp converge.cpp daemon.cpp hijacked_connection.cpp registry_login.cpp terminal.cpp
-    commands/container_options.cpp commands/containers.cpp commands/events.cpp
-    commands/exec.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp
-    commands/endpoint_options.cpp commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp
-    commands/mount_option.cpp commands/service_edit.cpp commands/service_options.cpp
-    commands/service_pretty.cpp commands/plugin.cpp commands/plugin_inspect.cpp
-    commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
-    commands/services.cpp commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp
-    commands/swarm_ca.cpp commands/swarm_lock.cpp commands/system.cpp commands/task_rows.cpp
-    commands/volumes.cpp
+  SOURCES clock.cpp client/daemon.cpp client/hijacked_connection.cpp client/registry_login.cpp
+    commands/container_options.cpp commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
+    commands/exec.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
+    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp commands/plugin.cpp
+    commands/plugin_inspect.cpp commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
+    commands/service_edit.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
+    commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_ca.cpp commands/swarm_lock.cpp
+    commands/system.cpp commands/task_rows.cpp commands/volumes.cpp output/converge.cpp output/terminal.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin
   PRIVATE_LINK nlohmann_json::nlohmann_json OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")

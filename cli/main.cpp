@@ -4,7 +4,7 @@
 // families; each declares its own grammar, in a file of commands/ that is named after it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 #include "cli/playground/commands.hpp"
 
 int main(int argc, char** argv) {

@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "cli/daemon.hpp"
-#include "cli/grammar.hpp"
+#include "cli/client/daemon.hpp"
+#include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
 

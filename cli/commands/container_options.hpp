@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
 #include "core/model/result.hpp"
 

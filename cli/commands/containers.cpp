@@ -6,7 +6,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

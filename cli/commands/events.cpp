@@ -5,7 +5,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/template.hpp"
+#include "cli/output/template.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

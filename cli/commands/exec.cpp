@@ -11,11 +11,11 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/framed_stream.hpp"
+#include "cli/client/hijacked_connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/service_options.hpp"
-#include "cli/framed_stream.hpp"
-#include "cli/hijacked_connection.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/terminal.hpp"
 
 namespace skep::cli {
 namespace {

@@ -6,11 +6,11 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/registry_login.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
-#include "cli/registry_login.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -6,9 +6,9 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/framed_stream.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -9,8 +9,8 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/commands/spec_lists.hpp"
-#include "cli/listing.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

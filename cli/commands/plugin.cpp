@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/plugin/daemon_view.hpp"
 #include "cli/values.hpp"
 

@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/plugin/daemon_view.hpp"
 #include "cli/plugin/file_report.hpp"
 

@@ -6,8 +6,8 @@
 #include <iterator>
 
 #include "cli/commands/commands.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/plugin/console.hpp"
-#include "cli/terminal.hpp"
 
 namespace skep::cli {
 namespace {

@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
 
 namespace skep::cli {

@@ -5,15 +5,15 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/registry_login.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/service_edit.hpp"
 #include "cli/commands/service_pretty.hpp"
 #include "cli/commands/task_rows.hpp"
-#include "cli/converge.hpp"
-#include "cli/listing.hpp"
-#include "cli/registry_login.hpp"
+#include "cli/output/converge.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -17,7 +17,7 @@
 #include <sstream>
 
 #include "cli/commands/commands.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/terminal.hpp"
 
 namespace skep::cli {
 namespace {

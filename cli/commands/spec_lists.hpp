@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
 
 namespace skep::cli {

@@ -7,7 +7,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "cli/terminal.hpp"
+#include "cli/output/terminal.hpp"
 
 namespace skep::cli {
 namespace {

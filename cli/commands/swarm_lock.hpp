@@ -7,8 +7,8 @@
 
 #include <string>
 
-#include "cli/daemon.hpp"
-#include "cli/grammar.hpp"
+#include "cli/client/daemon.hpp"
+#include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
 

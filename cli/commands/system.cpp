@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

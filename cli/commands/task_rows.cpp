@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/clock.hpp"
-#include "cli/listing.hpp"
-#include "cli/task_history.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/output/task_history.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

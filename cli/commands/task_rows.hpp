@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
-#include "cli/daemon.hpp"
-#include "cli/grammar.hpp"
+#include "cli/client/daemon.hpp"
+#include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
 

@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
-#include "cli/listing.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 #include "cli/playground/process.hpp"
 
 namespace skep::cli::playground {

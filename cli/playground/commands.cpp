@@ -11,7 +11,7 @@
 #include <memory>
 #include <optional>
 
-#include "cli/outcome.hpp"
+#include "cli/output/outcome.hpp"
 #include "cli/playground/forward.hpp"
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_init.hpp"

@@ -21,7 +21,7 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include <set>
 #include <system_error>
 
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 #include "cli/playground/cgroups.hpp"
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_config.hpp"

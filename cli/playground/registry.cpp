@@ -12,7 +12,7 @@
 #include <system_error>
 #include <thread>
 
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 
 namespace skep::cli::playground {
 namespace {

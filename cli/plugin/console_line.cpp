@@ -6,7 +6,7 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "cli/table.hpp"
+#include "cli/output/table.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -1,6 +1,6 @@
 // Tests the multiplexed stream, split at every offset.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/framed_stream.hpp"
+#include "cli/client/framed_stream.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,6 +1,6 @@
 // Tests argument parsing and its error messages.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,6 +1,6 @@
 // Input and output of an exec, against a daemon that is one thread and one socket.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/hijacked_connection.hpp"
+#include "cli/client/hijacked_connection.hpp"
 
 #include <sys/socket.h>
 #include <sys/time.h>

@@ -1,6 +1,6 @@
 // The rules of convergence.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/progress.hpp"
+#include "cli/output/progress.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>

@@ -1,6 +1,6 @@
 // Tests which docker login is sent to the daemon with an image.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/registry_login.hpp"
+#include "cli/client/registry_login.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

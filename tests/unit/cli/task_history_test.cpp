@@ -1,6 +1,6 @@
 // The order of `service ps`.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/task_history.hpp"
+#include "cli/output/task_history.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,6 +1,6 @@
 // Tests our subset of Go templates.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/template.hpp"
+#include "cli/output/template.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

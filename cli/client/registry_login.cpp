@@ -1,6 +1,6 @@
 // Finds the image's entry in "auths" and builds the header.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/registry_login.hpp"
+#include "cli/client/registry_login.hpp"
 
 #include <openssl/evp.h>
 

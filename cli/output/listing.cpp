@@ -1,12 +1,12 @@
 // The four ways to print rows, and the three to print objects.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/listing.hpp"
+#include "cli/output/listing.hpp"
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "cli/table.hpp"
-#include "cli/template.hpp"
+#include "cli/output/table.hpp"
+#include "cli/output/template.hpp"
 
 namespace skep::cli {
 namespace {

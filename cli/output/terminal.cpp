@@ -1,6 +1,6 @@
 // Raw mode and its restoration, with the only state a signal handler needs.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/terminal.hpp"
+#include "cli/output/terminal.hpp"
 
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
 

@@ -6,7 +6,7 @@
 // prefix_command: a command whose options end at the first positional gets everything from there on
 // unparsed, but unknown options before it land in the same list.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/grammar.hpp"
+#include "cli/grammar/grammar.hpp"
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -14,7 +14,7 @@
 #include <cstdio>
 #include <numeric>
 
-#include "cli/command_record.hpp"
+#include "cli/grammar/command_record.hpp"
 #include "cli/values.hpp"
 #include "core/model/size.hpp"
 

@@ -1,6 +1,6 @@
 // Two passes: the widest cell of each column, then the lines.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/table.hpp"
+#include "cli/output/table.hpp"
 
 #include <algorithm>
 

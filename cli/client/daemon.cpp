@@ -1,6 +1,6 @@
 // JSON requests and responses, and filter encoding.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/daemon.hpp"
+#include "cli/client/daemon.hpp"
 
 #include <cstdlib>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,6 @@
 // The socket side of a hijacked connection, using plain poll.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/hijacked_connection.hpp"
+#include "cli/client/hijacked_connection.hpp"
 
 #include <netdb.h>
 #include <poll.h>
@@ -15,7 +15,7 @@
 #include <cstring>
 #include <utility>
 
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 
 namespace skep::cli {
 namespace {

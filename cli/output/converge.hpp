@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "cli/daemon.hpp"
+#include "cli/client/daemon.hpp"
 
 namespace skep::cli {
 

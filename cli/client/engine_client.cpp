@@ -5,7 +5,7 @@
 // executed, so that case has its own ErrorKind. Buffered responses are bounded: whatever listens on
 // the socket must not be able to exhaust the client's memory.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 
 #include <curl/curl.h>
 

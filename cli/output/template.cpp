@@ -4,7 +4,7 @@
 // distinguish maps from structs. At the top level a missing key is nearly always a typo, so it is
 // an error. Below that, where the API omits empty values, it prints "<no value>".
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/template.hpp"
+#include "cli/output/template.hpp"
 
 #include <algorithm>
 #include <array>

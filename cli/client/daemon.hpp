@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "cli/engine_client.hpp"
+#include "cli/client/engine_client.hpp"
 #include "cli/json.hpp"
 #include "core/model/result.hpp"
 

@@ -1,6 +1,6 @@
 // Polling and drawing for the rules in progress.hpp.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/converge.hpp"
+#include "cli/output/converge.hpp"
 
 #include <poll.h>
 #include <sys/signalfd.h>
@@ -13,8 +13,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/clock.hpp"
-#include "cli/progress.hpp"
-#include "cli/terminal.hpp"
+#include "cli/output/progress.hpp"
+#include "cli/output/terminal.hpp"
 
 namespace skep::cli {
 namespace {

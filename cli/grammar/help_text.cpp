@@ -5,7 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "cli/command_record.hpp"
+#include "cli/grammar/command_record.hpp"
 
 namespace skep::cli {
 namespace {

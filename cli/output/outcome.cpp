@@ -1,6 +1,6 @@
 // The one place that turns an Error into stderr and an exit code.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/outcome.hpp"
+#include "cli/output/outcome.hpp"
 
 #include <CLI/CLI.hpp>
 #include <cstdio>

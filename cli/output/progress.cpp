@@ -1,6 +1,6 @@
 // The convergence rules, applied on each poll.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/progress.hpp"
+#include "cli/output/progress.hpp"
 
 #include <algorithm>
 #include <array>

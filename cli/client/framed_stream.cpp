@@ -1,6 +1,6 @@
 // The frame parser: collects a header, then forwards its payload.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/framed_stream.hpp"
+#include "cli/client/framed_stream.hpp"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // Sorts task lines into history order.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/task_history.hpp"
+#include "cli/output/task_history.hpp"
 
 #include <algorithm>
 
