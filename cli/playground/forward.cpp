@@ -15,8 +15,8 @@
 #include <cstring>
 #include <thread>
 
-#include "cli/playground/file_descriptor.hpp"
 #include "cli/playground/process.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -64,9 +64,9 @@ void relay_stream(int from, int to) {
   shutdown(to, count == 0 ? SHUT_WR : SHUT_RDWR);
 }
 
-void relay_connection(const Layout& layout, const FileDescriptor& client, uint16_t port) {
+void relay_connection(const Layout& layout, const Descriptor& client, uint16_t port) {
   for (const Node& node : layout.nodes()) {
-    const FileDescriptor server(socket(AF_INET, SOCK_STREAM, 0));
+    const Descriptor server(socket(AF_INET, SOCK_STREAM, 0));
     const sockaddr_in address = tcp_address(node.address, port);
     setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &kNodeConnectLimit, sizeof(timeval));
     if (connect(server.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
@@ -86,7 +86,7 @@ Result<uint16_t> start_forward(const Layout& layout, Forward forward) {
     return fail(ErrorKind::denied, "forwarding needs root: it enters the playground's network");
   const auto runs = [&] { return !find_processes(relay_arguments(layout, forward)).empty(); };
   if (runs()) return forward.local_port;
-  const FileDescriptor listener(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const Descriptor listener(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   SKEP_TRY_ASSIGN(forward.local_port, listen_on_loopback(listener.get(), forward.local_port));
   DetachedOptions options{.arguments = relay_arguments(layout, forward),
                           .log = layout.forward_log(),
@@ -117,7 +117,7 @@ Status run_relay(const Layout& layout, uint16_t port) {
   while (true) {
     while (waitpid(-1, nullptr, connections < kRelayedConnectionsMax ? WNOHANG : 0) > 0)
       --connections;
-    const FileDescriptor client(accept(STDIN_FILENO, nullptr, nullptr));
+    const Descriptor client(accept(STDIN_FILENO, nullptr, nullptr));
     if (client.get() < 0) {
       if (errno == ECONNABORTED) continue;
       return fail(ErrorKind::internal, std::string("accept: ") + std::strerror(errno));

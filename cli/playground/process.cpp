@@ -25,7 +25,7 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include <system_error>
 #include <thread>
 
-#include "cli/playground/file_descriptor.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -147,7 +147,7 @@ std::vector<Process> find_processes(const std::vector<std::string>& arguments_af
 }
 
 Status send_signal(const Process& process, int signal) {
-  const FileDescriptor fd(open_same(process));
+  const Descriptor fd(open_same(process));
   if (fd.get() >= 0 && pidfd_send_signal(fd.get(), signal, nullptr, 0) == 0) return {};
   if (errno == ESRCH) return {};
   return fail(ErrorKind::internal,
@@ -155,7 +155,7 @@ Status send_signal(const Process& process, int signal) {
 }
 
 Status kill_and_wait(const Process& process, milliseconds limit) {
-  const FileDescriptor fd(open_same(process));
+  const Descriptor fd(open_same(process));
   if (fd.get() < 0) {
     if (errno == ESRCH) return {};
     return fail(ErrorKind::internal,
@@ -193,8 +193,8 @@ Result<std::string> run(const std::vector<std::string>& arguments, milliseconds 
   const std::vector<char*> envp = pointers(environment);
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return fail(ErrorKind::internal, "pipe: " + reason(errno));
-  FileDescriptor read_end(ends[0]);
-  FileDescriptor write_end(ends[1]);
+  Descriptor read_end(ends[0]);
+  Descriptor write_end(ends[1]);
   const pid_t child = fork();
   if (child < 0) return fail(ErrorKind::internal, "fork: " + reason(errno));
   if (child == 0) {
@@ -203,7 +203,7 @@ Result<std::string> run(const std::vector<std::string>& arguments, milliseconds 
     execvpe(argv[0], argv.data(), envp.data());
     die(argv[0]);
   }
-  write_end.close();
+  write_end.reset();
   std::string output;
   bool in_time = true;
   const Clock::time_point deadline = Clock::now() + limit;

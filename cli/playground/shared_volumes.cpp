@@ -7,8 +7,8 @@
 #include <cerrno>
 #include <cstring>
 
-#include "cli/playground/file_descriptor.hpp"
 #include "cli/playground/process.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
 
@@ -20,7 +20,7 @@ Status check_shared_volumes() {
                   "--shared-volumes needs the packages rclone and fuse3: " + ran.error().message);
     }
   }
-  if (FileDescriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).get() >= 0) return {};
+  if (Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).get() >= 0) return {};
   return fail(ErrorKind::unavailable,
               std::string("--shared-volumes needs FUSE: /dev/fuse: ") + std::strerror(errno));
 }

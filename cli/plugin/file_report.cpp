@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "sdk/os/descriptor.hpp"
 #include "skep/abi.h"
 
 namespace skep::cli {
@@ -19,25 +20,10 @@ namespace {
 
 constexpr const char* kEntry = "skep_plugin_query";
 
-class File {
- public:
-  explicit File(const std::string& path)
-      : descriptor_(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK)) {}
-  ~File() {
-    if (descriptor_ >= 0) ::close(descriptor_);
-  }
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
-
-  int descriptor() const { return descriptor_; }
-  bool is_regular() const {
-    struct stat status {};
-    return descriptor_ >= 0 && ::fstat(descriptor_, &status) == 0 && S_ISREG(status.st_mode);
-  }
-
- private:
-  int descriptor_;
-};
+bool is_regular(const Descriptor& file) {
+  struct stat status {};
+  return file && ::fstat(file.get(), &status) == 0 && S_ISREG(status.st_mode);
+}
 
 std::string owner_name(uint32_t user) {
   passwd entry{};
@@ -120,22 +106,23 @@ Result<PluginFileReport> examine_plugin_file(const std::string& path) {
   if (error) return fail(ErrorKind::invalid, path + ": " + error.message());
 
   const Result<host::CheckedFile> loadable = host::CheckedFile::open(report.path, std::nullopt);
-  const File file(report.path);
-  if (!file.is_regular()) {
+  const Descriptor file(
+      ::open(report.path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK));
+  if (!is_regular(file)) {
     if (!loadable) return fail(loadable.error());
     return fail(ErrorKind::not_found, "not_a_file: " + report.path + " went away; try again");
   }
   SKEP_TRY_ASSIGN(report.places, host::places_of(report.path));
   judge_places(report, loadable ? Status() : Status(fail(loadable.error())));
-  SKEP_TRY_ASSIGN(report.sha256, host::sha256_of(file.descriptor()));
+  SKEP_TRY_ASSIGN(report.sha256, host::sha256_of(file.get()));
 
-  Result<host::PluginIdentity> identity = host::read_note(file.descriptor(), report.path);
+  Result<host::PluginIdentity> identity = host::read_note(file.get(), report.path);
   if (identity) {
     report.identity = std::move(*identity);
   } else {
     report.problems.push_back(identity.error().message);
   }
-  Result<host::ElfFacts> elf = host::read_elf_facts(file.descriptor(), report.path);
+  Result<host::ElfFacts> elf = host::read_elf_facts(file.get(), report.path);
   if (elf) {
     report.elf = std::move(*elf);
     judge_symbols(report);

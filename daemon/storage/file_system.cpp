@@ -13,6 +13,8 @@
 #include <cstring>
 #include <filesystem>
 
+#include "sdk/os/descriptor.hpp"
+
 namespace skep::storage {
 namespace {
 
@@ -23,21 +25,6 @@ tl::unexpected<Error> failure(const std::string& path, int reason) {
   return fail(kind, path + ": " + std::strerror(reason));
 }
 
-// Closes the descriptor on destruction.
-class Descriptor {
- public:
-  explicit Descriptor(int number) : number_(number) {}
-  ~Descriptor() {
-    if (number_ >= 0) ::close(number_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  int number() const { return number_; }
-
- private:
-  int number_;
-};
-
 class MachineFile final : public File {
  public:
   MachineFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
@@ -45,7 +32,7 @@ class MachineFile final : public File {
   Status write(uint64_t offset, std::string_view bytes) override {
     while (!bytes.empty()) {
       const ssize_t written =
-          ::pwrite(descriptor_.number(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
+          ::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
       if (written < 0 && errno == EINTR) continue;
       if (written < 0) return failure(path_, errno);
       offset += static_cast<uint64_t>(written);
@@ -58,7 +45,7 @@ class MachineFile final : public File {
     std::string bytes(size, '\0');
     size_t have = 0;
     while (have < size) {
-      const ssize_t got = ::pread(descriptor_.number(), bytes.data() + have, size - have,
+      const ssize_t got = ::pread(descriptor_.get(), bytes.data() + have, size - have,
                                   static_cast<off_t>(offset + have));
       if (got < 0 && errno == EINTR) continue;
       if (got < 0) return failure(path_, errno);
@@ -70,7 +57,7 @@ class MachineFile final : public File {
   }
 
   Status sync() override {
-    if (::fdatasync(descriptor_.number()) != 0) return failure(path_, errno);
+    if (::fdatasync(descriptor_.get()) != 0) return failure(path_, errno);
     return {};
   }
 
@@ -108,14 +95,14 @@ class MachineFiles final : public FileSystem {
   }
   Status sync_folder(const std::string& path) override {
     const Descriptor folder(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (folder.number() < 0 || ::fsync(folder.number()) != 0) return failure(path, errno);
+    if (folder.get() < 0 || ::fsync(folder.get()) != 0) return failure(path, errno);
     return {};
   }
   Status forget_cached(const std::string& path) override {
     const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (file.number() < 0 && errno == ENOENT) return {};
-    if (file.number() < 0) return failure(path, errno);
-    const int reason = ::posix_fadvise(file.number(), 0, 0, POSIX_FADV_DONTNEED);
+    if (file.get() < 0 && errno == ENOENT) return {};
+    if (file.get() < 0) return failure(path, errno);
+    const int reason = ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
     if (reason != 0) return failure(path, reason);
     return {};
   }
@@ -132,9 +119,9 @@ class MachineFiles final : public FileSystem {
   }
   Status allocate(const std::string& path, uint64_t bytes) override {
     const Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-    if (file.number() < 0) return failure(path, errno);
+    if (file.get() < 0) return failure(path, errno);
     // posix_fallocate returns the error instead of setting errno.
-    const int reason = ::posix_fallocate(file.number(), 0, static_cast<off_t>(bytes));
+    const int reason = ::posix_fallocate(file.get(), 0, static_cast<off_t>(bytes));
     if (reason != 0) return failure(path, reason);
     return {};
   }

@@ -11,6 +11,8 @@
 #include <cstring>
 #include <string>
 
+#include "sdk/os/descriptor.hpp"
+
 namespace skep::transport {
 namespace {
 
@@ -22,17 +24,6 @@ constexpr size_t kFileBytesMax = 256 * 1024;
 constexpr std::string_view kSealedName = "SKEP SEALED PRIVATE KEY";
 constexpr std::string_view kCertificateBegin = "-----BEGIN CERTIFICATE-----";
 
-// Closes the descriptor on destruction.
-struct Descriptor {
-  int fd = -1;
-  explicit Descriptor(int opened) : fd(opened) {}
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  ~Descriptor() {
-    if (fd >= 0) ::close(fd);
-  }
-};
-
 tl::unexpected<Error> system_error(std::string_view doing, const fs::path& path, int error) {
   const ErrorKind kind =
       error == ENOSPC || error == EDQUOT ? ErrorKind::exhausted : ErrorKind::internal;
@@ -42,8 +33,8 @@ tl::unexpected<Error> system_error(std::string_view doing, const fs::path& path,
 
 Status sync_folder(const fs::path& folder) {
   Descriptor directory(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (directory.fd < 0) return system_error("open", folder, errno);
-  if (::fsync(directory.fd) != 0) return system_error("sync", folder, errno);
+  if (directory.get() < 0) return system_error("open", folder, errno);
+  if (::fsync(directory.get()) != 0) return system_error("sync", folder, errno);
   return {};
 }
 
@@ -62,14 +53,14 @@ Status write_file(const fs::path& path, std::string_view text) {
     return system_error("remove", beside, errno);
   {
     Descriptor file(::open(beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    if (file.fd < 0) return system_error("create", beside, errno);
+    if (file.get() < 0) return system_error("create", beside, errno);
     while (!text.empty()) {
-      const ssize_t written = ::write(file.fd, text.data(), text.size());
+      const ssize_t written = ::write(file.get(), text.data(), text.size());
       if (written < 0 && errno == EINTR) continue;
       if (written < 0) return system_error("write", beside, errno);
       text.remove_prefix(static_cast<size_t>(written));
     }
-    if (::fsync(file.fd) != 0) return system_error("sync", beside, errno);
+    if (::fsync(file.get()) != 0) return system_error("sync", beside, errno);
   }
   if (::rename(beside.c_str(), path.c_str()) != 0) return system_error("rename", beside, errno);
   return sync_folder(path.parent_path());
@@ -78,12 +69,12 @@ Status write_file(const fs::path& path, std::string_view text) {
 // nullopt: no such file.
 Result<std::optional<std::string>> read_file(const fs::path& path) {
   Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.fd < 0 && errno == ENOENT) return std::optional<std::string>();
-  if (file.fd < 0) return system_error("open", path, errno);
+  if (file.get() < 0 && errno == ENOENT) return std::optional<std::string>();
+  if (file.get() < 0) return system_error("open", path, errno);
   std::string text;
   std::array<char, 4096> chunk;
   while (true) {
-    const ssize_t got = ::read(file.fd, chunk.data(), chunk.size());
+    const ssize_t got = ::read(file.get(), chunk.data(), chunk.size());
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) return system_error("read", path, errno);
     if (got == 0) break;

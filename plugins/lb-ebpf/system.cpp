@@ -17,10 +17,6 @@
 
 namespace skep::lb_ebpf {
 
-Descriptor::~Descriptor() {
-  if (number_ >= 0) close(number_);
-}
-
 int checked(int result, std::string_view action) {
   if (result >= 0) return result;
   const int error = errno;

@@ -10,19 +10,9 @@
 #include <string_view>
 #include <utility>
 
+#include "sdk/os/descriptor.hpp"
+
 namespace skep::lb_ebpf {
-
-// Owns a file descriptor. A negative number means none.
-class Descriptor {
- public:
-  explicit Descriptor(int number = -1) : number_(number) {}
-  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  ~Descriptor();
-  int get() const { return number_; }
-
- private:
-  int number_;
-};
 
 // Returns the result of a system or libbpf call. If it is negative, throws "can't ACTION: errno".
 int checked(int result, std::string_view action);

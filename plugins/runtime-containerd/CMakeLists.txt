@@ -54,7 +54,7 @@ skep_add_plugin(runtime-containerd
   populate_common.cpp populate_record.cpp populate_view.cpp record.cpp rpc.cpp seccomp.cpp seccomp_default.cpp
   strays.cpp sweep.cpp text.cpp user.cpp)
 skep_warnings(runtime-containerd)
-target_include_directories(runtime-containerd PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/..)
+target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
   PkgConfig::SKEP_CRYPTO Threads::Threads ${CMAKE_DL_LIBS})
 

@@ -70,16 +70,16 @@ class Work {
     return !std::ranges::all_of(names_in(folder_), &FillingRecords::is_filling_name);
   }
 
-  File open_gathered(const Begun& begun) const {
-    return File(
+  Descriptor open_gathered(const Begun& begun) const {
+    return Descriptor(
         openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   }
 
   void gather(const Begun& begun) {
     if (mkdirat(folder_, begun.name.c_str(), 0700) != 0) throw filling_failed(begun.name);
-    const File gathered = open_gathered(begun);
+    const Descriptor gathered = open_gathered(begun);
     if (!gathered) throw filling_failed(begun.name);
-    view().copy_to(begun.name, metadata_kept_by(gathered.number()), filling_.copier, *lock_, stop_);
+    view().copy_to(begun.name, metadata_kept_by(gathered.get()), filling_.copier, *lock_, stop_);
     stop_.check();
     if (syncfs(folder_) != 0) throw filling_failed("sync");
   }
@@ -101,7 +101,7 @@ class Work {
 
   // Safe to interrupt and restart.
   void move_up(const Begun& begun) {
-    const File whole = open_gathered(begun);
+    const Descriptor whole = open_gathered(begun);
     if (!whole && errno == ENOENT) return records_.end(begun);  // only this step is left
     if (!whole) throw filling_failed(begun.name);
     struct stat of {};
@@ -109,14 +109,14 @@ class Work {
       return result != 0 && errno != EPERM && errno != EACCES && errno != ENOTSUP &&
              errno != ENOSYS;
     };
-    if (fstat(whole.number(), &of) != 0 || failed(fchown(folder_, of.st_uid, of.st_gid)) ||
+    if (fstat(whole.get(), &of) != 0 || failed(fchown(folder_, of.st_uid, of.st_gid)) ||
         failed(fchmod(folder_, of.st_mode & 07777))) {
       throw filling_failed("its owner and mode");
     }
     bool all = true;
-    for (const std::string& name : names_in(whole.number())) {
+    for (const std::string& name : names_in(whole.get())) {
       stop_.check();
-      all = move_if_free(whole.number(), folder_, name) && all;
+      all = move_if_free(whole.get(), folder_, name) && all;
     }
     if (!all) return take_back(begun);
     if (unlinkat(folder_, begun.name.c_str(), AT_REMOVEDIR) != 0) throw filling_failed(begun.name);
@@ -127,7 +127,7 @@ class Work {
   const int folder_;
   const FillingRecords& records_;
   const Stop& stop_;
-  std::optional<File> lock_;
+  std::optional<Descriptor> lock_;
   std::optional<FillingView> view_;
 };
 
@@ -135,12 +135,12 @@ class Work {
 
 void populate(const Filling& filling) {
   if (filling.layers.empty()) return;
-  const File folder(open(filling.folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const Descriptor folder(open(filling.folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!folder) throw filling_failed(filling.folder);
   const FillingRecords records(filling.state);
   const Stop stop;
   std::exception_ptr unwanted;
-  std::packaged_task<void()> work([&] { Work(filling, folder.number(), records, stop).run(); });
+  std::packaged_task<void()> work([&] { Work(filling, folder.get(), records, stop).run(); });
   std::future<void> outcome = work.get_future();
   std::thread thread(std::move(work));
   while (outcome.wait_for(kCheckInterval) != std::future_status::ready) {

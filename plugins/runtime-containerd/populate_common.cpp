@@ -15,10 +15,6 @@
 
 namespace skep::containerd {
 
-File::~File() {
-  if (descriptor_ >= 0) close(descriptor_);
-}
-
 sdk::Failure filling_failed(const std::string& what) {
   const int why = errno;
   const skep_status code = why == ENOSPC || why == EDQUOT ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL;
@@ -75,11 +71,11 @@ Stop::Stop() : told_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
 }
 
 void Stop::tell() const {
-  eventfd_write(told_.number(), 1);  // fails only after 2^64 calls
+  eventfd_write(told_.get(), 1);  // fails only after 2^64 calls
 }
 
 bool Stop::is_told() const {
-  pollfd told = {told_.number(), POLLIN, 0};
+  pollfd told = {told_.get(), POLLIN, 0};
   return poll(&told, 1, 0) == 1;
 }
 

@@ -8,24 +8,10 @@
 #include <utility>
 #include <vector>
 
+#include "sdk/os/descriptor.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
-
-class File {
- public:
-  explicit File(int descriptor) : descriptor_(descriptor) {}
-  ~File();
-  File(File&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
-  File& operator=(File&&) = delete;
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
-  explicit operator bool() const { return descriptor_ >= 0; }
-  int number() const { return descriptor_; }
-
- private:
-  int descriptor_;
-};
 
 // Converts errno to a failure: EXHAUSTED if something is full, otherwise INTERNAL.
 sdk::Failure filling_failed(const std::string& what);
@@ -53,11 +39,11 @@ class Stop {
   void tell() const;
   // Throws Failure(SKEP_E_CANCELLED) after tell().
   void check() const;
-  int descriptor() const { return told_.number(); }  // readable after tell()
+  int descriptor() const { return told_.get(); }  // readable after tell()
 
  private:
   bool is_told() const;
-  File told_;
+  Descriptor told_;
 };
 
 }  // namespace skep::containerd

@@ -47,13 +47,13 @@ void rename_in(int folder, const std::string& from, const std::string& to) {
 
 // The path in a record. Empty if the record was removed in the meantime.
 std::string read_record(int folder, const std::string& name) {
-  const File file(openat(folder, name.c_str(), O_RDONLY | O_CLOEXEC));
+  const Descriptor file(openat(folder, name.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file && errno == ENOENT) return {};
   if (!file) throw filling_failed(name);
   std::string text;
   char bytes[4096];
   ssize_t size = 0;
-  while ((size = read(file.number(), bytes, sizeof bytes)) > 0 || (size < 0 && errno == EINTR)) {
+  while ((size = read(file.get(), bytes, sizeof bytes)) > 0 || (size < 0 && errno == EINTR)) {
     if (size > 0) text.append(bytes, static_cast<size_t>(size));
   }
   if (size < 0) throw filling_failed(name);
@@ -76,10 +76,10 @@ bool FillingRecords::is_filling_name(const std::string& name) {
 }
 
 std::optional<FillingRecords::Filling> FillingRecords::find(const std::string& volume) const {
-  for (const std::string& name : names_in(folder_.number())) {
+  for (const std::string& name : names_in(folder_.get())) {
     const bool moving = name.ends_with(kMovingSuffix);
     if (!moving && !name.ends_with(kGatheringSuffix)) continue;
-    if (read_record(folder_.number(), name) != volume) continue;
+    if (read_record(folder_.get(), name) != volume) continue;
     return Filling{name.substr(0, name.size() - (moving ? kMovingSuffix : kGatheringSuffix).size()),
                    moving};
   }
@@ -90,15 +90,15 @@ FillingRecords::Filling FillingRecords::begin(const std::string& volume) const {
   const Filling filling{unguessable_name(), false};
   const std::string unwritten = filling.name + std::string(kUnwrittenSuffix);
   {
-    const File file(
-        openat(folder_.number(), unwritten.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    const Descriptor file(
+        openat(folder_.get(), unwritten.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (!file ||
-        write(file.number(), volume.data(), volume.size()) != static_cast<ssize_t>(volume.size()) ||
-        fsync(file.number()) != 0) {
+        write(file.get(), volume.data(), volume.size()) != static_cast<ssize_t>(volume.size()) ||
+        fsync(file.get()) != 0) {
       throw filling_failed(unwritten);
     }
   }
-  rename_in(folder_.number(), unwritten, file_of(filling));
+  rename_in(folder_.get(), unwritten, file_of(filling));
   flush();
   return filling;
 }
@@ -106,26 +106,26 @@ FillingRecords::Filling FillingRecords::begin(const std::string& volume) const {
 void FillingRecords::set_moving(Filling& filling) const {
   Filling next = filling;
   next.moving = true;
-  rename_in(folder_.number(), file_of(filling), file_of(next));
+  rename_in(folder_.get(), file_of(filling), file_of(next));
   flush();
   filling = next;
 }
 
 void FillingRecords::end(const Filling& filling) const {
-  if (unlinkat(folder_.number(), file_of(filling).c_str(), 0) != 0 && errno != ENOENT) {
+  if (unlinkat(folder_.get(), file_of(filling).c_str(), 0) != 0 && errno != ENOENT) {
     throw filling_failed(file_of(filling));
   }
   flush();
 }
 
 void FillingRecords::flush() const {
-  if (fsync(folder_.number()) != 0) throw filling_failed("its record");
+  if (fsync(folder_.get()) != 0) throw filling_failed("its record");
 }
 
-File FillingRecords::lock(int volume, const Stop& stop) const {
+Descriptor FillingRecords::lock(int volume, const Stop& stop) const {
   struct stat of {};
   if (fstat(volume, &of) != 0) throw filling_failed("lock");
-  File file(openat(folder_.number(), kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  Descriptor file(openat(folder_.get(), kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   if (!file) throw filling_failed(kLockFile);
   struct flock wanted {};
   wanted.l_type = F_WRLCK;
@@ -133,7 +133,7 @@ File FillingRecords::lock(int volume, const Stop& stop) const {
   wanted.l_start = static_cast<off_t>((uint64_t{of.st_ino} * 0x9e3779b97f4a7c15 + of.st_dev) &
                                       uint64_t{std::numeric_limits<int32_t>::max()});
   wanted.l_len = 1;
-  while (fcntl(file.number(), F_OFD_SETLK, &wanted) != 0) {
+  while (fcntl(file.get(), F_OFD_SETLK, &wanted) != 0) {
     if (errno != EAGAIN && errno != EACCES && errno != EINTR) throw filling_failed(kLockFile);
     pollfd ended = {stop.descriptor(), POLLIN, 0};
     poll(&ended, 1, kLockIntervalMs);

@@ -42,11 +42,11 @@ class FillingRecords {
 
   // Waits until no other caller is populating the open directory. Duplicates of the returned
   // descriptor share the lock.
-  File lock(int volume, const Stop& stop) const;
+  Descriptor lock(int volume, const Stop& stop) const;
 
  private:
   void flush() const;
-  File folder_;
+  Descriptor folder_;
 };
 
 }  // namespace skep::containerd

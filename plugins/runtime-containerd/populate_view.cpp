@@ -83,7 +83,7 @@ std::string read_child_output(int said, pid_t child, const Stop& stop) {
 }
 
 // If the program fails, throws with its output.
-void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
+void run(std::vector<std::string> words, const Descriptor& lock, const Stop& stop) {
   stop.check();
   std::vector<char*> arguments;
   for (std::string& word : words) arguments.push_back(word.data());
@@ -93,18 +93,18 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
   char* const environment[] = {path, language, nullptr};
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) throw filling_failed("pipe");
-  const File said(ends[0]);
-  auto told = std::make_unique<File>(ends[1]);
+  const Descriptor said(ends[0]);
+  auto told = std::make_unique<Descriptor>(ends[1]);
   pid_t child = -1;
   {
-    const File moved(fcntl(told->number(), F_DUPFD_CLOEXEC, kFirstMovedDescriptor));
+    const Descriptor moved(fcntl(told->get(), F_DUPFD_CLOEXEC, kFirstMovedDescriptor));
     if (!moved) throw filling_failed("pipe");
     child = vfork();
-    if (child == 0) become(arguments.data(), environment, moved.number(), lock.number());
+    if (child == 0) become(arguments.data(), environment, moved.get(), lock.get());
     if (child < 0) throw filling_failed(words[0]);
   }
   told.reset();
-  std::string text = read_child_output(said.number(), child, stop);
+  std::string text = read_child_output(said.get(), child, stop);
   int status = 0;
   while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
   }
@@ -123,13 +123,13 @@ void run(std::vector<std::string> words, const File& lock, const Stop& stop) {
 
 void copy_bytes(const fs::path& from, const fs::path& to, const Stop& stop) {
   constexpr size_t kStepBytes = 1 << 20;  // between two checks of `stop`
-  const File source(open(from.c_str(), O_RDONLY | O_CLOEXEC));
-  const File copy(open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
+  const Descriptor source(open(from.c_str(), O_RDONLY | O_CLOEXEC));
+  const Descriptor copy(open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644));
   if (!source || !copy) throw filling_failed(to.filename());
   ssize_t sent = 0;
-  while ((sent = sendfile(copy.number(), source.number(), nullptr, kStepBytes)) > 0) stop.check();
+  while ((sent = sendfile(copy.get(), source.get(), nullptr, kStepBytes)) > 0) stop.check();
   // FUSE reports a failed upload when a descriptor is closed.
-  if (sent < 0 || close(dup(copy.number())) != 0) throw filling_failed(to.filename());
+  if (sent < 0 || close(dup(copy.get())) != 0) throw filling_failed(to.filename());
 }
 
 // For file systems without metadata. Most of them have no links or special files either, and cp
@@ -161,14 +161,14 @@ FillingView::FillingView(const fs::path& cover, const RootLayers& layers, const 
     : cover_(cover) {
   if (unshare(CLONE_NEWNS) != 0) throw filling_failed("a mount namespace");
   if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) throw filling_failed("/");
-  const File outside(open(volume.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  const Descriptor outside(open(volume.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   if (!outside) throw filling_failed(volume);
   if (mount("tmpfs", cover_.c_str(), "tmpfs", 0, "mode=0700") != 0) {
     throw filling_failed(cover_.string());
   }
   for (const char* name : {"layers", "root", "source", "volume"}) make_folder(cover_ / name);
   show_source(layers, target);
-  bind_folder("/proc/self/fd/" + std::to_string(outside.number()), cover_ / "volume");
+  bind_folder("/proc/self/fd/" + std::to_string(outside.get()), cover_ / "volume");
   close_in(volume);
 }
 
@@ -191,12 +191,12 @@ void FillingView::show_source(const RootLayers& layers, const std::string& targe
       throw filling_failed("the image's layers");
     }
   }
-  const File root(open(root_path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  const Descriptor root(open(root_path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   if (!root) throw filling_failed(root_path.string());
-  const File source(open_in(root.number(), target));
+  const Descriptor source(open_in(root.get(), target));
   if (!source && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return;
   if (!source) throw filling_failed(target);
-  bind_folder("/proc/self/fd/" + std::to_string(source.number()), cover_ / "source");
+  bind_folder("/proc/self/fd/" + std::to_string(source.get()), cover_ / "source");
   has_source_ = true;
 }
 
@@ -207,7 +207,7 @@ void FillingView::close_in(const std::string& volume) const {
 }
 
 void FillingView::copy_to(const std::string& name, Metadata kept, const std::string& copier,
-                          const File& lock, const Stop& stop) const {
+                          const Descriptor& lock, const Stop& stop) const {
   if (kept == Metadata::none)
     return copy_content(cover_ / "source", cover_ / "volume" / name, stop);
   // Remove anything that a container put in the way instead of writing through it. A link could
@@ -219,7 +219,7 @@ void FillingView::copy_to(const std::string& name, Metadata kept, const std::str
   run(std::move(words), lock, stop);
 }
 
-void FillingView::remove(const std::string& name, const File& lock, const Stop& stop) const {
+void FillingView::remove(const std::string& name, const Descriptor& lock, const Stop& stop) const {
   run({"rm", "-rf", (cover_ / "volume" / name).string()}, lock, stop);
 }
 

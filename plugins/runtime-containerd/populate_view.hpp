@@ -35,10 +35,10 @@ class FillingView {
   // Copies the image's directory into the volume's subdirectory `name`, with the metadata in
   // `kept`. When `stop` is signalled, kills the program and waits for it. The program also holds
   // `lock`.
-  void copy_to(const std::string& name, Metadata kept, const std::string& copier, const File& lock,
-               const Stop& stop) const;
+  void copy_to(const std::string& name, Metadata kept, const std::string& copier,
+               const Descriptor& lock, const Stop& stop) const;
   // Recursively removes `name` from the volume. Succeeds if it doesn't exist.
-  void remove(const std::string& name, const File& lock, const Stop& stop) const;
+  void remove(const std::string& name, const Descriptor& lock, const Stop& stop) const;
 
  private:
   void show_source(const RootLayers& layers, const std::string& target);

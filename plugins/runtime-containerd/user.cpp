@@ -17,6 +17,7 @@
 #include <optional>
 #include <string_view>
 
+#include "sdk/os/descriptor.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -24,21 +25,6 @@ namespace skep::containerd {
 namespace {
 
 constexpr size_t kFileBytesMax = 1u << 20;  // of /etc/passwd; more is not read
-
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  int get() const { return fd_; }
-  explicit operator bool() const { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
 
 int open_inside(int root, const char* path, int flags) {
   open_how how{};

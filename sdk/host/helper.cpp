@@ -29,6 +29,7 @@
 #include "sdk/host/spawner.hpp"
 #include "sdk/host/utf8.hpp"
 #include "sdk/host/wire.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::host {
 namespace {
@@ -42,27 +43,6 @@ constexpr int64_t kClosedPatienceNs = 200'000'000;     // from socket EOF to pro
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));
 }
-
-// Owns a descriptor.
-class Descriptor {
- public:
-  explicit Descriptor(int number = -1) : number_(number) {}
-  ~Descriptor() { reset(); }
-  Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
-  Descriptor& operator=(Descriptor&& other) noexcept {
-    std::swap(number_, other.number_);
-    return *this;
-  }
-  int get() const { return number_; }
-  explicit operator bool() const { return number_ >= 0; }
-  void reset() {
-    if (number_ >= 0) close(std::exchange(number_, -1));
-  }
-  int release() { return std::exchange(number_, -1); }
-
- private:
-  int number_;
-};
 
 std::string how_it_ended(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return "exited with code " + std::to_string(info.si_status);

@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "daemon/agent/identity_text.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
 
@@ -44,28 +45,6 @@ constexpr int kOpenTries = 10;
 constexpr std::chrono::milliseconds kWriterBehindMax{1000};
 constexpr std::chrono::milliseconds kWriterPollPeriod{20};
 constexpr std::chrono::milliseconds kFollowPollPeriod{5000};
-
-// A file descriptor that closes itself.
-class Descriptor {
- public:
-  explicit Descriptor(int fd = -1) : fd_(fd) {}
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor& operator=(Descriptor&& other) noexcept {
-    if (this != &other) {
-      if (fd_ >= 0) close(fd_);
-      fd_ = std::exchange(other.fd_, -1);
-    }
-    return *this;
-  }
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  int get() const { return fd_; }
-  explicit operator bool() const { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
 
 struct LogFile {
   std::string path;

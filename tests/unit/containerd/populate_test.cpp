@@ -373,9 +373,9 @@ TEST_CASE("a caller also waits for a non-empty volume that may still be filling"
   if (!can_run()) return;
   const Image image;
   image.write("volume/page", "new");  // the first copied file
-  const File folder(open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const Descriptor folder(open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   const Stop never;
-  std::optional<File> lock(FillingRecords(image.at("state")).lock(folder.number(), never));
+  std::optional<Descriptor> lock(FillingRecords(image.at("state")).lock(folder.get(), never));
   Filling second = image.filling();
   int looks = 0;
   second.check = [&] {
@@ -391,20 +391,20 @@ TEST_CASE("without no-replace renames, the target is checked first") {
   const Image image;
   const auto folder = [&](const char* name) {
     fs::create_directory(image.at(name));
-    return File(open(image.at(name).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    return Descriptor(open(image.at(name).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   };
-  const File from = folder("from");
-  const File to = folder("to");
+  const Descriptor from = folder("from");
+  const Descriptor to = folder("to");
   for (const char* const name : {"from/a", "from/b", "to/b"}) image.write(name, name);
   constexpr unsigned kUnknownToAll = 1U << 30;  // EINVAL, as NFS answers to any flag
   for (const unsigned how : {unsigned{RENAME_NOREPLACE}, kUnknownToAll}) {
-    CHECK(move_if_free(from.number(), to.number(), "a", how));
-    CHECK_FALSE(move_if_free(from.number(), to.number(), "b", how));
+    CHECK(move_if_free(from.get(), to.get(), "a", how));
+    CHECK_FALSE(move_if_free(from.get(), to.get(), "b", how));
     CHECK(image.read("to/a") == "from/a");
     CHECK(image.read("to/b") == "to/b");
     CHECK(image.read("from/b") == "from/b");
     fs::rename(image.at("to/a"), image.at("from/a"));
-    CHECK_THROWS_AS(move_if_free(from.number(), to.number(), "c", how), sdk::Failure);
+    CHECK_THROWS_AS(move_if_free(from.get(), to.get(), "c", how), sdk::Failure);
   }
 }
 
@@ -412,13 +412,14 @@ TEST_CASE("a copy does not follow links planted by a container") {
   if (!can_run()) return;
   const Image image;
   REQUIRE(mkfifo(image.at("outside/fifo").c_str(), 0666) == 0);
-  const File reader(open(image.at("outside/fifo").c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  const Descriptor reader(
+      open(image.at("outside/fifo").c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   Filling filling = image.filling();
   filling.copier =
       image.copier("ln -s " + image.at("outside/fifo").string() + " $3/page; exec cp \"$@\"");
   populate(filling);
   char byte = 0;
-  CHECK(read(reader.number(), &byte, 1) == 0);  // nobody has written
+  CHECK(read(reader.get(), &byte, 1) == 0);  // nobody has written
   image.check_whole();
 }
 
