@@ -1,6 +1,6 @@
 // Parses and formats durations, sizes, ages and times.
 //
-// Durations use core/model/duration.hpp. Times are parsed by hand to match Docker's grammar.
+// The grammars of durations and times are in core/model.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/values.hpp"
 
@@ -13,6 +13,7 @@
 #include <ctime>
 
 #include "core/model/duration.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -45,49 +46,6 @@ std::string without_final_zeros(std::string text) {
   while (text.ends_with('0')) text.pop_back();
   if (text.ends_with('.')) text.pop_back();
   return text;
-}
-
-// Takes `digits` decimal digits from the front of `text` into `into`.
-bool take_fixed(std::string_view& text, size_t digits, int& into) {
-  if (text.size() < digits) return false;
-  const auto [stop, code] = std::from_chars(text.data(), text.data() + digits, into);
-  if (code != std::errc() || stop != text.data() + digits) return false;
-  text.remove_prefix(digits);
-  return true;
-}
-
-bool take_char(std::string_view& text, std::string_view any_of) {
-  if (text.empty() || any_of.find(text.front()) == std::string_view::npos) return false;
-  text.remove_prefix(1);
-  return true;
-}
-
-// Converts fractional seconds (".123") to nanoseconds.
-std::optional<int64_t> take_fraction_ns(std::string_view& text) {
-  if (!take_char(text, ".")) return 0;
-  int64_t value = 0;
-  int64_t scale = kSecondNs / 10;
-  if (text.empty() || !is_digit(text.front())) return std::nullopt;
-  while (!text.empty() && is_digit(text.front())) {
-    value += (text.front() - '0') * scale;
-    scale /= 10;
-    text.remove_prefix(1);
-  }
-  return value;
-}
-
-// "Z" or "+02:00", in seconds east of Greenwich.
-std::optional<int64_t> take_zone_seconds(std::string_view& text) {
-  if (take_char(text, "Zz")) return 0;
-  if (text.empty()) return std::nullopt;
-  const int64_t sign = text.front() == '-' ? -1 : 1;
-  int hours = 0;
-  int minutes = 0;
-  if (!take_char(text, "+-") || !take_fixed(text, 2, hours) || !take_char(text, ":") ||
-      !take_fixed(text, 2, minutes)) {
-    return std::nullopt;
-  }
-  return sign * (hours * 3600 + minutes * 60);
 }
 
 }  // namespace
@@ -150,26 +108,6 @@ std::string human_duration(model::Nanoseconds length) {
   return plural(seconds / 3600 / 24 / 365, "years");
 }
 
-std::optional<model::WallTime> parse_time(std::string_view text) {
-  std::tm parts{};
-  int year = 0;
-  int month = 0;
-  if (!take_fixed(text, 4, year) || !take_char(text, "-") || !take_fixed(text, 2, month) ||
-      !take_char(text, "-") || !take_fixed(text, 2, parts.tm_mday) || !take_char(text, "Tt ") ||
-      !take_fixed(text, 2, parts.tm_hour) || !take_char(text, ":") ||
-      !take_fixed(text, 2, parts.tm_min) || !take_char(text, ":") ||
-      !take_fixed(text, 2, parts.tm_sec)) {
-    return std::nullopt;
-  }
-  const std::optional<int64_t> fraction = take_fraction_ns(text);
-  const std::optional<int64_t> zone = fraction ? take_zone_seconds(text) : std::nullopt;
-  // int64 nanoseconds cover the years 1678 to 2262; Go's zero time (year 1) means "not set".
-  if (!zone || !text.empty() || year < 1678 || year > 2261) return std::nullopt;
-  parts.tm_year = year - 1900;
-  parts.tm_mon = month - 1;
-  return model::WallTime{(static_cast<int64_t>(timegm(&parts)) - *zone) * kSecondNs + *fraction};
-}
-
 std::string format_time(model::WallTime time) {
   const std::time_t seconds = static_cast<std::time_t>(time.unix_ns / kSecondNs);
   std::tm parts{};
@@ -182,25 +120,13 @@ std::string format_time(model::WallTime time) {
   return without_final_zeros(std::string(date.data()) + fraction.data()) + " +0000 UTC";
 }
 
-std::string format_rfc3339(model::WallTime time) {
-  const std::time_t seconds = static_cast<std::time_t>(time.unix_ns / kSecondNs);
-  std::tm parts{};
-  gmtime_r(&seconds, &parts);
-  std::array<char, 64> date;
-  std::strftime(date.data(), date.size(), "%Y-%m-%dT%H:%M:%S", &parts);
-  std::array<char, 16> fraction;
-  std::snprintf(fraction.data(), fraction.size(), ".%09lldZ",
-                static_cast<long long>(time.unix_ns % kSecondNs));
-  return std::string(date.data()) + fraction.data();
-}
-
 Result<std::string> parse_moment(std::string_view text, model::WallTime now) {
   const bool is_number =
       !text.empty() && std::ranges::all_of(text, [](char c) { return is_digit(c) || c == '.'; });
   if (is_number) return std::string(text);
-  std::optional<model::WallTime> time = parse_time(text);
-  if (!time && text.size() == 10) time = parse_time(std::string(text) + "T00:00:00Z");
-  if (!time && text.size() == 19) time = parse_time(std::string(text) + "Z");
+  std::optional<model::WallTime> time = model::parse_time(text);
+  if (!time && text.size() == 10) time = model::parse_time(std::string(text) + "T00:00:00Z");
+  if (!time && text.size() == 19) time = model::parse_time(std::string(text) + "Z");
   if (!time) {
     const Result<int64_t> ago = parse_duration_ns(text);
     if (!ago) {

@@ -37,14 +37,8 @@ Result<int64_t> parse_nano_cpus(std::string_view text);
 // Formats an elapsed time: "5 seconds", "About a minute", "3 weeks".
 std::string human_duration(model::Nanoseconds length);
 
-// RFC 3339 with up to nine decimals; nullopt for anything else, and for Go's zero time.
-std::optional<model::WallTime> parse_time(std::string_view text);
-
 // docker's human-readable time format: "2026-01-02 03:04:05.123456789 +0000 UTC".
 std::string format_time(model::WallTime time);
-
-// "2026-01-02T03:04:05.123456789Z", always with nine decimals (events).
-std::string format_rfc3339(model::WallTime time);
 
 // Parses a `--since` or `--until` value: RFC 3339, unix seconds, or a duration before now. Returns
 // the API's format: unix seconds with a fraction.

@@ -2,12 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/registry_login.hpp"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <fstream>
 #include <nlohmann/json.hpp>
+
+#include "core/model/base64.hpp"
 
 namespace skep::cli {
 namespace {
@@ -30,31 +30,17 @@ std::string host_of(std::string server) {
 }
 
 std::string base64url(const std::string& bytes) {
-  std::string text(4 * ((bytes.size() + 2) / 3) + 1, '\0');
-  const int length = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                                     reinterpret_cast<const unsigned char*>(bytes.data()),
-                                     static_cast<int>(bytes.size()));
-  text.resize(static_cast<size_t>(length));
+  std::string text = model::to_base64(bytes);
   std::ranges::replace(text, '+', '-');
   std::ranges::replace(text, '/', '_');
   return text;
 }
 
-// Decodes "user:password" from base64; empty if the text is invalid.
-std::string decoded(const std::string& text) {
-  std::string bytes(3 * text.size() / 4 + 1, '\0');
-  const int length = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                     reinterpret_cast<const unsigned char*>(text.data()),
-                                     static_cast<int>(text.size()));
-  bytes.resize(static_cast<size_t>(std::max(length, 0)));
-  while (bytes.ends_with('\0')) bytes.pop_back();  // decoded padding
-  return bytes;
-}
-
 Json login_of(const std::string& server, const Json& entry) {
   std::string user = text_at(entry, "/username");
   std::string password = text_at(entry, "/password");
-  if (const std::string pair = decoded(text_at(entry, "/auth")); !pair.empty()) {
+  if (const std::string pair = model::from_base64(text_at(entry, "/auth")).value_or("");
+      !pair.empty()) {
     const size_t colon = std::min(pair.find(':'), pair.size());
     user = pair.substr(0, colon);
     password = colon < pair.size() ? pair.substr(colon + 1) : "";

@@ -7,6 +7,7 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/template.hpp"
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -24,7 +25,7 @@ std::string event_line(const Json& event) {
     if (!value.is_string()) continue;
     attributes += (attributes.empty() ? "" : ", ") + key + "=" + value.get<std::string>();
   }
-  return format_rfc3339(model::WallTime{integer_at(event, "/timeNano")}) + " " +
+  return model::time_text_nine(model::WallTime{integer_at(event, "/timeNano")}) + " " +
          text_at(event, "/Type") + " " + text_at(event, "/Action") + " " +
          text_at(event, "/Actor/ID") + (attributes.empty() ? "" : " (" + attributes + ")");
 }

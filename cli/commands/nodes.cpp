@@ -8,6 +8,7 @@
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -96,8 +97,8 @@ void print_pretty(const Json& node) {
   if (!text("/Spec/Name").empty()) std::printf("Name:\t\t\t%s\n", text("/Spec/Name").c_str());
   print_labels("Labels:", value_at(node, "/Spec/Labels"));
   std::printf("Hostname:              \t%s\n", text("/Description/Hostname").c_str());
-  const auto joined = parse_time(text("/CreatedAt"));
-  std::printf("Joined at:             \t%s\n", joined ? format_time(*joined).c_str() : "");
+  const auto joined = model::time_or_unset(text("/CreatedAt"));
+  std::printf("Joined at:             \t%s\n", joined ? format_time(joined).c_str() : "");
   std::printf("Status:\n State:\t\t\t%s\n", capitalized(text("/Status/State")).c_str());
   if (!text("/Status/Message").empty()) {
     std::printf(" Message:\t\t%s\n", text("/Status/Message").c_str());

@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -75,8 +76,8 @@ std::string update_status(const Json& status, model::WallTime now) {
   const std::string state = text_at(status, "/State");
   if (state.empty()) return {};
   const auto ago = [&](const char* name, std::string_view path) -> std::string {
-    const auto time = parse_time(text_at(status, path));
-    return time ? line(name, human_duration(now - *time) + " ago") : "";
+    const auto time = model::time_or_unset(text_at(status, path));
+    return time ? line(name, human_duration(now - time) + " ago") : "";
   };
   std::string out = "UpdateStatus:\n" + line(" State:\t\t", state);
   out += ago(" Started:\t", "/StartedAt");

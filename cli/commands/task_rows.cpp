@@ -9,6 +9,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/task_history.hpp"
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -59,9 +60,9 @@ std::string title(std::string word) {
 
 std::string current_state(const Json& task) {
   const std::string state = title(text_at(task, "/Status/State"));
-  const auto since = parse_time(text_at(task, "/Status/Timestamp"));
+  const auto since = model::time_or_unset(text_at(task, "/Status/Timestamp"));
   if (!since) return state;
-  std::string age = human_duration(now() - *since);
+  std::string age = human_duration(now() - since);
   if (age[0] >= 'A' && age[0] <= 'Z') age[0] = static_cast<char>(age[0] + 32);
   return state + " " + age + " ago";
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
 
@@ -12,8 +13,8 @@ void arrange(std::vector<TaskLine>& lines, HistoryMark mark) {
   std::ranges::stable_sort(lines, [](const TaskLine& a, const TaskLine& b) {
     if (a.name != b.name) return natural_less(a.name, b.name);
     // Parse the times: the daemon drops trailing zeros, so the strings don't sort correctly.
-    const model::WallTime a_time = parse_time(a.created_at).value_or(model::WallTime{});
-    const model::WallTime b_time = parse_time(b.created_at).value_or(model::WallTime{});
+    const model::WallTime a_time = model::time_or_unset(a.created_at);
+    const model::WallTime b_time = model::time_or_unset(b.created_at);
     return a_time > b_time;
   });
   if (mark == HistoryMark::none) return;

@@ -9,6 +9,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/model/time_text.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
@@ -306,7 +307,7 @@ asio::awaitable<void> TaskController::start_step() {
   const Result<drivers::StartedContainer> started = co_await context_.runtime.start(container_id_);
   if (started) {
     stored_.status.container = model::ContainerStatus{container_id_, started->pid, 0};
-    const model::WallTime at = parse_time_text(started->started_at);
+    const model::WallTime at = model::time_or_unset(started->started_at);
     const int64_t pid = started->pid;
     const model::WallTime now = context_.options.clock();
     context_.table.change(container_id_, [at, pid, now](Container& row) {
@@ -403,7 +404,7 @@ asio::awaitable<bool> TaskController::watch_once() {
     exit.exit_code = end->exit_code;
     exit.oom_killed = end->oom_killed;
     exit.lost = end->lost;
-    exit.finished_at = parse_time_text(end->finished_at);
+    exit.finished_at = model::time_or_unset(end->finished_at);
   }
   note_exit(exit);
   co_return true;

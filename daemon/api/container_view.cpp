@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::api {
 namespace {
@@ -128,8 +128,8 @@ Json state_json(const Container& c) {
               {"Pid", c.pid},
               {"ExitCode", c.exit_code},
               {"Error", c.error},
-              {"StartedAt", docker_json::time_text(c.started_at)},
-              {"FinishedAt", docker_json::time_text(c.finished_at)}};
+              {"StartedAt", model::time_text(c.started_at)},
+              {"FinishedAt", model::time_text(c.finished_at)}};
 }
 
 Json list_or_null(const std::vector<std::string>& values) {
@@ -238,7 +238,7 @@ std::string container_to_json(const Container& c) {
   Json args = Json::array();
   for (size_t i = 1; i < c.argv.size(); ++i) args.push_back(c.argv[i]);
   const Json json = {{"Id", c.id},
-                     {"Created", docker_json::time_text(c.created_at)},
+                     {"Created", model::time_text(c.created_at)},
                      {"Path", c.argv.empty() ? "" : c.argv.front()},
                      {"Args", std::move(args)},
                      {"State", state_json(c)},

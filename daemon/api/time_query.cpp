@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "core/model/duration.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::api {
 namespace {
@@ -36,7 +36,7 @@ std::optional<int64_t> parse_seconds(std::string_view text) {
 std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now) {
   if (text.empty()) return std::nullopt;
   if (const auto seconds = parse_seconds(text)) return model::WallTime{*seconds};
-  if (const auto time = docker_json::parse_time(text)) return *time;
+  if (const auto time = model::parse_time(text)) return *time;
   const Result<model::Nanoseconds> before = model::parse_duration(text);
   if (before && before->count() >= 0) return now + -*before;
   return std::nullopt;

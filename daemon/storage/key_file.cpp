@@ -4,10 +4,11 @@
 #include "daemon/storage/key_file.hpp"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <zlib.h>
 
 #include <array>
+
+#include "core/model/base64.hpp"
 
 namespace skep::storage {
 namespace {
@@ -29,28 +30,10 @@ uint32_t take(std::string_view bytes) {
   return number;
 }
 
-std::string base64(std::string_view bytes) {
-  std::string text((bytes.size() + 2) / 3 * 4 + 1, '\0');
-  const int size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                                   reinterpret_cast<const unsigned char*>(bytes.data()),
-                                   static_cast<int>(bytes.size()));
-  text.resize(static_cast<size_t>(size));
-  return text;
-}
-
 // Strict: rejects input that doesn't re-encode to the same text.
-Result<std::string> from_base64(std::string_view text) {
-  std::string bytes(text.size() / 4 * 3 + 3, '\0');
-  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                   reinterpret_cast<const unsigned char*>(text.data()),
-                                   static_cast<int>(text.size()));
-  size_t padding = 0;
-  while (padding < 2 && padding < text.size() && text[text.size() - 1 - padding] == '=') ++padding;
-  if (size >= static_cast<int>(padding)) {
-    bytes.resize(static_cast<size_t>(size) - padding);
-    if (base64(bytes) == text) return bytes;
-  }
-  return fail(ErrorKind::invalid, "not base 64");
+std::optional<std::string> from_exact_base64(std::string_view text) {
+  std::optional<std::string> bytes = model::from_base64(text);
+  return bytes && model::to_base64(*bytes) == text ? bytes : std::nullopt;
 }
 
 uint32_t key_crc(std::string_view bytes) {
@@ -74,15 +57,15 @@ Result<UnlockKey> UnlockKey::random() {
 
 Result<UnlockKey> UnlockKey::parse(std::string_view text) {
   if (text.substr(0, kUnlockPrefix.size()) == kUnlockPrefix) {
-    const Result<std::string> bytes =
-        from_base64(std::string(text.substr(kUnlockPrefix.size())) + "=");
+    const std::optional<std::string> bytes =
+        from_exact_base64(std::string(text.substr(kUnlockPrefix.size())) + "=");
     if (bytes && bytes->size() == Secret::kBytes) return UnlockKey{Secret(*bytes)};
   }
   return fail(ErrorKind::invalid, "an unlock key is SWMKEY-1- and 43 characters of base 64");
 }
 
 std::string UnlockKey::text() const {
-  std::string encoded = base64(secret.bytes());
+  std::string encoded = model::to_base64(secret.bytes());
   encoded.pop_back();  // 32 bytes always end in one '='
   return std::string(kUnlockPrefix) + encoded;
 }
@@ -116,7 +99,7 @@ Result<std::optional<KeyFile>> KeyFile::open(FileSystem& files, std::string path
   std::string_view encoded = all.substr(head.size());
   if (encoded.empty() || encoded.back() != '\n') return damaged_keys(path);
   encoded.remove_suffix(1);
-  const Result<std::string> body = from_base64(encoded);
+  const std::optional<std::string> body = from_exact_base64(encoded);
   if (!body || body->size() < 4) return damaged_keys(path);
   KeyFile keys(files, path);
   if (head == kSealed) {
@@ -169,10 +152,10 @@ Result<std::string> KeyFile::text(const std::map<uint32_t, Secret>& secrets,
   std::string content(kPlain);
   if (key) {
     SKEP_TRY_ASSIGN(const std::string wrapped, wrap(*key, body));
-    content = std::string(kSealed) + base64(wrapped);
+    content = std::string(kSealed) + model::to_base64(wrapped);
   } else {
     put(key_crc(body), &body);
-    content += base64(body);
+    content += model::to_base64(body);
   }
   OPENSSL_cleanse(body.data(), body.size());
   return content + "\n";

@@ -2,16 +2,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_request.hpp"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
 
+#include "core/model/base64.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/size.hpp"
+#include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
@@ -181,26 +181,14 @@ void apply_state(const drivers::ContainerState& state, Container* container) {
   container->env = state.env;
   container->working_dir = state.working_dir;
   container->user = state.user;
-  container->created_at = parse_time_text(state.created_at);
-  container->started_at = parse_time_text(state.started_at);
-  container->finished_at = parse_time_text(state.finished_at);
+  container->created_at = model::time_or_unset(state.created_at);
+  container->started_at = model::time_or_unset(state.started_at);
+  container->finished_at = model::time_or_unset(state.finished_at);
 }
 
 std::optional<drivers::RegistryAuth> registry_auth(const std::string& text) {
-  std::string base64 = text;
-  std::replace(base64.begin(), base64.end(), '-', '+');
-  std::replace(base64.begin(), base64.end(), '_', '/');
-  while (!base64.empty() && base64.back() == '=') base64.pop_back();
-  if (base64.empty()) return std::nullopt;
-  const size_t padding = (4 - base64.size() % 4) % 4;
-  base64.append(padding, '=');
-  std::vector<unsigned char> bytes(base64.size());
-  const int size =
-      EVP_DecodeBlock(bytes.data(), reinterpret_cast<const unsigned char*>(base64.data()),
-                      static_cast<int>(base64.size()));
-  if (size < static_cast<int>(padding)) return std::nullopt;
-  const nlohmann::json object = nlohmann::json::parse(
-      bytes.begin(), bytes.begin() + (size - static_cast<int>(padding)), nullptr, false);
+  const nlohmann::json object =
+      nlohmann::json::parse(model::from_base64(text).value_or(""), nullptr, false);
   if (!object.is_object()) return std::nullopt;
   drivers::RegistryAuth auth{text_member(object, "username"), text_member(object, "password"),
                              text_member(object, "serveraddress"),

@@ -27,7 +27,7 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/agent/identity_text.hpp"
+#include "core/model/time_text.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
@@ -116,7 +116,7 @@ std::optional<Record> parse_record(std::string_view text) {
   Record record;
   record.piece.text = log->get<std::string>();
   if (time != object.end() && time->is_string()) {
-    record.piece.time = parse_time_text(time->get_ref<const std::string&>());
+    record.piece.time = model::time_or_unset(time->get_ref<const std::string&>());
   }
   record.piece.is_stderr = stream != object.end() && *stream == "stderr";
   record.partial = partial != object.end() && *partial == true;

@@ -5,7 +5,7 @@
 
 #include <utility>
 
-#include "daemon/agent/identity_text.hpp"
+#include "core/model/time_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
@@ -20,7 +20,7 @@ Image shown(drivers::ImageInfo info) {
   for (const std::string& digest : info.digests) {
     image.digests.push_back(familiar_image_name(digest));
   }
-  image.created_at = parse_time_text(info.created_at);
+  image.created_at = model::time_or_unset(info.created_at);
   image.size = info.size;
   image.architecture = std::move(info.architecture);
   image.os = std::move(info.os);

@@ -26,8 +26,8 @@
 #include "core/model/ids.hpp"
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
+#include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
 
 namespace skep::docker_json {
 
@@ -227,12 +227,12 @@ template <>
 struct Codec<model::WallTime> {
   static Status parse(const Json& json, model::WallTime& out, const Path& path) {
     if (!json.is_string()) return wrong_type(path, "a time", json);
-    const auto time = parse_time(json.get_ref<const std::string&>());
+    const auto time = model::parse_time(json.get_ref<const std::string&>());
     if (!time) return wrong_value(path, "not an RFC 3339 time");
     out = *time;
     return {};
   }
-  static Json print(model::WallTime value) { return time_text(value); }
+  static Json print(model::WallTime value) { return model::time_text(value); }
 };
 
 template <class Tag>

@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "daemon/api/docker_json/base64.hpp"
+#include "core/model/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -26,12 +26,12 @@ Field<T> bytes_row(std::string_view key) {
           [](const Json& json, T& object, const Path& path) -> Status {
             std::string text;
             SKEP_TRY(Codec<std::string>::parse(json, text, path));
-            const std::optional<std::string> bytes = from_base64(text);
+            const std::optional<std::string> bytes = model::from_base64(text);
             if (!bytes) return wrong_value(path, "not base64");
             object.*Member = *bytes;
             return {};
           },
-          [](const T& object) -> Json { return to_base64(object.*Member); }};
+          [](const T& object) -> Json { return model::to_base64(object.*Member); }};
 }
 
 std::span<const Field<NodeView>> resource_rows() {

@@ -3,8 +3,9 @@
 // An exec's body may be missing entirely. ConsoleSize is [rows, columns]. Any other value is
 // ignored, since clients without a terminal send all sorts of things there.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
+
+#include "core/model/base64.hpp"
 
 namespace skep::docker_json {
 
@@ -69,7 +70,7 @@ Result<ExecStart> parse_exec_start(std::string_view json) {
 
 Result<RegistryLogin> parse_registry_login(std::string_view header) {
   if (header.empty()) return RegistryLogin();
-  const std::optional<std::string> text = from_base64(header);
+  const std::optional<std::string> text = model::from_base64(header);
   Result<RegistryLogin> login = parse_value<RegistryLogin>(text ? *text : "");
   if (!login) {
     return fail(ErrorKind::invalid, "X-Registry-Auth: expected base64 of a JSON object");

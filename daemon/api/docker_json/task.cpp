@@ -35,8 +35,8 @@ Json print_attached_network(const model::Network& network) {
       {"Scope", view.scope}};
   return {{"ID", view.id},
           {"Version", {{"Index", network.meta.version}}},
-          {"CreatedAt", time_text(network.meta.created_at)},
-          {"UpdatedAt", time_text(network.meta.updated_at)},
+          {"CreatedAt", model::time_text(network.meta.created_at)},
+          {"UpdatedAt", model::time_text(network.meta.updated_at)},
           {"Spec", spec},
           {"DriverState", {{"Name", view.driver}, {"Options", view.options}}},
           {"IPAMOptions", {{"Driver", {{"Name", "default"}}}, {"Configs", Json::array({block})}}}};

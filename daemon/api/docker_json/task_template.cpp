@@ -3,8 +3,9 @@
 // Empty fields are omitted when printing, because clients send back what they read and it must
 // compare equal.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
+
+#include "core/model/base64.hpp"
 
 namespace skep::docker_json {
 
@@ -125,7 +126,7 @@ Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, co
   std::string text;
   SKEP_TRY(Codec<std::string>::parse(json, text, path));
   if (text.empty()) return {};
-  const std::optional<std::string> bytes = from_base64(text);
+  const std::optional<std::string> bytes = model::from_base64(text);
   if (!bytes) return wrong_value(path, "not base64");
   const Result<Json> profile = parse_document(*bytes);
   if (!profile || !profile->contains("defaultAction")) {
@@ -140,7 +141,7 @@ std::span<const Field<model::Privileges>> seccomp_rows() {
   static const Field<T> rows[] = {
       field<T, &T::seccomp>("Mode", Show::if_not_empty),
       {"Profile", Show::if_not_empty, &parse_seccomp_profile,
-       [](const T& privileges) -> Json { return to_base64(privileges.seccomp_profile); }},
+       [](const T& privileges) -> Json { return model::to_base64(privileges.seccomp_profile); }},
   };
   return rows;
 }

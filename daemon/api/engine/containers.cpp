@@ -7,9 +7,9 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "core/model/time_text.hpp"
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/http/framing.hpp"
 #include "daemon/api/time_query.hpp"
@@ -135,7 +135,7 @@ struct LogFormat {
 
 std::string log_bytes(const agent::LogLine& line, LogFormat format) {
   std::string text;
-  if (format.timestamps && line.begins) text = docker_json::time_text_nine(line.time) + " ";
+  if (format.timestamps && line.begins) text = model::time_text_nine(line.time) + " ";
   text += line.text;
   return format.tty ? text : framed(line.is_stderr, text);
 }

@@ -3,8 +3,8 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/time_query.hpp"
 

@@ -9,10 +9,10 @@
 #include <deque>
 #include <nlohmann/json.hpp>
 
+#include "core/model/time_text.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/host_facts.hpp"
 #include "daemon/api/pull_stream.hpp"
@@ -108,7 +108,7 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                {"RepoDigests", Json(image.digests)},
                {"Parent", ""},
                {"Comment", ""},
-               {"Created", docker_json::time_text(image.created_at)},
+               {"Created", model::time_text(image.created_at)},
                {"Author", ""},
                {"Config", std::move(config)},
                {"Architecture", image.architecture},
@@ -116,7 +116,7 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                {"Size", image.size},
                {"GraphDriver", Json{{"Name", "containerd"}, {"Data", nullptr}}},
                {"RootFS", Json{{"Type", "layers"}, {"Layers", Json(image.layers)}}},
-               {"Metadata", Json{{"LastTagTime", docker_json::time_text({})}}}};
+               {"Metadata", Json{{"LastTagTime", model::time_text({})}}}};
   co_return Response::json(image_text(json));
 }
 

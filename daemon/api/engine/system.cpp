@@ -4,9 +4,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/docker_json/time_text.hpp"
 #include "daemon/api/host_facts.hpp"
 #include "daemon/api/lookup.hpp"
 
@@ -146,7 +146,7 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["NFd"] = 0;
   json["NGoroutines"] = 0;
   json["NEventsListener"] = context.events.readers();
-  json["SystemTime"] = docker_json::time_text(context.options.now());
+  json["SystemTime"] = model::time_text(context.options.now());
   json["IndexServerAddress"] = "";
   json["RegistryConfig"] = Json{{"InsecureRegistryCIDRs", Json::array()},
                                 {"IndexConfigs", Json::object()},

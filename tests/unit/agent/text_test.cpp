@@ -45,14 +45,6 @@ TEST_CASE("an invalid image name is rejected with Docker's message") {
   CHECK_FALSE(normalize_image_name(std::string(64, 'a')).has_value());
 }
 
-TEST_CASE("times are read with nanoseconds and offsets") {
-  CHECK(parse_time_text("1970-01-01T00:00:01.5Z").unix_ns == 1'500'000'000);
-  CHECK(parse_time_text("1970-01-01T01:00:00+01:00").unix_ns == 0);
-  CHECK(parse_time_text("2024-01-01T00:00:02Z").unix_ns == 1'704'067'202'000'000'000);
-  CHECK(parse_time_text("9999-01-01T00:00:00Z").unix_ns == 0);
-  CHECK(parse_time_text("yesterday").unix_ns == 0);
-}
-
 TEST_CASE("a container's resolv.conf has no server that only the node can reach") {
   model::ContainerSpec spec;
   CHECK(resolv_text(spec, "nameserver 127.0.0.53\nnameserver 10.0.0.1\nsearch x\n") ==

@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "daemon/api/docker_json/base64.hpp"
+#include "core/model/base64.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::docker_json {
@@ -100,11 +100,11 @@ TEST_CASE("exec bodies are case-insensitive and optional") {
 }
 
 TEST_CASE("a registry login is case-insensitive, and an invalid one is rejected") {
-  const std::string header = to_base64(R"({"Username":"u","password":"p","email":null})");
+  const std::string header = model::to_base64(R"({"Username":"u","password":"p","email":null})");
   CHECK(parse_registry_login(header).value() == RegistryLogin{"u", "p", "", ""});
   CHECK(parse_registry_login("e30=").value() == RegistryLogin{});
   CHECK_FALSE(parse_registry_login("%%%"));
-  CHECK_FALSE(parse_registry_login(to_base64("[]")));
+  CHECK_FALSE(parse_registry_login(model::to_base64("[]")));
 }
 
 }  // namespace

@@ -7,13 +7,14 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/values.hpp"
+#include "core/model/time_text.hpp"
 
 using namespace skep::cli;
 
 namespace {
 
 std::string words_of(const std::string& service) {
-  return pretty_service(Json::parse(service), parse_time("2026-01-01T00:01:40Z").value());
+  return pretty_service(Json::parse(service), model::time_or_unset("2026-01-01T00:01:40Z"));
 }
 
 }  // namespace

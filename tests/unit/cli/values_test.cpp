@@ -70,13 +70,8 @@ TEST_CASE("ages are printed in human-readable form") {
   CHECK(human_duration(24h * 800) == "2 years");
 }
 
-TEST_CASE("times are RFC 3339, and Go's zero time means unset") {
-  CHECK(parse_time("1970-01-01T00:00:01.5Z").value().unix_ns == kOneSecond * 3 / 2);
-  CHECK(parse_time("1970-01-01T02:00:00+02:00").value().unix_ns == 0);
-  CHECK_FALSE(parse_time("0001-01-01T00:00:00Z"));
-  CHECK_FALSE(parse_time("yesterday"));
+TEST_CASE("times are printed as docker prints them") {
   CHECK(format_time({kOneSecond * 3 / 2}) == "1970-01-01 00:00:01.5 +0000 UTC");
-  CHECK(format_rfc3339({kOneSecond * 3 / 2}) == "1970-01-01T00:00:01.500000000Z");
 }
 
 TEST_CASE("a point in time is a timestamp, unix seconds or a duration before now") {

@@ -1,4 +1,4 @@
-// Base64 for bytes in JSON. Encoding uses the standard alphabet with padding. Decoding also accepts
+// Base64 (RFC 4648). Encoding uses the standard alphabet with padding. Decoding also accepts
 // the URL alphabet and missing padding, which registry credentials use.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -7,10 +7,10 @@
 #include <string>
 #include <string_view>
 
-namespace skep::docker_json {
+namespace skep::model {
 
 std::string to_base64(std::string_view bytes);
 // nullopt for a character outside of both alphabets or an impossible length.
 std::optional<std::string> from_base64(std::string_view text);
 
-}  // namespace skep::docker_json
+}  // namespace skep::model

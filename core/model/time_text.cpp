@@ -1,23 +1,23 @@
 // RFC 3339 using the std::chrono calendar, without locales or a time zone database.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/time_text.hpp"
+#include "core/model/time_text.hpp"
 
 #include <array>
 #include <charconv>
 #include <chrono>
 #include <cstdio>
 
-namespace skep::docker_json {
+namespace skep::model {
 namespace {
 
 constexpr int64_t kNanosPerSecond = 1'000'000'000;
 
 std::string print_seconds(int64_t seconds) {
   using namespace std::chrono;
-  const sys_seconds time{std::chrono::seconds(seconds)};
-  const sys_days day = floor<days>(time);
+  const sys_seconds moment{std::chrono::seconds(seconds)};
+  const sys_days day = floor<days>(moment);
   const year_month_day date{day};
-  const hh_mm_ss clock{time - day};
+  const hh_mm_ss clock{moment - day};
   std::array<char, 32> text{};
   const int length = std::snprintf(
       text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d", static_cast<int>(date.year()),
@@ -27,7 +27,7 @@ std::string print_seconds(int64_t seconds) {
   return {text.data(), static_cast<size_t>(length)};
 }
 
-std::string print(model::WallTime time, bool trim) {
+std::string print(WallTime time, bool trim) {
   if (!time) return "0001-01-01T00:00:00Z";
   int64_t seconds = time.unix_ns / kNanosPerSecond;
   int64_t fraction = time.unix_ns % kNanosPerSecond;
@@ -97,22 +97,23 @@ std::optional<int64_t> take_zone(std::string_view& text) {
 
 }  // namespace
 
-std::string time_text(model::WallTime time) {
+std::string time_text(WallTime time) {
   return print(time, true);
 }
 
-std::string time_text_nine(model::WallTime time) {
+std::string time_text_nine(WallTime time) {
   return print(time, false);
 }
 
-std::optional<model::WallTime> parse_time(std::string_view text) {
+std::optional<WallTime> parse_time(std::string_view text) {
   using namespace std::chrono;
   const auto year_number = take_digits(text, 4);
   if (!year_number || !take(text, '-')) return std::nullopt;
   const auto month_number = take_digits(text, 2);
   if (!month_number || !take(text, '-')) return std::nullopt;
   const auto day_number = take_digits(text, 2);
-  if (!day_number || (!take(text, 'T') && !take(text, 't'))) return std::nullopt;
+  if (!day_number || (!take(text, 'T') && !take(text, 't') && !take(text, ' ')))
+    return std::nullopt;
   const auto hour = take_digits(text, 2);
   if (!hour || !take(text, ':')) return std::nullopt;
   const auto minute = take_digits(text, 2);
@@ -125,13 +126,17 @@ std::optional<model::WallTime> parse_time(std::string_view text) {
   const year_month_day date{year(*year_number), month(static_cast<unsigned>(*month_number)),
                             day(static_cast<unsigned>(*day_number))};
   if (!date.ok() || *hour > 23 || *minute > 59 || *second > 60) return std::nullopt;
-  if (*year_number == 1) return model::WallTime{};
+  if (*year_number == 1) return WallTime{};
   // 64 bits of nanoseconds cover 1677 to 2262.
   if (*year_number < 1678 || *year_number > 2261) return std::nullopt;
   const int64_t seconds =
       duration_cast<std::chrono::seconds>(sys_days(date).time_since_epoch()).count() +
       *hour * 3600 + *minute * 60 + *second - *zone;
-  return model::WallTime{seconds * kNanosPerSecond + *fraction};
+  return WallTime{seconds * kNanosPerSecond + *fraction};
 }
 
-}  // namespace skep::docker_json
+WallTime time_or_unset(std::string_view text) {
+  return parse_time(text).value_or(WallTime{});
+}
+
+}  // namespace skep::model

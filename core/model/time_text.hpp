@@ -11,14 +11,16 @@
 
 #include "core/model/time.hpp"
 
-namespace skep::docker_json {
+namespace skep::model {
 
 // "2026-08-04T10:00:00.123Z"; "0001-01-01T00:00:00Z" for the zero time.
-std::string time_text(model::WallTime time);
+std::string time_text(WallTime time);
 // Always nine decimals: "2026-08-04T10:00:00.123000000Z".
-std::string time_text_nine(model::WallTime time);
+std::string time_text_nine(WallTime time);
 // Returns nullopt unless the text is RFC 3339 with a year from 1678 to 2261, or year 1 (the zero
 // time).
-std::optional<model::WallTime> parse_time(std::string_view text);
+std::optional<WallTime> parse_time(std::string_view text);
+// The same, but "not set" for text that is empty or malformed.
+WallTime time_or_unset(std::string_view text);
 
-}  // namespace skep::docker_json
+}  // namespace skep::model

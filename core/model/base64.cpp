@@ -1,10 +1,10 @@
 // Encodes and decodes six bits at a time.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/base64.hpp"
+#include "core/model/base64.hpp"
 
 #include <cstdint>
 
-namespace skep::docker_json {
+namespace skep::model {
 namespace {
 
 int value_of(char c) {
@@ -51,4 +51,4 @@ std::optional<std::string> from_base64(std::string_view text) {
   return bytes;
 }
 
-}  // namespace skep::docker_json
+}  // namespace skep::model
