@@ -1,7 +1,6 @@
 # The part of a node that runs its tasks.
 find_package(OpenSSL REQUIRED)
 find_package(nlohmann_json REQUIRED)
-find_package(SQLite3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
@@ -15,8 +14,7 @@ skep_library(skep_agent
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
     networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
   LINK skep_async skep_model skep_endpoints skep_netcheck skep_drivers Boost::headers Threads::Threads
-  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json
-    SQLite::SQLite3)
+  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite)
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 
 add_subdirectory(session)

@@ -1,12 +1,10 @@
-// SQLite and protobuf are confined to this file. Tasks and specs are stored in wire format, the
+// SQL and protobuf are confined to this file. Tasks and specs are stored in wire format, the
 // rest as text.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent_db.hpp"
 
 #include <fcntl.h>
-#include <sqlite3.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -18,19 +16,22 @@
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
 #include "daemon/base/log.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
 namespace {
 
 using json = nlohmann::json;
+using storage::Statement;
+using storage::Text;
 
-constexpr int kBusyMs = 2000;  // a dying daemon may still hold the file
 // Keeps the WAL index in memory shared by this process's connections. By default it is in a mapped
 // file, where a full disk causes a bus error because a page can't be allocated.
 constexpr const char* kVfs = "unix-excl";
 // In this mode only a checkpoint waits for the disk. checkpoint() runs off the loop, because a slow
 // disk there would cost the node its lease.
 constexpr const char* kSchema =
+    "PRAGMA busy_timeout=2000;"  // in ms; a dying daemon may still hold the file
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
@@ -41,50 +42,6 @@ constexpr const char* kSchema =
 // Number of generations reserved per write.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
-// A single-use prepared statement.
-class Statement {
- public:
-  Statement(sqlite3* connection, const char* text) : connection_(connection) {
-    sqlite3_prepare_v2(connection, text, -1, &statement_, nullptr);
-  }
-  ~Statement() { sqlite3_finalize(statement_); }
-  Statement(const Statement&) = delete;
-  Statement& operator=(const Statement&) = delete;
-
-  Statement& text(int at, std::string_view value) {
-    sqlite3_bind_text(statement_, at, value.data(), static_cast<int>(value.size()),
-                      SQLITE_TRANSIENT);
-    return *this;
-  }
-  Statement& blob(int at, const std::string& value) {
-    sqlite3_bind_blob(statement_, at, value.data(), static_cast<int>(value.size()),
-                      SQLITE_TRANSIENT);
-    return *this;
-  }
-  Statement& integer(int at, int64_t value) {
-    sqlite3_bind_int64(statement_, at, value);
-    return *this;
-  }
-  int64_t integer_column(int at) const { return sqlite3_column_int64(statement_, at); }
-  // Returns true if a row is available, false when done.
-  Result<bool> step() {
-    const int code = sqlite3_step(statement_);
-    if (code == SQLITE_ROW) return true;
-    if (code == SQLITE_DONE) return false;
-    return fail(ErrorKind::internal, std::string("agent.db: ") + sqlite3_errmsg(connection_));
-  }
-  std::string column(int at) const {
-    const void* bytes = sqlite3_column_blob(statement_, at);
-    const int size = sqlite3_column_bytes(statement_, at);
-    if (bytes == nullptr) return {};
-    return std::string(static_cast<const char*>(bytes), static_cast<size_t>(size));
-  }
-
- private:
-  sqlite3* connection_;
-  sqlite3_stmt* statement_ = nullptr;
-};
-
 template <class Message, class Value>
 std::string encoded(const Value& value) {
   Message message;
@@ -93,9 +50,9 @@ std::string encoded(const Value& value) {
 }
 
 template <class Message>
-auto decoded(const std::string& bytes) -> decltype(codec::decode(std::declval<Message>())) {
+auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Message>())) {
   Message message;
-  if (!message.ParseFromString(bytes)) {
+  if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return fail(ErrorKind::internal, "the stored bytes are damaged");
   }
   return codec::decode(message);
@@ -138,7 +95,7 @@ bool is_kind(const json& object, const char* name, json::value_t kind) {
   return at == object.end() || (whole ? at->is_number_integer() : at->type() == kind);
 }
 
-Status read_more(const std::string& text, StoredTask* task) {
+Status read_more(std::string_view text, StoredTask* task) {
   const json more = json::parse(text, nullptr, false);
   if (!more.is_object() || !is_kind(more, "container_intended", json::value_t::boolean)) {
     return fail(ErrorKind::internal, "the stored text is damaged");
@@ -146,10 +103,7 @@ Status read_more(const std::string& text, StoredTask* task) {
   task->container_intended = more.value("container_intended", false);
   task->container_handle = member(more, "container_handle");
   task->assigned.service_labels = texts(more, "service_labels");
-  // Up to version 0.2 a task had one endpoint.
-  const json endpoints = more.contains("endpoint") ? json::array({more.at("endpoint")})
-                                                   : more.value("endpoints", json::array());
-  for (const json& one : endpoints) {
+  for (const json& one : more.value("endpoints", json::array())) {
     task->endpoints.push_back({member(one, "network"), member(one, "endpoint"),
                                member(one, "handle"), member(one, "address"), member(one, "mac"),
                                member(one, "gateway")});
@@ -176,8 +130,8 @@ std::string more_of(const StoredVolume& volume) {
 
 Result<StoredVolume> read_volume(const Statement& row) {
   StoredVolume volume;
-  volume.name = row.column(0);
-  const json more = json::parse(row.column(1), nullptr, false);
+  volume.name = row.bytes(0);
+  const json more = json::parse(row.bytes(1), nullptr, false);
   const std::string word = more.is_object() ? member(more, "stage") : "";
   bool known = false;
   for (const auto& [stage, text] : kStages) {
@@ -187,7 +141,7 @@ Result<StoredVolume> read_volume(const Statement& row) {
   }
   if (!known || !is_kind(more, "created_at", json::value_t::number_integer) ||
       !is_kind(more, "holders", json::value_t::array) || member(more, "driver").empty()) {
-    return fail(ErrorKind::internal, "agent.db: volume " + volume.name + " is damaged");
+    return fail(ErrorKind::internal, "volume " + volume.name + " is damaged");
   }
   volume.driver = member(more, "driver");
   volume.options = texts(more, "options");
@@ -202,105 +156,106 @@ Result<StoredVolume> read_volume(const Statement& row) {
   return volume;
 }
 
-Result<StoredTask> read_task(const Statement& row) {
+Result<StoredTask> decode_task(const Statement& row) {
   StoredTask task;
-  SKEP_TRY_ASSIGN(task.assigned.task, decoded<proto::Task>(row.column(1)));
-  SKEP_TRY_ASSIGN(model::TaskSpec spec, decoded<proto::TaskSpec>(row.column(2)));
+  SKEP_TRY_ASSIGN(task.assigned.task, decoded<proto::Task>(row.bytes(1)));
+  SKEP_TRY_ASSIGN(model::TaskSpec spec, decoded<proto::TaskSpec>(row.bytes(2)));
   task.assigned.spec = std::make_shared<const model::TaskSpec>(std::move(spec));
-  SKEP_TRY_ASSIGN(task.status, decoded<proto::TaskStatus>(row.column(3)));
-  SKEP_TRY(read_more(row.column(4), &task));
+  SKEP_TRY_ASSIGN(task.status, decoded<proto::TaskStatus>(row.bytes(3)));
+  SKEP_TRY(read_more(row.bytes(4), &task));
   return task;
+}
+
+Result<StoredTask> read_task(const Statement& row) {
+  Result<StoredTask> task = decode_task(row);
+  if (!task) return fail(task.error().within("task " + std::string(row.bytes(0))));
+  return task;
+}
+
+Result<StoredNetwork> read_network(const Statement& row) {
+  const std::string id(row.bytes(0));
+  const json text = json::parse(row.bytes(1), nullptr, false);
+  if (!text.is_object() || !is_kind(text, "created_at", json::value_t::number_integer)) {
+    return fail(ErrorKind::internal, "network " + id + " is damaged");
+  }
+  return StoredNetwork{id,
+                       member(text, "name"),
+                       member(text, "handle"),
+                       member(text, "subnet"),
+                       member(text, "gateway"),
+                       model::WallTime{text.value("created_at", int64_t{0})}};
+}
+
+// Callers don't retry a failure of this file, so every kind of error becomes `internal`.
+Error database_error(const Error& error) {
+  return {ErrorKind::internal, "agent.db: " + error.message};
+}
+
+template <class Row>
+Result<std::vector<Row>> read_all(storage::Connection& connection, std::string_view sql,
+                                  Result<Row> (*read)(const Statement&)) {
+  Result<Statement> rows = connection.prepare(sql);
+  if (!rows) return fail(database_error(rows.error()));
+  for (std::vector<Row> all;;) {
+    const Result<bool> more = rows->next();
+    if (!more) return fail(database_error(more.error()));
+    if (!*more) return all;
+    Result<Row> row = read(*rows);
+    if (!row) return fail(database_error(row.error()));
+    all.push_back(std::move(*row));
+  }
 }
 
 }  // namespace
 
+template <class... Values>
+Status AgentDb::write(std::string_view sql, const Values&... values) {
+  const Status written = connection_.run(sql, values...);
+  return written ? written : fail(database_error(written.error()));
+}
+
 Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   // The file holds task environments and registry credentials, so only its owner may read it.
-  const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  const bool closed_to_others = file >= 0 && ::fchmod(file, 0600) == 0;
-  const int why = errno;
-  if (file >= 0) ::close(file);
-  if (!closed_to_others) return fail(ErrorKind::internal, path + ": " + std::strerror(why));
-  sqlite3* connection = nullptr;
-  const int opened =
-      sqlite3_open_v2(path.c_str(), &connection, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, kVfs);
-  std::unique_ptr<AgentDb> db(new AgentDb(connection));
-  if (opened != SQLITE_OK) {
-    return fail(ErrorKind::internal, "can't open " + path + ": " + sqlite3_errstr(opened));
+  if (const Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+      !file || ::fchmod(file.get(), 0600) != 0) {
+    return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
   }
-  sqlite3_busy_timeout(connection, kBusyMs);
-  if (sqlite3_exec(connection, kSchema, nullptr, nullptr, nullptr) != SQLITE_OK) {
-    return fail(ErrorKind::internal, path + ": " + sqlite3_errmsg(connection));
-  }
-  return db;
+  Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
+  const Status ready = connection ? connection->execute(kSchema) : fail(connection.error());
+  if (!ready) return fail(ErrorKind::internal, path + ": " + ready.error().message);
+  return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection)));
 }
 
 Status AgentDb::checkpoint(const std::string& path) {
-  sqlite3* connection = nullptr;
-  int code = sqlite3_open_v2(path.c_str(), &connection, SQLITE_OPEN_READWRITE, kVfs);
-  // A passive checkpoint waits only for the disk.
-  if (code == SQLITE_OK) {
-    code =
-        sqlite3_wal_checkpoint_v2(connection, nullptr, SQLITE_CHECKPOINT_PASSIVE, nullptr, nullptr);
-  }
-  sqlite3_close(connection);
-  if (code == SQLITE_OK || code == SQLITE_BUSY) return {};
-  return fail(ErrorKind::internal, path + ": " + sqlite3_errstr(code));
-}
-
-AgentDb::~AgentDb() {
-  sqlite3_close(connection_);
+  Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
+  const Status done = connection ? connection->checkpoint() : fail(connection.error());
+  if (done || done.error().kind == ErrorKind::conflict) return {};
+  return fail(ErrorKind::internal, path + ": " + done.error().message);
 }
 
 Result<std::vector<StoredTask>> AgentDb::tasks() {
-  std::vector<StoredTask> tasks;
-  Statement rows(connection_, "SELECT id, task, spec, status, more FROM task ORDER BY id");
-  while (true) {
-    SKEP_TRY_ASSIGN(const bool more, rows.step());
-    if (!more) return tasks;
-    Result<StoredTask> task = read_task(rows);
-    if (!task) return fail(task.error().within("agent.db: task " + rows.column(0)));
-    tasks.push_back(std::move(*task));
-  }
+  return read_all(connection_, "SELECT id, task, spec, status, more FROM task ORDER BY id",
+                  read_task);
 }
 
 Status AgentDb::put(const StoredTask& task) {
-  Statement write(connection_, "INSERT OR REPLACE INTO task VALUES(?, ?, ?, ?, ?)");
-  SKEP_TRY(write.text(1, task.assigned.task.id.str())
-               .blob(2, encoded<proto::Task>(task.assigned.task))
-               .blob(3, encoded<proto::TaskSpec>(*task.assigned.spec))
-               .blob(4, encoded<proto::TaskStatus>(task.status))
-               .text(5, more_of(task))
-               .step());
-  return {};
+  return write("INSERT OR REPLACE INTO task VALUES(?, ?, ?, ?, ?)",
+               Text{task.assigned.task.id.str()}, encoded<proto::Task>(task.assigned.task),
+               encoded<proto::TaskSpec>(*task.assigned.spec),
+               encoded<proto::TaskStatus>(task.status), Text{more_of(task)});
 }
 
 Status AgentDb::put_status(model::TaskId id, const model::TaskStatus& status) {
-  Statement write(connection_, "UPDATE task SET status = ? WHERE id = ?");
-  SKEP_TRY(write.blob(1, encoded<proto::TaskStatus>(status)).text(2, id.str()).step());
-  return {};
+  return write("UPDATE task SET status = ? WHERE id = ?", encoded<proto::TaskStatus>(status),
+               Text{id.str()});
 }
 
 Status AgentDb::remove(model::TaskId id) {
-  Statement write(connection_, "DELETE FROM task WHERE id = ?");
-  SKEP_TRY(write.text(1, id.str()).step());
-  return {};
+  return write("DELETE FROM task WHERE id = ?", Text{id.str()});
 }
 
 Result<std::vector<StoredNetwork>> AgentDb::networks() {
-  std::vector<StoredNetwork> networks;
-  Statement rows(connection_, "SELECT id, more FROM network ORDER BY id");
-  while (true) {
-    SKEP_TRY_ASSIGN(const bool more, rows.step());
-    if (!more) return networks;
-    const json text = json::parse(rows.column(1), nullptr, false);
-    if (!text.is_object() || !is_kind(text, "created_at", json::value_t::number_integer)) {
-      return fail(ErrorKind::internal, "agent.db: network " + rows.column(0) + " is damaged");
-    }
-    networks.push_back({rows.column(0), member(text, "name"), member(text, "handle"),
-                        member(text, "subnet"), member(text, "gateway"),
-                        model::WallTime{text.value("created_at", int64_t{0})}});
-  }
+  return read_all(connection_, "SELECT id, more FROM network ORDER BY id", read_network);
 }
 
 Status AgentDb::put(const StoredNetwork& network) {
@@ -309,76 +264,61 @@ Status AgentDb::put(const StoredNetwork& network) {
                      {"subnet", network.subnet},
                      {"gateway", network.gateway},
                      {"created_at", network.created_at.unix_ns}};
-  Statement write(connection_, "INSERT OR REPLACE INTO network VALUES(?, ?)");
-  SKEP_TRY(write.text(1, network.id)
-               .text(2, more.dump(-1, ' ', false, json::error_handler_t::replace))
-               .step());
-  return {};
+  return write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id},
+               Text{more.dump(-1, ' ', false, json::error_handler_t::replace)});
 }
 
 Status AgentDb::remove_network(const std::string& id) {
-  Statement write(connection_, "DELETE FROM network WHERE id = ?");
-  SKEP_TRY(write.text(1, id).step());
-  return {};
+  return write("DELETE FROM network WHERE id = ?", Text{id});
 }
 
 int64_t AgentDb::next_generation(int64_t above) {
   generation_ = std::max(generation_, above);
   if (generation_ < generation_reserved_) return ++generation_;
   const Result<int64_t> reserved = reserve_generations();
-  if (!reserved) base::log_warning("agent", reserved.error().message);
+  if (!reserved) base::log_warning("agent", database_error(reserved.error()).message);
   generation_reserved_ = reserved.value_or(generation_ + kGenerationBlock);
   generation_ = generation_reserved_ - kGenerationBlock;
   return ++generation_;
 }
 
 Result<int64_t> AgentDb::reserve_generations() {
-  Statement reserve(connection_,
-                    "INSERT INTO counter VALUES('generation', ?1 + ?2) ON CONFLICT(name)"
-                    " DO UPDATE SET value = max(value, ?1) + ?2 RETURNING value");
-  SKEP_TRY(reserve.integer(1, generation_).integer(2, kGenerationBlock).step());
-  const int64_t reserved = reserve.integer_column(0);
-  SKEP_TRY(reserve.step());  // commits
+  SKEP_TRY_ASSIGN(
+      Statement reserve,
+      connection_.prepare("INSERT INTO counter VALUES('generation', ?1 + ?2) ON CONFLICT(name)"
+                          " DO UPDATE SET value = max(value, ?1) + ?2 RETURNING value"));
+  reserve.bind(1, static_cast<uint64_t>(generation_));
+  reserve.bind(2, static_cast<uint64_t>(kGenerationBlock));
+  SKEP_TRY(reserve.next());
+  const auto reserved = static_cast<int64_t>(reserve.number(0));
+  SKEP_TRY(reserve.next());  // commits
   return reserved;
 }
 
 Result<std::vector<StoredVolume>> AgentDb::volumes() {
-  std::vector<StoredVolume> volumes;
-  Statement rows(connection_, "SELECT name, more FROM volume ORDER BY name");
-  while (true) {
-    SKEP_TRY_ASSIGN(const bool more, rows.step());
-    if (!more) return volumes;
-    SKEP_TRY_ASSIGN(StoredVolume volume, read_volume(rows));
-    volumes.push_back(std::move(volume));
-  }
+  return read_all(connection_, "SELECT name, more FROM volume ORDER BY name", read_volume);
 }
 
 Status AgentDb::put(const StoredVolume& volume) {
-  Statement write(connection_, "INSERT OR REPLACE INTO volume VALUES(?, ?)");
-  SKEP_TRY(write.text(1, volume.name).text(2, more_of(volume)).step());
-  return {};
+  return write("INSERT OR REPLACE INTO volume VALUES(?, ?)", Text{volume.name},
+               Text{more_of(volume)});
 }
 
 Status AgentDb::remove_volume(const std::string& name) {
-  Statement write(connection_, "DELETE FROM volume WHERE name = ?");
-  SKEP_TRY(write.text(1, name).step());
-  return {};
+  return write("DELETE FROM volume WHERE name = ?", Text{name});
 }
 
 Result<std::set<std::string>> AgentDb::volume_drivers() {
-  std::set<std::string> names;
-  Statement rows(connection_, "SELECT name FROM volume_driver");
-  while (true) {
-    SKEP_TRY_ASSIGN(const bool more, rows.step());
-    if (!more) return names;
-    names.insert(rows.column(0));
-  }
+  const auto name = [](const Statement& row) -> Result<std::string> {
+    return std::string(row.bytes(0));
+  };
+  SKEP_TRY_ASSIGN(const std::vector<std::string> names,
+                  read_all<std::string>(connection_, "SELECT name FROM volume_driver", name));
+  return std::set<std::string>(names.begin(), names.end());
 }
 
 Status AgentDb::put_volume_driver(const std::string& name) {
-  Statement write(connection_, "INSERT OR REPLACE INTO volume_driver VALUES(?)");
-  SKEP_TRY(write.text(1, name).step());
-  return {};
+  return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name});
 }
 
 }  // namespace skep::agent

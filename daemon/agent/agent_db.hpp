@@ -20,8 +20,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
-
-struct sqlite3;
+#include "daemon/storage/sqlite_connection.hpp"
 
 namespace skep::agent {
 
@@ -77,7 +76,6 @@ class AgentDb {
   // Creates the file and its tables if missing. An unreadable row (corrupt, or from a newer
   // version) causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
-  ~AgentDb();
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
 
@@ -108,10 +106,12 @@ class AgentDb {
   Status put_volume_driver(const std::string& name);
 
  private:
-  explicit AgentDb(sqlite3* connection) : connection_(connection) {}
+  explicit AgentDb(storage::Connection connection) : connection_(std::move(connection)) {}
+  template <class... Values>
+  Status write(std::string_view sql, const Values&... values);
   Result<int64_t> reserve_generations();  // returns the last
 
-  sqlite3* connection_;
+  storage::Connection connection_;
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file
 };

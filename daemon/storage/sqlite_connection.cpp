@@ -44,6 +44,13 @@ void Statement::bind(int position, std::string_view bytes) {
   SKEP_ASSERT(code == SQLITE_OK || code == SQLITE_TOOBIG, "the position exists");
 }
 
+void Statement::bind(int position, Text text) {
+  const char* data = text.value.empty() ? "" : text.value.data();
+  const int code = sqlite3_bind_text64(statement_.get(), position, data, text.value.size(),
+                                       SQLITE_STATIC, SQLITE_UTF8);
+  SKEP_ASSERT(code == SQLITE_OK || code == SQLITE_TOOBIG, "the position exists");
+}
+
 Result<bool> Statement::next() {
   const int code = sqlite3_step(statement_.get());
   if (code == SQLITE_ROW) return true;
@@ -127,7 +134,7 @@ Status Connection::checkpoint() {
   const int code = sqlite3_wal_checkpoint_v2(connection_.get(), "main", SQLITE_CHECKPOINT_PASSIVE,
                                              nullptr, nullptr);
   if (code != SQLITE_OK) return failure(connection_.get(), code);
-  *log_pages_ = 0;
+  if (log_pages_) *log_pages_ = 0;
   return {};
 }
 

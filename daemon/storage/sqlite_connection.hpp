@@ -15,6 +15,11 @@ struct sqlite3_stmt;
 
 namespace skep::storage {
 
+// A value that is bound as TEXT. SQLite never finds TEXT equal to a BLOB with the same bytes.
+struct Text {
+  std::string_view value;
+};
+
 // A prepared statement. Bound values are not copied and must stay valid until it has run.
 class Statement {
  public:
@@ -23,6 +28,7 @@ class Statement {
   // Positions count from 1.
   void bind(int position, uint64_t number);
   void bind(int position, std::string_view bytes);
+  void bind(int position, Text text);
 
   // Returns true if a row is ready, false if there are no more. After an error or the last row, the
   // statement can be bound again.
@@ -51,6 +57,14 @@ class Connection {
   // Runs one or more statements without results.
   Status execute(const char* sql);
   Result<Statement> prepare(std::string_view sql);
+  // Prepares and runs a statement that yields no rows, with `values` bound in order.
+  template <class... Values>
+  Status run(std::string_view sql, const Values&... values) {
+    SKEP_TRY_ASSIGN(Statement statement, prepare(sql));
+    int position = 0;
+    (statement.bind(++position, values), ...);
+    return statement.run();
+  }
   // SQLite ends a transaction automatically when it can't write, after which ROLLBACK is an error.
   bool in_transaction() const;
 
@@ -60,7 +74,7 @@ class Connection {
   Status take_over_checkpoints();
   // Pages in the write-ahead log after the last commit.
   int log_pages() const { return log_pages_ ? *log_pages_ : 0; }
-  // Moves all of those pages into the database.
+  // Moves all of those pages into the database. Errors: conflict if another connection is at it.
   Status checkpoint();
 
  private:
