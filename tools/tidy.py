@@ -90,6 +90,7 @@ FORBIDDEN_CODE = [
      # gRPC's alarms accept no other clock.
      r"daemon/base/clock\.cpp|cli/clock\.cpp|plugins/runtime-containerd/rpc\.cpp|tests/",
      "wall time comes from the clock adapter"),
+    (r"\bsteady_clock\b", r"daemon/", r"daemon/base/clock\.", "time comes from daemon/base/clock.hpp"),
     (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name is too vague"),
     (r"\bcatch \(\.\.\.\) \{\s*\}", EVERYWHERE, None, "a swallowed exception"),
     (r"\b(steady_clock|random_device|getenv|this_thread|time)\b\s*(::|\(|\{)", PURE, None,

@@ -26,6 +26,7 @@
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -315,10 +316,10 @@ void Agent::Core::assign_nothing() {
 }
 
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
-  const auto deadline = std::chrono::steady_clock::now() + limit;
+  const auto deadline = base::mono_time() + limit;
   assign_nothing();
   while (adoption_pending_ || !tasks_.empty()) {
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - base::mono_time();
     if (left <= left.zero()) {
       co_return fail(ErrorKind::unavailable,
                      std::to_string(tasks_.size()) + " tasks could not be removed yet" +
@@ -326,7 +327,7 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     }
     co_await tasks_changed_.changed_within(left);
   }
-  co_return co_await networks_->cluster().all_removed(deadline - std::chrono::steady_clock::now());
+  co_return co_await networks_->cluster().all_removed(deadline - base::mono_time());
 }
 
 asio::awaitable<void> Agent::Core::stop() {

@@ -16,6 +16,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_name.hpp"
 #include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -340,9 +341,9 @@ asio::awaitable<void> TaskController::start_step() {
 }
 
 asio::awaitable<void> TaskController::await_listening() {
-  const auto limit = std::chrono::steady_clock::now() + context_.options.listen_wait_max;
+  const auto limit = base::mono_time() + context_.options.listen_wait_max;
   std::chrono::milliseconds pause = kListenPauseFirst;
-  while (!exit_ && !unwanted() && std::chrono::steady_clock::now() < limit) {
+  while (!exit_ && !unwanted() && base::mono_time() < limit) {
     const Result<bool> listens =
         co_await context_.networks.listens(id(), stored_.assigned.task.service);
     if (!listens) base::log_warning("agent", "task " + name_ + ": " + listens.error().message);
@@ -358,9 +359,9 @@ asio::awaitable<void> TaskController::drain() {
   if (!context_.networks.is_backend(stored_.assigned.task)) co_return;
   const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
   if (!time) base::log_warning("agent", "task " + name_ + ": " + time.error().message);
-  const auto end = std::chrono::steady_clock::now() + time.value_or(model::Nanoseconds(0));
-  while (!exit_ && std::chrono::steady_clock::now() < end) {
-    co_await changed_.changed_within(end - std::chrono::steady_clock::now());
+  const auto end = base::mono_time() + time.value_or(model::Nanoseconds(0));
+  while (!exit_ && base::mono_time() < end) {
+    co_await changed_.changed_within(end - base::mono_time());
   }
 }
 
@@ -486,8 +487,8 @@ asio::awaitable<Status> TaskController::stop_container() {
     stopped = co_await context_.runtime.stop(container_id_, "SIGTERM", stop_grace_ms(spec));
   }
   if (!stopped && stopped.error().kind != ErrorKind::not_found) co_return stopped;
-  const auto limit = std::chrono::steady_clock::now() + kExitEventWaitMax;
-  while (watching_ && !exit_ && std::chrono::steady_clock::now() < limit) {
+  const auto limit = base::mono_time() + kExitEventWaitMax;
+  while (watching_ && !exit_ && base::mono_time() < limit) {
     co_await changed_.changed_within(kExitEventWaitMax);
   }
   if (const auto row = context_.table.get(container_id_); row && exit_) {

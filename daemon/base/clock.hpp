@@ -8,10 +8,17 @@
 
 namespace skep::base {
 
+// A reading of the monotonic clock. Asio's timers accept it.
+using MonoTime = std::chrono::steady_clock::time_point;
+
 // Unix time; may jump. For display and for deadlines stored in objects. [any thread]
 model::WallTime wall_now();
 
 // CLOCK_MONOTONIC; for leases, ticks and time-outs. [any thread]
 std::chrono::nanoseconds mono_now();
+// The same reading as a point in time. [any thread]
+inline MonoTime mono_time() {
+  return MonoTime(mono_now());
+}
 
 }  // namespace skep::base

@@ -13,6 +13,8 @@
 #include <boost/asio/write.hpp>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::dns {
 namespace {
 
@@ -135,7 +137,7 @@ void ProcessLink::watch_progress() {
   stall_.expires_after(kStallLimit);
   if (expected_.empty()) return;
   stall_.async_wait([this, self = shared_from_this()](boost::system::error_code) {
-    if (stall_.expiry() <= std::chrono::steady_clock::now()) lose(Loss::stalled);
+    if (stall_.expiry() <= base::mono_time()) lose(Loss::stalled);
   });
 }
 

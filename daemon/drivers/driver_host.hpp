@@ -16,6 +16,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"
@@ -62,8 +63,7 @@ class DriverHost : public Callee {
   virtual void set_log_level(int32_t level) = 0;
 
   // Waits for the first start's outcome, at most until `until`; see Plugin::await_first_start().
-  virtual boost::asio::awaitable<Status> await_first_start(
-      std::optional<std::chrono::steady_clock::time_point> until) = 0;
+  virtual boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) = 0;
   // Registers the source of the driver's objects and restores them now. Errors: whatever kept the
   // restore phase from completing. Per-object errors go to the plan's `told`.
   virtual boost::asio::awaitable<Status> restore_from(RestoreSource source) = 0;

@@ -8,11 +8,12 @@
 #include <boost/asio/post.hpp>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::drivers {
 namespace {
 
 namespace asio = boost::asio;
-using std::chrono::steady_clock;
 
 // Grace period after the deadline for a cancelled call to return. Then its process is killed.
 constexpr std::chrono::milliseconds kOverdueTimer{500};
@@ -71,14 +72,14 @@ void DriverProcess::watch() {
                       });
 }
 
-asio::awaitable<void> DriverProcess::change(steady_clock::time_point until) {
-  return changed_.changed_within(until - steady_clock::now());
+asio::awaitable<void> DriverProcess::change(base::MonoTime until) {
+  return changed_.changed_within(until - base::mono_time());
 }
 
 asio::awaitable<Status> DriverProcess::wait_until_ready(std::chrono::milliseconds timeout) {
   const std::shared_ptr<DriverProcess> self = shared_from_this();  // for the coroutine's life
-  const auto until = steady_clock::now() + timeout;
-  while (!ready_ && !refused_ && !lost_ && steady_clock::now() < until) co_await change(until);
+  const auto until = base::mono_time() + timeout;
+  while (!ready_ && !refused_ && !lost_ && base::mono_time() < until) co_await change(until);
   if (refused_) co_return fail(*refused_);
   if (ready_) co_return Status();
   if (!lost_) {
@@ -110,9 +111,9 @@ void DriverProcess::give_up(uint64_t number) {
   helper_->cancel(number);
   const PendingCall& call = *found->second.call;
   if (call.deadline_ms == kNoDeadline || is_unbounded(*call.operation)) return;
-  const steady_clock::time_point deadline{std::chrono::milliseconds(call.deadline_ms)};
+  const base::MonoTime deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
-      loop_, std::max(deadline, steady_clock::now()) + kOverdueTimer);
+      loop_, std::max(deadline, base::mono_time()) + kOverdueTimer);
   // The timer is destroyed with the entry, so if it fires the call is still in flight.
   timer->async_wait([self = weak_from_this(), name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
@@ -135,13 +136,13 @@ pid_t DriverProcess::pid() const {
 
 asio::awaitable<void> DriverProcess::quiet(std::chrono::milliseconds timeout) {
   const std::shared_ptr<DriverProcess> self = shared_from_this();
-  const auto until = steady_clock::now() + timeout;
+  const auto until = base::mono_time() + timeout;
   const auto working = [this] {
     return std::any_of(in_flight_.begin(), in_flight_.end(), [](const auto& entry) {
       return !is_unbounded(*entry.second.call->operation);
     });
   };
-  while (!lost_ && working() && steady_clock::now() < until) co_await change(until);
+  while (!lost_ && working() && base::mono_time() < until) co_await change(until);
 }
 
 asio::awaitable<void> DriverProcess::end(std::string reason, std::chrono::milliseconds timeout) {
@@ -152,8 +153,8 @@ asio::awaitable<void> DriverProcess::end(std::string reason, std::chrono::millis
   kill_reason_ = std::move(reason);
   ending_ = true;
   helper_->end();
-  const auto until = steady_clock::now() + timeout;
-  while (!lost_ && steady_clock::now() < until) co_await change(until);
+  const auto until = base::mono_time() + timeout;
+  while (!lost_ && base::mono_time() < until) co_await change(until);
   if (!lost_) kill(kill_reason_);
   while (!lost_) co_await changed_.changed();
 }

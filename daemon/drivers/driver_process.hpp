@@ -27,6 +27,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "sdk/host/helper.hpp"
 
@@ -73,7 +74,7 @@ class DriverProcess final : public Callee,
   // The human-readable cause of the loss: "killed by signal 9 (Killed)".
   const std::string& how() const { return how_; }
   pid_t pid() const;
-  std::chrono::steady_clock::time_point begun() const { return begun_; }
+  base::MonoTime begun() const { return begun_; }
 
  private:
   struct InFlight {
@@ -88,7 +89,7 @@ class DriverProcess final : public Callee,
   void detach();
   void end_calls(const std::string& how);
   void abandon();
-  boost::asio::awaitable<void> change(std::chrono::steady_clock::time_point until);
+  boost::asio::awaitable<void> change(base::MonoTime until);
 
   void ready(const std::vector<const host::Operation*>& present, std::string_view config_schema,
              std::string_view options_schema, uint32_t flags) override;
@@ -113,7 +114,7 @@ class DriverProcess final : public Callee,
   std::unordered_map<uint64_t, InFlight> in_flight_;
   boost::asio::steady_timer dying_;  // once killed
   async::Signal changed_;
-  std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
+  base::MonoTime begun_ = base::mono_time();
   std::string kill_reason_;
   bool ending_ = false;  // end() was called
   bool lost_ = false;

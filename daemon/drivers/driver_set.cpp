@@ -14,6 +14,7 @@
 
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/typed_call.hpp"
@@ -23,7 +24,6 @@ namespace {
 
 namespace asio = boost::asio;
 using std::chrono::milliseconds;
-using std::chrono::steady_clock;
 
 constexpr milliseconds kProbePeriod{10'000};  // for a ready driver
 constexpr milliseconds kProbePauseMin{100};   // for a new driver not yet ready
@@ -97,7 +97,7 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   asio::awaitable<void> begin(PluginConfig config, PluginEnvironment place,
                               std::function<void()> changed);
   // Waits until the driver is accepted or rejected, and starts its probe in `probes`.
-  asio::awaitable<void> await_start(std::optional<steady_clock::time_point> until,
+  asio::awaitable<void> await_start(std::optional<base::MonoTime> until,
                                     async::CoroutineGroup& probes);
   asio::awaitable<void> probe();
   void refuse(const Error& why);
@@ -138,7 +138,7 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnviro
   if (is_lb()) balancer = std::make_unique<BalancerDriver>(*plugin);
 }
 
-asio::awaitable<void> DriverSet::Member::await_start(std::optional<steady_clock::time_point> until,
+asio::awaitable<void> DriverSet::Member::await_start(std::optional<base::MonoTime> until,
                                                      async::CoroutineGroup& probes) {
   const std::shared_ptr<Member> self = shared_from_this();
   const Status there = co_await plugin->await_first_start(until);
@@ -236,7 +236,7 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
 
 asio::awaitable<void> DriverSet::await_start() {
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  const auto until = steady_clock::now() + options_.start_timeout;
+  const auto until = base::mono_time() + options_.start_timeout;
   async::CoroutineGroup starts(loop);
   async::CoroutineGroup needed(loop);
   async::CoroutineGroup others(loop);
@@ -328,7 +328,7 @@ std::vector<DriverSet::VolumeMember> DriverSet::volumes() {
 asio::awaitable<Result<VolumeDriver*>> DriverSet::add_volume_driver(PluginConfig config) {
   if (find(config.name)) co_return fail(ErrorKind::conflict, "another plugin has this name");
   const std::shared_ptr<Member> member = newest_ = std::make_shared<Member>();
-  const auto until = steady_clock::now() + options_.start_timeout;
+  const auto until = base::mono_time() + options_.start_timeout;
   async::CoroutineGroup probes(co_await asio::this_coro::executor);
   co_await member->begin(std::move(config), place_, options_.changed);
   if (member->plugin && !member->volume) {

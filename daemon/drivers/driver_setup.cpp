@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/typed_call.hpp"
 #include "sdk/schema/json_schema.hpp"
 #include "skep/abi.h"
@@ -58,16 +59,14 @@ Result<host::CheckedFile> open_file(const PluginConfig& config) {
 
 namespace {
 
-using std::chrono::steady_clock;
-
 // Whether a call started at `begun` hit the default deadline. A driver may return the same error
 // for a timeout of its own, which counts as a response.
-bool timed_out(const Error& error, steady_clock::time_point begun) {
+bool timed_out(const Error& error, base::MonoTime begun) {
   return error.kind == ErrorKind::deadline &&
-         steady_clock::now() - begun >= std::chrono::milliseconds(kCallDeadlineMsDefault);
+         base::mono_time() - begun >= std::chrono::milliseconds(kCallDeadlineMsDefault);
 }
 
-bool is_lost(const Error& error, steady_clock::time_point begun) {
+bool is_lost(const Error& error, base::MonoTime begun) {
   return error.kind == ErrorKind::plugin_lost || timed_out(error, begun);
 }
 
@@ -112,7 +111,7 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
   request["plugin_dir"] = plugin_dir;
   std::string document = to_text(request);
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, configure);
-  const auto begun = steady_clock::now();
+  const auto begun = base::mono_time();
   const Result<std::string> reply =
       co_await make_call(std::move(callee), std::move(table), operation, std::string(),
                          std::move(document), CallOptions());
@@ -149,7 +148,7 @@ asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table, Re
   for (const RestorePlan::Object& object : plan.objects) {
     Result<std::string> request = restore_request(object);
     Status outcome;
-    const auto begun = steady_clock::now();
+    const auto begun = base::mono_time();
     if (request) {
       const Result<std::string> reply =
           co_await make_call(callee, table, restore, object.id, std::move(*request), CallOptions());
@@ -164,7 +163,7 @@ asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table, Re
   json named = json::object();
   named["ids"] = *plan.ids;
   std::string document = to_text(named);
-  const auto begun = steady_clock::now();
+  const auto begun = base::mono_time();
   const Result<std::string> ended =
       co_await make_call(callee, table, done, std::string(), std::move(document), CallOptions());
   if (ended || ended.error().kind == ErrorKind::unimplemented) co_return Status();

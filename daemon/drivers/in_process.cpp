@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_setup.hpp"
 
 namespace skep::drivers {
@@ -112,8 +113,7 @@ asio::awaitable<Status> InProcess::configure(PluginEnvironment place) {
   return configure_driver(shared_from_this(), table_, config_, std::move(place), std::move(schema));
 }
 
-asio::awaitable<Status> InProcess::await_first_start(
-    std::optional<std::chrono::steady_clock::time_point>) {
+asio::awaitable<Status> InProcess::await_first_start(std::optional<base::MonoTime>) {
   co_return Status();
 }
 

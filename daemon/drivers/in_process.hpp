@@ -14,6 +14,7 @@
 #include <optional>
 #include <string>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "sdk/host/instance.hpp"
 #include "sdk/host/worker_pool.hpp"
@@ -32,8 +33,7 @@ class InProcess final : public DriverHost, public std::enable_shared_from_this<I
   boost::asio::awaitable<Status> configure(PluginEnvironment place);
 
   // The driver is up once it is configured.
-  boost::asio::awaitable<Status> await_first_start(
-      std::optional<std::chrono::steady_clock::time_point> until) override;
+  boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;
   void give_up(uint64_t number) override;

@@ -14,11 +14,12 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::drivers {
 namespace {
 
 namespace asio = boost::asio;
-using std::chrono::steady_clock;
 
 constexpr size_t kItemsQueuedMax = 256;  // per stream, before the driver should pause
 
@@ -49,7 +50,7 @@ class Waiting {
     if (call_->outcome) kind = *call_->outcome ? nullptr : &call_->outcome->error().kind;
     table_->metrics.ended(
         *call_->operation, kind,
-        std::chrono::duration_cast<std::chrono::microseconds>(steady_clock::now() - call_->begun));
+        std::chrono::duration_cast<std::chrono::microseconds>(base::mono_time() - call_->begun));
     if (!call_->outcome) call_->cancelled = true;
     const std::lock_guard lock(call_->mutex);
     call_->executor = {};
@@ -72,7 +73,7 @@ asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
   const asio::any_io_executor executor = co_await asio::this_coro::executor;
   asio::steady_timer alarm(executor, asio::steady_timer::time_point::max());
   if (call->deadline_ms != kNoDeadline) {
-    alarm.expires_at(steady_clock::time_point(std::chrono::milliseconds(call->deadline_ms)));
+    alarm.expires_at(base::MonoTime(std::chrono::milliseconds(call->deadline_ms)));
   }
   Waiting waiting(call, table, alarm);
   const auto [code] = co_await alarm.async_wait(asio::as_tuple(asio::use_awaitable));
@@ -83,7 +84,7 @@ asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
   if (!code) {
     waiting.given_up = ErrorKind::deadline;
     const auto waited =
-        std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - call->begun);
+        std::chrono::duration_cast<std::chrono::milliseconds>(base::mono_time() - call->begun);
     co_return fail(ErrorKind::deadline, fmt::format("driver {} did not finish {} within {} ms",
                                                     driver, call->operation->name, waited.count()));
   }
@@ -117,7 +118,7 @@ std::shared_ptr<PendingCall> CallTable::begin(asio::any_io_executor executor,
   call->request = std::move(request);
   call->on_item = std::move(options.on_item);
   call->executor = std::move(executor);
-  call->begun = steady_clock::now();
+  call->begun = base::mono_time();
   if (options.deadline_ms >= 0) {
     const auto now =
         std::chrono::duration_cast<std::chrono::milliseconds>(call->begun.time_since_epoch());

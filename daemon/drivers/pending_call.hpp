@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/plugin_log.hpp"
 #include "daemon/drivers/plugin_metrics.hpp"
 #include "sdk/host/catalog.hpp"
@@ -53,7 +54,7 @@ struct PendingCall {
   int64_t deadline_ms = kNoDeadline;  // CLOCK_MONOTONIC
   std::string key;
   std::string request;
-  std::chrono::steady_clock::time_point begun;
+  base::MonoTime begun;
 
   std::atomic<bool> cancelled = false;
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_process.hpp"
 #include "daemon/drivers/driver_setup.hpp"
 #include "daemon/drivers/in_process.hpp"
@@ -136,8 +137,7 @@ asio::awaitable<Result<std::string>> Plugin::call(const host::Operation& operati
                    std::move(options));
 }
 
-asio::awaitable<Status> Plugin::await_first_start(
-    std::optional<std::chrono::steady_clock::time_point> until) {
+asio::awaitable<Status> Plugin::await_first_start(std::optional<base::MonoTime> until) {
   return host_->await_first_start(until);
 }
 bool Plugin::has(std::string_view interface) const {

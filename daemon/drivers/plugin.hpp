@@ -24,6 +24,7 @@
 #include <string_view>
 
 #include "core/model/result.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"
@@ -52,8 +53,7 @@ class Plugin {
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the
   // plugin unusable. Reaching `until` is not an error: startup continues, calls wait for it, and a
   // later rejection appears in report() as an ordinary loss.
-  boost::asio::awaitable<Status> await_first_start(
-      std::optional<std::chrono::steady_clock::time_point> until = {});
+  boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until = {});
 
   // Cancels what is in flight (its callers get ErrorKind::cancelled). May block for seconds, see
   // DriverHost::stop().

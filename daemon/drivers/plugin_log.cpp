@@ -8,6 +8,7 @@
 #include <array>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "skep/abi.h"
 
@@ -37,7 +38,7 @@ PluginLog::PluginLog(std::string name, int32_t level) : name_(std::move(name)), 
 
 bool PluginLog::admits(uint64_t& dropped) const {
   const std::lock_guard lock(mutex_);
-  const auto now = std::chrono::steady_clock::now();
+  const auto now = base::mono_time();
   if (now - second_begin_ >= std::chrono::seconds(1)) {
     second_begin_ = now;
     in_second_ = 0;

@@ -16,6 +16,7 @@
 #include <string_view>
 
 #include "core/model/result.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::drivers {
 
@@ -44,7 +45,7 @@ class PluginLog {
   std::atomic<int32_t> level_;
   mutable std::mutex mutex_;
   // Guarded by the mutex.
-  mutable std::chrono::steady_clock::time_point second_begin_;
+  mutable base::MonoTime second_begin_;
   mutable uint32_t in_second_ = 0;
   mutable uint64_t dropped_ = 0;
 };

@@ -12,11 +12,13 @@
 #include <cstddef>
 #include <deque>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::drivers {
 
 class RestartPolicy {
  public:
-  using TimePoint = std::chrono::steady_clock::time_point;
+  using TimePoint = base::MonoTime;
   using Milliseconds = std::chrono::milliseconds;
 
   static constexpr Milliseconds kWaitMin{250};

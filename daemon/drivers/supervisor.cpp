@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_setup.hpp"
 
 namespace skep::drivers {
@@ -20,7 +21,6 @@ namespace {
 
 namespace asio = boost::asio;
 using std::chrono::milliseconds;
-using std::chrono::steady_clock;
 
 constexpr milliseconds kInitTimeout{10'000};  // for a new process to load the library
 constexpr milliseconds kIdleTimeout{10'000};  // for calls to end before the objects move
@@ -50,12 +50,11 @@ void Supervisor::begin(host::CheckedFile file, host::PluginIdentity identity) {
   try_in(milliseconds(0));
 }
 
-asio::awaitable<Status> Supervisor::await_first_start(
-    std::optional<steady_clock::time_point> until) {
+asio::awaitable<Status> Supervisor::await_first_start(std::optional<base::MonoTime> until) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
-  const auto last = until.value_or(steady_clock::time_point::max());
-  while (!settled_ && !stopped_ && steady_clock::now() < last) {
-    co_await first_start_.changed_within(last - steady_clock::now());
+  const auto last = until.value_or(base::MonoTime::max());
+  while (!settled_ && !stopped_ && base::mono_time() < last) {
+    co_await first_start_.changed_within(last - base::mono_time());
   }
   awaited_ = false;
   if (refusal_) co_return fail(*refusal_);
@@ -182,12 +181,12 @@ void Supervisor::on_lost(const ProcessPtr& process) {
   process_.reset();
   gate_closed_ = true;
   note_loss(process->how(),
-            std::chrono::duration_cast<milliseconds>(steady_clock::now() - served_since_));
+            std::chrono::duration_cast<milliseconds>(base::mono_time() - served_since_));
   if (!reloading_) try_in(next_wait_);
 }
 
 void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
-  next_wait_ = policy_.lost(steady_clock::now(), uptime);
+  next_wait_ = policy_.lost(base::mono_time(), uptime);
   const std::string& name = table_->log.name();
   if (policy_.open()) {
     set_state(RunState::unhealthy,
@@ -206,7 +205,7 @@ void Supervisor::serve(ProcessPtr process) {
   process_->set_log_level(table_->log.level());  // it may have been changed meanwhile
   facts_ = process_->facts();
   present_ = process_->present();
-  served_since_ = steady_clock::now();
+  served_since_ = base::mono_time();
   unrestored_.clear();
   policy_.served();
   const bool again = starts_ > 1;
@@ -297,7 +296,7 @@ RunReport Supervisor::report() const {
   report.reason = reason_;
   report.pid = process_ ? process_->pid() : 0;
   report.restarts = starts_ == 0 ? 0 : starts_ - 1;
-  report.recent_losses = policy_.losses(steady_clock::now());
+  report.recent_losses = policy_.losses(base::mono_time());
   return report;
 }
 

@@ -26,6 +26,7 @@
 #include <string>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/driver_process.hpp"
 #include "daemon/drivers/restart_policy.hpp"
@@ -44,8 +45,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   // Errors: the file or the configuration was rejected, which the operator must fix. A process that
   // dies during startup is not an error and is restarted as usual. Reaching `until` is not an error
   // either; a later rejection counts as a loss.
-  boost::asio::awaitable<Status> await_first_start(
-      std::optional<std::chrono::steady_clock::time_point> until) override;
+  boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;
   void give_up(uint64_t number) override;
@@ -106,7 +106,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   std::deque<std::shared_ptr<PendingCall>> waiting_;
   RestartPolicy policy_;
   std::chrono::milliseconds next_wait_{0};
-  std::chrono::steady_clock::time_point served_since_;
+  base::MonoTime served_since_;
   boost::asio::steady_timer pause_;  // before the next start
   async::Signal first_start_;        // notified when the first start has an outcome
   bool settled_ = false;             // resolved

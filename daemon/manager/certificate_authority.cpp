@@ -46,7 +46,7 @@ Status CertificateAuthority::take_join_permit(const std::string& token) {
   const bool valid =
       cluster && identity::role_of_token(token, cluster->worker_token, cluster->manager_token);
   transport::PermitBucket& permits = valid ? valid_tokens_ : unknown_tokens_;
-  if (permits.take(std::chrono::steady_clock::now())) return {};
+  if (permits.take(base::mono_time())) return {};
   return fail(ErrorKind::unavailable, "too many machines ask for certificates at once");
 }
 

@@ -20,6 +20,8 @@
 #include <set>
 #include <string>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::transport {
 
 struct SlotLimits {
@@ -31,7 +33,7 @@ struct SlotLimits {
 
 class ConnectionSlots {
  public:
-  using TimePoint = std::chrono::steady_clock::time_point;
+  using TimePoint = base::MonoTime;
   using Id = uint64_t;  // increases, so the lowest is the oldest
 
   // Requires: both limits are above zero.

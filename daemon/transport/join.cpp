@@ -9,20 +9,20 @@
 
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::transport {
 namespace {
 
-using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
 constexpr milliseconds kStepMax{5'000};  // so that a dead address leaves time for the next
 constexpr milliseconds kStatusPause{100};
 
 // The timeout for one step, limited by the remaining time.
-milliseconds step_time(Clock::time_point end) {
-  const auto left = std::chrono::duration_cast<milliseconds>(end - Clock::now());
+milliseconds step_time(base::MonoTime end) {
+  const auto left = std::chrono::duration_cast<milliseconds>(end - base::mono_time());
   return std::clamp(left, milliseconds(1), kStepMax);
 }
 
@@ -43,7 +43,7 @@ struct Attempt {
 };
 
 asio::awaitable<Result<std::string>> fetch_root(asio::any_io_executor loop, std::string address,
-                                                Clock::time_point end) {
+                                                base::MonoTime end) {
   ClientOptions options;
   options.connect_timeout = step_time(end);
   SKEP_CO_TRY_ASSIGN(const std::unique_ptr<RpcClient> client,
@@ -69,11 +69,11 @@ Status check_root(const std::string& root_pem, const identity::JoinToken& token)
 }
 
 asio::awaitable<Result<std::string>> await_certificate(RpcClient& client, std::string node,
-                                                       Clock::time_point end) {
+                                                       base::MonoTime end) {
   rpc::CertificateStatusRequest request;
   request.set_node(node);
   asio::steady_timer pause(co_await asio::this_coro::executor);
-  while (Clock::now() < end) {
+  while (base::mono_time() < end) {
     const std::string payload = request.SerializeAsString();
     const Result<std::string> answer =
         co_await client.call(Method::certificate_status, payload, step_time(end));
@@ -89,7 +89,7 @@ asio::awaitable<Result<std::string>> await_certificate(RpcClient& client, std::s
 }
 
 asio::awaitable<Attempt> attempt(asio::any_io_executor loop, std::string address, JoinOrder order,
-                                 identity::JoinToken token, Clock::time_point end) {
+                                 identity::JoinToken token, base::MonoTime end) {
   Attempt result;
   const Result<std::string> root = co_await fetch_root(loop, address, end);
   if (!root) {
@@ -143,7 +143,7 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   if (order.remote_addresses.empty()) {
     co_return fail(ErrorKind::invalid, "no address of a manager was given to join");
   }
-  const Clock::time_point end = Clock::now() + order.deadline;
+  const base::MonoTime end = base::mono_time() + order.deadline;
   asio::steady_timer pause(loop);
   std::optional<Error> last;
   // A manager that has just started may need a moment, so retry until the deadline.
@@ -154,7 +154,7 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
       last = tried.outcome.error();
       if (last->kind == ErrorKind::invalid) co_return fail(*last);
     }
-    if (Clock::now() + std::chrono::seconds(1) >= end) co_return fail(*last);
+    if (base::mono_time() + std::chrono::seconds(1) >= end) co_return fail(*last);
     boost::system::error_code code;
     pause.expires_after(std::chrono::seconds(1));
     co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/rate_limit.hpp"
 
 namespace skep::transport {
@@ -23,7 +24,7 @@ class LimitedLog {
   // `sink` may be null.
   explicit LimitedLog(std::function<void(std::string_view)> sink) : sink_(std::move(sink)) {}
 
-  void write(std::string line, PermitBucket::TimePoint now = std::chrono::steady_clock::now()) {
+  void write(std::string line, PermitBucket::TimePoint now = base::mono_time()) {
     if (!permits_.take(now)) {
       ++suppressed_;
       return;

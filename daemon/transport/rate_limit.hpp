@@ -8,6 +8,8 @@
 #include <chrono>
 #include <optional>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::transport {
 
 struct Rate {
@@ -17,7 +19,7 @@ struct Rate {
 
 class PermitBucket {
  public:
-  using TimePoint = std::chrono::steady_clock::time_point;
+  using TimePoint = base::MonoTime;
   using Duration = std::chrono::nanoseconds;
   explicit PermitBucket(Rate rate) : rate_(rate), permits_(rate.burst) {}
 

@@ -13,6 +13,7 @@
 #include <set>
 
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/server_peer.hpp"
 
@@ -45,7 +46,7 @@ class CountedConnection final : public Connection {
   // Returns false if the connection is refused. Call it once.
   bool acquire_slot(std::shared_ptr<ConnectionSlots> slots, const std::string& source) {
     slots_ = std::move(slots);
-    slot_ = slots_->acquire(source, std::chrono::steady_clock::now(), [this] {
+    slot_ = slots_->acquire(source, base::mono_time(), [this] {
       abort(Error{ErrorKind::unavailable, "evicted: too many connections are open"});
     });
     return slot_.has_value();
@@ -159,8 +160,8 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   caller.remote_address = remote.address().to_string();
   const std::string source = source_of(remote.address());
   const auto handshake = std::make_shared<Handshake>(loop_);
-  const std::optional<ConnectionSlots::Id> slot = handshake_slots_.acquire(
-      source, std::chrono::steady_clock::now(), [handshake] { handshake->abort(); });
+  const std::optional<ConnectionSlots::Id> slot =
+      handshake_slots_.acquire(source, base::mono_time(), [handshake] { handshake->abort(); });
   if (!slot) {
     log("connection from " + caller.remote_address + " refused: too many handshakes in progress");
     co_return;

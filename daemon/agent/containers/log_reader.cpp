@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "core/model/time_text.hpp"
+#include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
@@ -410,7 +411,7 @@ template <class Take>
 asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
                                      const LogSource& source, Take take) {
   FolderWatch watch(loop, source.folder);
-  std::optional<std::chrono::steady_clock::time_point> ended_at;
+  std::optional<base::MonoTime> ended_at;
   if (!reader.is_open()) reader.open_next();  // needed to check for a writer
   while (true) {
     const bool ended = source.ended();
@@ -424,7 +425,7 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
       if (!source.ended()) co_await (watch.changed() || source.change());
       continue;
     }
-    const auto now = std::chrono::steady_clock::now();
+    const auto now = base::mono_time();
     if (!ended_at) ended_at = now;
     if (!written || now - *ended_at > kWriterBehindMax) co_return true;
     asio::steady_timer look(loop, kWriterPollPeriod);

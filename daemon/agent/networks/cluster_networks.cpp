@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -167,9 +168,9 @@ bool ClusterNetworks::awaits_ports() const {
 }
 
 asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds limit) {
-  const auto deadline = std::chrono::steady_clock::now() + limit;
+  const auto deadline = base::mono_time() + limit;
   while (!networks_.empty()) {
-    const auto left = deadline - std::chrono::steady_clock::now();
+    const auto left = deadline - base::mono_time();
     if (left <= left.zero()) {
       co_return fail(ErrorKind::unavailable,
                      "network " + name_of(networks_.begin()->first) + " could not be removed yet");

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "daemon/agent/networks/kernel_tables.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::agent {
 
@@ -16,7 +17,7 @@ boost::asio::awaitable<Result<bool>> PortsInUse::scan(std::set<model::Port> publ
     return {};
   };
   if (!published.empty()) SKEP_CO_TRY(co_await work_.run(std::move(read)));
-  const auto now = std::chrono::steady_clock::now();
+  const auto now = base::mono_time();
   for (const model::Port port : *listening) last_seen_[port] = now;
   std::erase_if(last_seen_, [&](const auto& seen) {
     return !published.contains(seen.first) || now - seen.second >= kKeptFor;

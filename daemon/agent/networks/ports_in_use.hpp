@@ -12,6 +12,7 @@
 
 #include "core/model/objects.hpp"
 #include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::agent {
 
@@ -27,7 +28,7 @@ class PortsInUse {
 
  private:
   async::BlockingWork work_;
-  std::map<model::Port, std::chrono::steady_clock::time_point> last_seen_;
+  std::map<model::Port, base::MonoTime> last_seen_;
   std::set<model::Port> ports_;
 };
 

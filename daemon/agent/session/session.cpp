@@ -18,6 +18,7 @@
 #include "daemon/agent/session/status_queue.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/join.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -29,7 +30,6 @@ namespace {
 using std::chrono::milliseconds;
 using transport::Method;
 using transport::RpcClient;
-using Clock = std::chrono::steady_clock;
 
 constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted the session
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
@@ -185,7 +185,7 @@ asio::awaitable<void> AgentSession::State::run() {
         co_await RpcClient::connect(loop, address, std::move(dial));
     if (stopped) break;
     Error reason;
-    const Clock::time_point began = Clock::now();
+    const base::MonoTime began = base::mono_time();
     bool stood = false;
     if (client) {
       const LinkPtr link = std::make_shared<Link>(loop, std::move(*client), address);
@@ -204,7 +204,7 @@ asio::awaitable<void> AgentSession::State::run() {
       refused = true;
       if (events.on_refused) events.on_refused(reason);
     }
-    co_await wait_before_next(stood && Clock::now() - began > kStableSession);
+    co_await wait_before_next(stood && base::mono_time() - began > kStableSession);
   }
   current.reset();
 }
@@ -467,7 +467,7 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     request.set_session(link->session);
     const model::NodeTrust now_trusted = trust();
     if (now_trusted != link->told) codec::encode(now_trusted, request.mutable_trust());
-    const Clock::time_point next = Clock::now() + link->beat;
+    const base::MonoTime next = base::mono_time() + link->beat;
     std::string payload = request.SerializeAsString();
     const Result<std::string> answer = co_await link->client->call(
         Method::heartbeat, std::move(payload), std::max(link->beat, kBeatDeadlineMin));
@@ -484,7 +484,7 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     if (reply.heartbeat_ms() > 0) {
       link->beat = milliseconds(std::clamp(reply.heartbeat_ms(), kBeatMinMs, kBeatMaxMs));
     }
-    const Clock::time_point now = Clock::now();
+    const base::MonoTime now = base::mono_time();
     if (link->open() && next > now && trust() == link->told)
       co_await link->beat_wake.changed_within(next - now);
   }

@@ -8,6 +8,7 @@
 #include "core/model/mounts.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -126,10 +127,10 @@ Result<NodeVolumes::Driver*> NodeVolumes::driver(std::string_view name) {
 }
 
 asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
-  const auto limit = std::chrono::steady_clock::now() + kReadyWait;
+  const auto limit = base::mono_time() + kReadyWait;
   const std::string not_ready = of_driver(driver.named) + " is not ready: ";
   while (!driver.ready) {
-    const auto left = limit - std::chrono::steady_clock::now();
+    const auto left = limit - base::mono_time();
     if (!driver.trouble.empty() || left <= left.zero()) {
       co_return fail(
           ErrorKind::unavailable,
@@ -143,11 +144,11 @@ asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
 }
 
 asio::awaitable<Status> NodeVolumes::await_inventories() {
-  const auto limit = std::chrono::steady_clock::now() + kReadyWait;
+  const auto limit = base::mono_time() + kReadyWait;
   for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
     Driver* const driver = drivers_[i].get();
     while (!driver->told) {
-      const auto left = limit - std::chrono::steady_clock::now();
+      const auto left = limit - base::mono_time();
       if (!driver->trouble.empty() || left <= left.zero()) {
         const std::string why = driver->trouble.empty() ? "it is still starting" : driver->trouble;
         co_return fail(

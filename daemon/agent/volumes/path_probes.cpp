@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "sdk/host/pidfd.hpp"
 #include "sdk/host/spawner.hpp"
 
@@ -142,8 +143,8 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& 
 }
 
 asio::awaitable<Result<bool>> PathProbes::exists(std::string path) {
-  const auto limit = std::chrono::steady_clock::now() + limit_;
-  const auto left = [limit] { return limit - std::chrono::steady_clock::now(); };
+  const auto limit = base::mono_time() + limit_;
+  const auto left = [limit] { return limit - base::mono_time(); };
   auto& running = state_->running;
   while (running.size() >= kProbesMax && !running.contains(path)) {
     if (left() <= left().zero()) {

@@ -11,6 +11,7 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::async {
 
@@ -51,10 +52,9 @@ boost::asio::awaitable<void> CoroutineGroup::done() {
   while (!state_->members.empty()) co_await state_->ended.changed();
 }
 
-boost::asio::awaitable<void> CoroutineGroup::done_by(
-    std::chrono::steady_clock::time_point deadline) {
-  while (!state_->members.empty() && std::chrono::steady_clock::now() < deadline) {
-    co_await state_->ended.changed_within(deadline - std::chrono::steady_clock::now());
+boost::asio::awaitable<void> CoroutineGroup::done_by(base::MonoTime deadline) {
+  while (!state_->members.empty() && base::mono_time() < deadline) {
+    co_await state_->ended.changed_within(deadline - base::mono_time());
   }
 }
 

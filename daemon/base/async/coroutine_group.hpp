@@ -12,6 +12,8 @@
 #include <chrono>
 #include <memory>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::async {
 
 class CoroutineGroup {
@@ -25,7 +27,7 @@ class CoroutineGroup {
   void cancel();
   boost::asio::awaitable<void> done();
   // Like done(), but returns at `deadline` at the latest. Unfinished coroutines keep running.
-  boost::asio::awaitable<void> done_by(std::chrono::steady_clock::time_point deadline);
+  boost::asio::awaitable<void> done_by(base::MonoTime deadline);
 
  private:
   struct State;
