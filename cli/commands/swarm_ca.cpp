@@ -63,19 +63,19 @@ Status check(const CaOptions& options) {
   return {};
 }
 
-struct Look {
+struct RotationProgress {
   int64_t nodes = 0;
   int64_t certificates = 0;  // from the new root
   int64_t roots = 0;         // nodes that trust only the new root
   bool over = false;
-  bool operator==(const Look&) const = default;
+  bool operator==(const RotationProgress&) const = default;
 };
 
-Result<Look> look(const Daemon& daemon) {
+Result<RotationProgress> fetch_progress(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   const bool going_on = flag_at(swarm, "/RootRotationInProgress");
-  Look seen;
+  RotationProgress seen;
   for (const Json& node : nodes) {
     const Json& theirs = value_at(node, "/Description/TLSInfo");
     const auto same = [&](const char* field) {
@@ -89,7 +89,7 @@ Result<Look> look(const Daemon& daemon) {
   return seen;
 }
 
-void show(const Look& seen) {
+void show(const RotationProgress& seen) {
   const auto line = [&](const char* what, int64_t done) {
     std::printf("rotated %s: %lld/%lld nodes\n", what, static_cast<long long>(done),
                 static_cast<long long>(seen.nodes));
@@ -100,9 +100,9 @@ void show(const Look& seen) {
 }
 
 Status watch(const Daemon& daemon, const CaOptions& options) {
-  Look last;
+  RotationProgress last;
   for (;;) {
-    SKEP_TRY_ASSIGN(const Look seen, look(daemon));
+    SKEP_TRY_ASSIGN(const RotationProgress seen, fetch_progress(daemon));
     if (!options.quiet && seen != last) show(seen);
     if (seen.over) return {};
     last = seen;

@@ -118,7 +118,7 @@ void add_tasks(const Json& tasks, ProgressView& view) {
   }
 }
 
-Result<ProgressView> look(const Daemon& daemon, const std::string& name) {
+Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
   SKEP_TRY_ASSIGN(const Json service,
                   daemon.get("/services/" + url_escape(name) + "?insertDefaults=false"));
   ProgressView view{.service = name};
@@ -156,7 +156,7 @@ Status wait_until_converged(const Daemon& daemon, const std::string& service,
   Progress progress;
   Display display(options.quiet);
   while (true) {
-    SKEP_TRY_ASSIGN(const ProgressView view, look(daemon, service));
+    SKEP_TRY_ASSIGN(const ProgressView view, fetch_view(daemon, service));
     const ProgressStep step = progress.step(view, now());
     display.show(step.lines);
     switch (step.end) {

@@ -38,18 +38,18 @@ void Planner::reset(const store::View& view) {
 }
 
 Status Planner::run(store::Draft& draft, model::WallTime now) {
-  tell(draft);
-  std::set<std::string_view> restless;
+  notify_modules(draft);
+  std::set<std::string_view> unsettled;
   for (int round = 0; round < kRoundsMax; ++round) {
-    restless.clear();
+    unsettled.clear();
     for (const auto& module : modules_) {
       module->decide(draft, now);
-      if (tell(draft)) restless.insert(module->name());
+      if (notify_modules(draft)) unsettled.insert(module->name());
     }
-    if (restless.empty()) return {};
+    if (unsettled.empty()) return {};
   }
   std::string names;
-  for (const std::string_view name : restless) {
+  for (const std::string_view name : unsettled) {
     names += (names.empty() ? "" : ", ") + std::string(name);
   }
   return fail(ErrorKind::internal, "the planner did not converge after " +
@@ -66,7 +66,7 @@ std::optional<model::WallTime> Planner::next_deadline() const {
   return next;
 }
 
-bool Planner::tell(store::Draft& draft) {
+bool Planner::notify_modules(store::Draft& draft) {
   const std::vector<store::RowChange> journal = draft.take_journal();
   for (const store::RowChange& change : journal) {
     for (const auto& module : modules_) module->follow(draft, change);

@@ -47,7 +47,7 @@ class Planner {
 
  private:
   // Passes the draft's journal to every module. Returns false if it was empty.
-  bool tell(store::Draft& draft);
+  bool notify_modules(store::Draft& draft);
 
   Modules modules_;
 };

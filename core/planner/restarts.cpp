@@ -13,7 +13,7 @@ using model::Task;
 using model::TaskState;
 
 void Restarts::reset(const store::View& view) {
-  over_.clear();
+  stopped_.clear();
   waiting_.clear();
   view.each_task([&](const store::Row<Task>& task) { follow_task({nullptr, task}); });
 }
@@ -44,7 +44,7 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
   }
   if (!after) {
     waiting_.erase(before->id);
-    over_.erase(before->id);
+    stopped_.erase(before->id);
     return;
   }
   if (after->desired != TaskState::ready || !after->start_at) {
@@ -55,12 +55,12 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
   }
   const bool newly_ended = after->ended() && !(before && before->ended());
   const bool released = after->ended() && before && before->addresses != after->addresses;
-  if (newly_ended || newly_unwanted || released) over_.insert(after->id);
+  if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
 }
 
 void Restarts::decide(store::Draft& draft, model::WallTime now) {
   release_due(draft, now);
-  for (const model::TaskId id : std::exchange(over_, {})) {
+  for (const model::TaskId id : std::exchange(stopped_, {})) {
     if (const store::Row<Task> task = draft.task(id)) settle(draft, *task, now);
   }
 }
@@ -72,7 +72,7 @@ void Restarts::release_due(store::Draft& draft, model::WallTime now) {
     waiting_.erase(id);
     if (!task) continue;
     if (task->ended()) {
-      over_.insert(id);
+      stopped_.insert(id);
     } else if (const auto wait = orchestrator::release_if_due(draft, *task, now)) {
       if (wait->until) {
         waiting_.set(id, *wait->until, wait->after);

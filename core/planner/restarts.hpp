@@ -33,8 +33,8 @@ class Restarts final : public Module {
   void settle(store::Draft& draft, const model::Task& task, model::WallTime now);
 
   model::IdSource& ids_;
-  std::set<model::TaskId> over_;  // ended, or not wanted any more
-  Deadlines waiting_;             // held back in READY
+  std::set<model::TaskId> stopped_;  // ended, or not wanted any more
+  Deadlines waiting_;                // held back in READY
 };
 
 }  // namespace skep::planner

@@ -46,9 +46,9 @@ class RowsOf {
 };
 
 template <class... Rows>
-class Showing : public virtual Rows... {};
+class AllTables : public virtual Rows... {};
 
-class View : public OfEachNoun<Showing, RowsOf> {
+class View : public OfEachNoun<AllTables, RowsOf> {
  public:
   template <class T>
   using Walk = typename RowsOf<T>::Walk;

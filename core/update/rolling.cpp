@@ -58,10 +58,10 @@ void earliest(std::optional<model::WallTime>& time, model::WallTime other) {
   if (!time || other < *time) time = other;
 }
 
-class Look {
+class UpdatePass {
  public:
-  Look(store::Draft& draft, store::Row<model::Service> service, model::WallTime now,
-       model::IdSource& ids)
+  UpdatePass(store::Draft& draft, store::Row<model::Service> service, model::WallTime now,
+             model::IdSource& ids)
       : draft_(draft),
         service_(std::move(service)),
         spec_(draft.spec_of(*service_)),
@@ -77,7 +77,7 @@ class Look {
   Watch run(const std::vector<Failure>& failures);
 
  private:
-  void take_stock();
+  void collect_slots();
   void add(const TaskRow& task);
   void keep_one(Slot& slot);
   void hold_back(Slot& slot);
@@ -93,14 +93,14 @@ class Look {
   static bool waits_for_a_node(const Slot& slot, const Task& task);
   model::WallTime free_since(const Slot& slot, const Task& task);
   bool failed_too_often(const std::vector<Failure>& failures);
-  void give_up();
+  void apply_failure_action();
   size_t adopt();
   void begin_slots(size_t due_count);
   void begin(const Slot& slot);
   void finish(size_t stuck);
   void recheck_reached(size_t due_count);
   bool keeps_running();
-  void keep_status();
+  void store_status();
 
   store::Draft& draft_;
   store::Row<model::Service> service_;
@@ -113,17 +113,17 @@ class Look {
   model::Nanoseconds deadline_;
 
   std::map<uint64_t, Slot> slots_;
-  size_t without_ = 0;  // slots whose old task was stopped and whose next isn't running yet
+  size_t slots_down_ = 0;  // slots whose old task was stopped and whose next isn't running yet
   Watch watch_;
   // These describe the tasks that this update created:
   size_t busy_ = 0;                     // have not yet run for the delay
-  size_t nowhere_ = 0;                  // awaiting a node, in non-serving slots
+  size_t unplaced_ = 0;                 // awaiting a node, in non-serving slots
   std::vector<model::TaskId> overdue_;  // not running and past their deadline
   model::WallTime last_settled_;        // when the newest of the others ran or failed
   std::optional<model::TaskId> last_failed_;
 };
 
-void Look::take_stock() {
+void UpdatePass::collect_slots() {
   std::vector<TaskRow> tasks;
   draft_.each_task_of_service(service_->id, [&](const TaskRow& task) {
     if (task->desired != TaskState::remove) tasks.push_back(task);
@@ -131,7 +131,7 @@ void Look::take_stock() {
   for (const TaskRow& task : tasks) add(task);
 }
 
-void Look::add(const TaskRow& row) {
+void UpdatePass::add(const TaskRow& row) {
   TaskRow task = row;
   const bool nowhere = !task->node && task->status.state <= TaskState::pending;
   const bool other_version = task->spec_version != service_->spec_version;
@@ -171,8 +171,8 @@ void Look::add(const TaskRow& row) {
 
 // Whether one more slot may stop serving until its next task runs. Tasks that failed at first (say,
 // during a registry outage) may all become ready at the same moment.
-bool Look::may_take_slot_down() {
-  return config_.parallelism == 0 || without_ < config_.parallelism;
+bool UpdatePass::may_take_slot_down() {
+  return config_.parallelism == 0 || slots_down_ < config_.parallelism;
 }
 
 // Whether a task of this slot is being stopped, and holds its reservation until it has ended.
@@ -185,7 +185,7 @@ bool frees_room_soon(const store::View& view, const Task& next) {
 }
 
 // Whether the old task may be stopped now. A task that isn't serving always may.
-bool Look::may_stop_old(const Task& old, const Task& next) {
+bool UpdatePass::may_stop_old(const Task& old, const Task& next) {
   if (!serves(old)) return true;
   if (next.start_at > now_) {
     earliest(watch_.time, next.start_at);
@@ -204,7 +204,7 @@ bool Look::may_stop_old(const Task& old, const Task& next) {
   const bool held = next.desired == TaskState::ready && next.start_after == old.id;
   if (next.status.state >= TaskState::ready) {
     if (!held || !may_take_slot_down()) return false;
-    ++without_;
+    ++slots_down_;
     return true;
   }
   const bool no_node = !next.node && !next.status.error.empty();
@@ -217,7 +217,7 @@ bool Look::may_stop_old(const Task& old, const Task& next) {
 }
 
 // A task that was held back never ran. Remove it so that it doesn't crowd out real history.
-void Look::dismiss(const Task& old) {
+void UpdatePass::dismiss(const Task& old) {
   if (old.desired == TaskState::ready) {
     orchestrator::remove_task(draft_, old);
   } else {
@@ -228,7 +228,7 @@ void Look::dismiss(const Task& old) {
 }
 
 // Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
-void Look::keep_one(Slot& slot) {
+void UpdatePass::keep_one(Slot& slot) {
   if (slot.old.size() < 2) return;
   const auto kept =
       std::max_element(slot.old.begin(), slot.old.end(), [](const TaskRow& a, const TaskRow& b) {
@@ -242,7 +242,7 @@ void Look::keep_one(Slot& slot) {
 
 // The retry of a failed task uses the current order. After a switch to stop-first, it gets the
 // resources that the old task was holding.
-void Look::hold_back(Slot& slot) {
+void UpdatePass::hold_back(Slot& slot) {
   const bool by_itself = slot.next->desired == TaskState::ready && !slot.next->start_after;
   if (config_.order != UpdateOrder::stop_first || !by_itself) return;
   if (slot.old.empty() || !serves(*slot.old.front())) return;
@@ -252,7 +252,7 @@ void Look::hold_back(Slot& slot) {
   slot.next = draft_.task(slot.next->id);
 }
 
-void Look::let_take_over(Slot& slot) {
+void UpdatePass::let_take_over(Slot& slot) {
   keep_one(slot);
   if (!slot.next) return;
   if (slot.next->outgoing) {  // the spec reverted to this task's
@@ -272,7 +272,7 @@ void Look::let_take_over(Slot& slot) {
 
 // Whether its old task was stopped and the next one is about to run. `adopting`: this pass will call
 // adopt(), which ends restart delays.
-bool Look::is_slot_down(const Slot& slot, bool adopting) {
+bool UpdatePass::is_slot_down(const Slot& slot, bool adopting) {
   if (!slot.next || serves(*slot.next) || slot.next->status.state < TaskState::ready) return false;
   const bool starts = slot.next->start_at <= now_ || (adopting && is_unfinished(slot));
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
@@ -281,13 +281,13 @@ bool Look::is_slot_down(const Slot& slot, bool adopting) {
 }
 
 // Whether an earlier update started this slot but didn't finish it.
-bool Look::is_unfinished(const Slot& slot) const {
+bool UpdatePass::is_unfinished(const Slot& slot) const {
   if (!slot.next) return false;
   const bool older = slot.next->spec_version != service_->spec_version;
   return !slot.old.empty() || (older && !serves(*slot.next));
 }
 
-bool Look::to_change(const Slot& slot) {
+bool UpdatePass::to_change(const Slot& slot) {
   if (slot.next || slot.tried) return false;
   if (!slot.old.empty()) return true;
   // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
@@ -296,7 +296,7 @@ bool Look::to_change(const Slot& slot) {
 
 // When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
 // it is still waiting.
-model::WallTime Look::free_since(const Slot& slot, const Task& task) {
+model::WallTime UpdatePass::free_since(const Slot& slot, const Task& task) {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : now_;
   model::WallTime since = std::max(made, status_->started_at);
   for (const TaskRow& seen : slot.all) {
@@ -310,11 +310,11 @@ model::WallTime Look::free_since(const Slot& slot, const Task& task) {
 
 // For example, a task that lost its node and finds no other. It waits like any other task and
 // doesn't count for or against the update.
-bool Look::waits_for_a_node(const Slot& slot, const Task& task) {
+bool UpdatePass::waits_for_a_node(const Slot& slot, const Task& task) {
   return !task.node && !task.status.error.empty() && slot.old.empty();
 }
 
-void Look::count_progress() {
+void UpdatePass::count_progress() {
   for (const auto& [number, slot] : slots_) {
     for (const TaskRow& seen : slot.all) {
       const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
@@ -330,7 +330,7 @@ void Look::count_progress() {
           earliest(watch_.time, free_at);
         }
       } else if (task->wanted() && waits_for_a_node(slot, *task)) {
-        ++nowhere_;
+        ++unplaced_;
       } else if (task->wanted()) {
         const model::WallTime since = free_since(slot, *task);
         if (since && since + deadline_ <= now_) {
@@ -344,7 +344,7 @@ void Look::count_progress() {
   }
 }
 
-bool Look::failed_too_often(const std::vector<Failure>& failures) {
+bool UpdatePass::failed_too_often(const std::vector<Failure>& failures) {
   if (config_.failure_action == UpdateFailureAction::proceed) return false;
   for (const Failure& failure : failures) {
     const TaskRow task = draft_.task(failure.task);
@@ -360,7 +360,7 @@ bool Look::failed_too_often(const std::vector<Failure>& failures) {
   return failed / slots > config_.max_failure_ratio;
 }
 
-void Look::give_up() {
+void UpdatePass::apply_failure_action() {
   std::string cause = " due to failure or early termination of task " + last_failed_->str();
   const bool rolling_back = is_rollback(status_);
   if (!rolling_back && config_.failure_action == UpdateFailureAction::rollback) {
@@ -373,12 +373,12 @@ void Look::give_up() {
   }
   status_->state = rolling_back ? UpdateState::rollback_paused : UpdateState::paused;
   status_->message = (rolling_back ? "rollback paused" : "update paused") + cause;
-  keep_status();
+  store_status();
 }
 
 // Adopts the slots that the previous update started but didn't finish. Their new tasks are tried
 // immediately, and their failures count under the current settings. Returns the number of slots.
-size_t Look::adopt() {
+size_t UpdatePass::adopt() {
   size_t count = 0;
   for (auto& [number, slot] : slots_) {
     if (!is_unfinished(slot)) continue;
@@ -403,7 +403,7 @@ size_t Look::adopt() {
 }
 
 // Non-serving slots go first, since they have nothing to lose.
-void Look::begin_slots(size_t due_count) {
+void UpdatePass::begin_slots(size_t due_count) {
   const size_t at_once =
       config_.parallelism == 0 ? due_count + busy_ : static_cast<size_t>(config_.parallelism);
   if (busy_ >= at_once) return;
@@ -418,12 +418,12 @@ void Look::begin_slots(size_t due_count) {
   const auto idle = static_cast<size_t>(serving - due.begin());
   size_t count = at_once - busy_;
   // If no node accepts these tasks, starting them one at a time would cost a planner round each.
-  if (count < idle) count = std::min(idle, count + nowhere_);
+  if (count < idle) count = std::min(idle, count + unplaced_);
   due.resize(std::min(due.size(), count));
   for (const Slot* slot : due) begin(*slot);
 }
 
-void Look::begin(const Slot& slot) {
+void UpdatePass::begin(const Slot& slot) {
   Task next =
       orchestrator::make_task(*service_, slot.all.front()->slot, model::TaskId{ids_.next()}, now_);
   next.by_update = true;
@@ -451,10 +451,10 @@ void Look::begin(const Slot& slot) {
 
 // `stuck` slots keep their old task because the new one keeps failing. After the progress deadline,
 // the update completes and reports them.
-void Look::finish(size_t stuck) {
+void UpdatePass::finish(size_t stuck) {
   const bool long_delay = config_.delay >= config_.monitor;
   const model::Nanoseconds watched =
-      stuck + without_ > 0
+      stuck + slots_down_ > 0
           ? deadline_
           : (long_delay ? config_.delay + std::chrono::seconds(1) : config_.monitor);
   // Wait even if no task had to change: clients that follow a rollback must see it begin, or they
@@ -474,7 +474,7 @@ void Look::finish(size_t stuck) {
 
 // Whether any task of the current spec has run for the monitoring period or completed its slot's
 // work.
-bool Look::keeps_running() {
+bool UpdatePass::keeps_running() {
   bool does = false;
   for (const auto& [number, slot] : slots_) {
     for (const TaskRow& task : slot.all) {
@@ -493,7 +493,7 @@ bool Look::keeps_running() {
 
 // An update may complete while slots keep their old task, or before anything ran. If the service
 // converges later, the spec still counts as reached.
-void Look::recheck_reached(size_t due_count) {
+void UpdatePass::recheck_reached(size_t due_count) {
   if (!status_ || status_->reached) return;
   watch_.tasks = true;
   const bool stuck =
@@ -504,27 +504,27 @@ void Look::recheck_reached(size_t due_count) {
   if (status_->state == UpdateState::rollback_completed) status_->message = kRollbackCompleted;
 }
 
-void Look::keep_status() {
+void UpdatePass::store_status() {
   model::Service service = *service_;
   service.update_status = status_;
   draft_.put(std::move(service));
 }
 
-Watch Look::run(const std::vector<Failure>& failures) {
+Watch UpdatePass::run(const std::vector<Failure>& failures) {
   if (is_active(status_) && !status_->started_at) status_->started_at = now_;
-  take_stock();
+  collect_slots();
   const auto due = [this] {
     return static_cast<size_t>(std::ranges::count_if(
         slots_, [this](const auto& entry) { return to_change(entry.second); }));
   };
   size_t count = due();
   const bool adopting = is_active(status_) ? status_->slots == 0 : !is_paused(status_) && count > 0;
-  without_ = static_cast<size_t>(std::ranges::count_if(
+  slots_down_ = static_cast<size_t>(std::ranges::count_if(
       slots_, [&](const auto& entry) { return is_slot_down(entry.second, adopting); }));
   for (auto& [number, slot] : slots_) let_take_over(slot);
   if (is_paused(status_) || (!is_active(status_) && count == 0)) {
     recheck_reached(count);
-    keep_status();
+    store_status();
     return watch_;
   }
   if (!is_active(status_)) {
@@ -541,7 +541,7 @@ Watch Look::run(const std::vector<Failure>& failures) {
   count_progress();
   watch_.tasks = true;
   if (failed_too_often(failures)) {
-    give_up();
+    apply_failure_action();
     return watch_;
   }
   if (count > 0) begin_slots(count);
@@ -550,7 +550,7 @@ Watch Look::run(const std::vector<Failure>& failures) {
       return !entry.second.old.empty();
     })));
   }
-  keep_status();
+  store_status();
   return watch_;
 }
 
@@ -558,7 +558,7 @@ Watch Look::run(const std::vector<Failure>& failures) {
 
 Watch advance(store::Draft& draft, model::ServiceId id, const std::vector<Failure>& failures,
               model::WallTime now, model::IdSource& ids) {
-  return Look(draft, draft.service(id), now, ids).run(failures);
+  return UpdatePass(draft, draft.service(id), now, ids).run(failures);
 }
 
 }  // namespace skep::update

@@ -78,8 +78,8 @@ void EventLog::add(Event event) {
   }
 }
 
-void EventLog::tell(std::string type, std::string action, std::string id,
-                    model::Labels attributes) {
+void EventLog::record(std::string type, std::string action, std::string id,
+                      model::Labels attributes) {
   add(Event{std::move(type), std::move(action), std::move(id), std::move(attributes), "local",
             now_()});
 }

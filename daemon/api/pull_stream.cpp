@@ -64,7 +64,7 @@ PullStream::PullStream(Context& context, std::string reference,
 
 asio::awaitable<void> PullStream::run(Exchange& exchange) {
   using namespace asio::experimental::awaitable_operators;
-  co_await (pull() && tell(exchange));
+  co_await (pull() && send_progress(exchange));
 }
 
 asio::awaitable<void> PullStream::pull() {
@@ -80,7 +80,7 @@ asio::awaitable<void> PullStream::pull() {
   wake_.notify();
 }
 
-asio::awaitable<void> PullStream::tell(Exchange& exchange) {
+asio::awaitable<void> PullStream::send_progress(Exchange& exchange) {
   const RepositoryAndTag asked = split_reference(reference_);
   const Json first = {{"status", "Pulling from " + asked.repository}, {"id", asked.tag}};
   if (!co_await exchange.write(line(first))) co_return;

@@ -26,7 +26,7 @@ class PullStream {
 
  private:
   asio::awaitable<void> pull();
-  asio::awaitable<void> tell(Exchange& exchange);
+  asio::awaitable<void> send_progress(Exchange& exchange);
 
   Context& context_;
   const std::string reference_;

@@ -40,7 +40,7 @@ asio::awaitable<Status> call_with_scope(Plugin& plugin, const host::Operation& o
   request["scope"] = scope;
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
-  return tell(plugin, operation, scope, to_text(request), std::move(options));
+  return call_for_status(plugin, operation, scope, to_text(request), std::move(options));
 }
 
 }  // namespace

@@ -229,7 +229,7 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
   }
   co_await begun.done();
   co_await set->await_start();
-  set->tell();
+  set->log_drivers();
   set->choose_lb();
   co_return set;
 }
@@ -256,7 +256,7 @@ asio::awaitable<void> DriverSet::await_start() {
 }
 
 // Logs in configuration order, not completion order.
-void DriverSet::tell() const {
+void DriverSet::log_drivers() const {
   for (const auto& member : members_) {
     const DriverState& state = member->state;
     if (state.refused) {

@@ -134,7 +134,7 @@ class DriverSet {
   explicit DriverSet(DriverSetOptions options);
   Member* find(std::string_view id) const;
   boost::asio::awaitable<void> await_start();
-  void tell() const;
+  void log_drivers() const;
   void choose_lb();
   void take_choice(LbChoice choice);
 

@@ -126,7 +126,7 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
 asio::awaitable<Status> NetworkDriver::remove(std::string network) {
   json document = json::object();
   document["network"] = network;
-  return tell(*plugin_, NETWORK_CALL(remove), network, to_text(document), usual());
+  return call_for_status(*plugin_, NETWORK_CALL(remove), network, to_text(document), usual());
 }
 
 asio::awaitable<Result<CreatedEndpoint>> NetworkDriver::endpoint_create(EndpointRequest request) {
@@ -138,8 +138,8 @@ asio::awaitable<Result<CreatedEndpoint>> NetworkDriver::endpoint_create(Endpoint
 }
 
 asio::awaitable<Status> NetworkDriver::endpoint_remove(std::string network, std::string endpoint) {
-  return tell(*plugin_, NETWORK_CALL(endpoint_remove), endpoint,
-              to_text(endpoint_document(network, endpoint)), usual());
+  return call_for_status(*plugin_, NETWORK_CALL(endpoint_remove), endpoint,
+                         to_text(endpoint_document(network, endpoint)), usual());
 }
 
 asio::awaitable<Result<std::string>> NetworkDriver::join(JoinRequest request) {
@@ -156,7 +156,7 @@ asio::awaitable<Status> NetworkDriver::leave(std::string network, std::string en
                                              std::string netns) {
   json document = endpoint_document(network, endpoint);
   put_text(document, "netns", netns);
-  return tell(*plugin_, NETWORK_CALL(leave), endpoint, to_text(document), usual());
+  return call_for_status(*plugin_, NETWORK_CALL(leave), endpoint, to_text(document), usual());
 }
 
 asio::awaitable<Result<std::vector<std::string>>> NetworkDriver::check(std::string network,

@@ -84,7 +84,7 @@ RuntimeDriver::RuntimeDriver(Plugin& plugin) : plugin_(&plugin) {}
 
 asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHealth)> on_item) {
   CallOptions options = stream_of(*plugin_, &runtime_health, std::move(on_item));
-  return tell(*plugin_, RUNTIME_CALL(fingerprint), {}, "{}", std::move(options));
+  return call_for_status(*plugin_, RUNTIME_CALL(fingerprint), {}, "{}", std::move(options));
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
@@ -119,20 +119,21 @@ asio::awaitable<Status> RuntimeDriver::stop(std::string id, std::string signal, 
   json request = id_document(id);
   if (!signal.empty()) request["signal"] = signal;
   request["grace_ms"] = grace_ms;
-  return tell(*plugin_, RUNTIME_CALL(stop), id, to_text(request),
-              within_ms(grace_ms + kStopExtraMs));
+  return call_for_status(*plugin_, RUNTIME_CALL(stop), id, to_text(request),
+                         within_ms(grace_ms + kStopExtraMs));
 }
 
 asio::awaitable<Status> RuntimeDriver::signal(std::string id, std::string signal) {
   json request = id_document(id);
   request["signal"] = signal;
-  return tell(*plugin_, RUNTIME_CALL(signal), {}, to_text(request), CallOptions());
+  return call_for_status(*plugin_, RUNTIME_CALL(signal), {}, to_text(request), CallOptions());
 }
 
 asio::awaitable<Status> RuntimeDriver::remove(std::string id, bool force) {
   json request = id_document(id);
   request["force"] = force;
-  return tell(*plugin_, RUNTIME_CALL(remove), id, to_text(request), within_ms(kCreateDeadlineMs));
+  return call_for_status(*plugin_, RUNTIME_CALL(remove), id, to_text(request),
+                         within_ms(kCreateDeadlineMs));
 }
 
 asio::awaitable<Result<ContainerState>> RuntimeDriver::inspect(std::string id) {
@@ -145,8 +146,8 @@ asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {
 }
 
 asio::awaitable<Status> RuntimeDriver::exec_create(ExecRequest request) {
-  return tell(*plugin_, EXEC_CALL(create), request.exec_id, to_text(to_json(request)),
-              CallOptions());
+  return call_for_status(*plugin_, EXEC_CALL(create), request.exec_id, to_text(to_json(request)),
+                         CallOptions());
 }
 
 asio::awaitable<Result<int64_t>> RuntimeDriver::exec_start(std::string id, std::string exec_id) {
@@ -159,7 +160,7 @@ asio::awaitable<Status> RuntimeDriver::exec_resize(std::string id, std::string e
   json request = exec_document(id, exec_id);
   request["rows"] = rows;
   request["cols"] = columns;
-  return tell(*plugin_, EXEC_CALL(resize), exec_id, to_text(request), CallOptions());
+  return call_for_status(*plugin_, EXEC_CALL(resize), exec_id, to_text(request), CallOptions());
 }
 
 asio::awaitable<Result<int64_t>> RuntimeDriver::exec_wait(std::string id, std::string exec_id) {
@@ -168,8 +169,8 @@ asio::awaitable<Result<int64_t>> RuntimeDriver::exec_wait(std::string id, std::s
 }
 
 asio::awaitable<Status> RuntimeDriver::exec_close_stdin(std::string id, std::string exec_id) {
-  return tell(*plugin_, EXEC_CALL(close_stdin), exec_id, to_text(exec_document(id, exec_id)),
-              CallOptions());
+  return call_for_status(*plugin_, EXEC_CALL(close_stdin), exec_id,
+                         to_text(exec_document(id, exec_id)), CallOptions());
 }
 
 asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(

@@ -30,8 +30,9 @@ std::string to_text(const json& document) {
   return document.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-boost::asio::awaitable<Status> tell(Plugin& plugin, const host::Operation& operation,
-                                    std::string key, std::string request, CallOptions options) {
+boost::asio::awaitable<Status> call_for_status(Plugin& plugin, const host::Operation& operation,
+                                               std::string key, std::string request,
+                                               CallOptions options) {
   SKEP_CO_TRY(
       co_await plugin.call(operation, std::move(key), std::move(request), std::move(options)));
   co_return Status();
@@ -41,8 +42,8 @@ boost::asio::awaitable<Status> end_restore(Plugin& plugin, std::vector<std::stri
   json request = json::object();
   request["ids"] = ids;
   std::string document = to_text(request);
-  co_return co_await tell(plugin, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, restore_done),
-                          std::string(), std::move(document), CallOptions());
+  co_return co_await call_for_status(plugin, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, restore_done),
+                                     std::string(), std::move(document), CallOptions());
 }
 
 }  // namespace skep::drivers

@@ -47,8 +47,9 @@ boost::asio::awaitable<Result<T>> ask(Plugin& plugin, const host::Operation& ope
 }
 
 // The same for operations with an empty reply.
-boost::asio::awaitable<Status> tell(Plugin& plugin, const host::Operation& operation,
-                                    std::string key, std::string request, CallOptions options);
+boost::asio::awaitable<Status> call_for_status(Plugin& plugin, const host::Operation& operation,
+                                               std::string key, std::string request,
+                                               CallOptions options);
 
 // skep.base/1 restore_done outside of a restore_from(), when its source did not know the ids yet.
 boost::asio::awaitable<Status> end_restore(Plugin& plugin, std::vector<std::string> ids);

@@ -97,7 +97,8 @@ asio::awaitable<Status> VolumeDriver::remove(std::string volume, std::string han
   const host::Operation& operation = VOLUME_OPERATION(remove);
   json document = volume_document(volume, handle);
   if (force) document["force"] = true;
-  return tell(*plugin_, operation, volume, to_text(document), with_deadline_of(operation));
+  return call_for_status(*plugin_, operation, volume, to_text(document),
+                         with_deadline_of(operation));
 }
 
 asio::awaitable<Result<KnownVolume>> VolumeDriver::get(std::string volume) {
@@ -123,8 +124,8 @@ asio::awaitable<Result<std::string>> VolumeDriver::publish(VolumeHolding holding
 
 asio::awaitable<Status> VolumeDriver::unpublish(VolumeHolding holding) {
   const host::Operation& operation = VOLUME_OPERATION(unpublish);
-  return tell(*plugin_, operation, holding.volume, to_text(holding_document(holding)),
-              with_deadline_of(operation));
+  return call_for_status(*plugin_, operation, holding.volume, to_text(holding_document(holding)),
+                         with_deadline_of(operation));
 }
 
 asio::awaitable<Result<int64_t>> VolumeDriver::usage(std::string volume) {

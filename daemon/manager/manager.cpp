@@ -58,7 +58,7 @@ Status open_lock(storage::LogStore& log,
   return opened;
 }
 
-Status Manager::found(const ManagerOptions& options) {
+Status Manager::create_group(const ManagerOptions& options) {
   SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(options.log_path));
   const storage::Identity identity{options.credentials.identity.cluster,
                                    options.credentials.identity.node, kFirstMember,
@@ -154,7 +154,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   peers.seed = ids_.next().low;
   peers.generation_seen = [this](raft::Generation seen) { note_generation(seen); };
   peers_ = std::make_unique<Peers>(loop.get_executor(), std::move(peers), [this] {
-    if (members_) members_->look();
+    if (members_) members_->recheck();
   });
 }
 
@@ -254,22 +254,22 @@ asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey
 void Manager::note_members() {
   roster_->refresh();
   peers_->set_addresses(roster_->peers());
-  if (members_) members_->look();
+  if (members_) members_->recheck();
 }
 
 // A majority of the excluded managers may return and act as the group. They must not keep making
 // decisions alongside the recreated group.
 void Manager::note_generation(raft::Generation seen) {
-  if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.outlived) return;
+  if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.on_superseded) return;
   base::log_warning("manager", "the managers are at generation " + raft::text(seen) +
                                    " by now; this one is at " + raft::text(generation()));
-  std::exchange(options_.outlived, nullptr)(seen);
+  std::exchange(options_.on_superseded, nullptr)(seen);
 }
 
 void Manager::on_leading() {
   if (!queue_->store().cluster() && founding_) queue_->post(founding_);
   dispatcher_->start();
-  members_->look();
+  members_->recheck();
   base::log_info("manager", "leading the cluster");
   readiness_.notify();
   leader_->note_leader();
@@ -278,7 +278,7 @@ void Manager::on_leading() {
 // Only the leader holds sessions, so tell the nodes to find it.
 void Manager::on_following() {
   dispatcher_->stop("this manager is no longer the leader");
-  members_->look();
+  members_->recheck();
   leader_->note_leader();
 }
 

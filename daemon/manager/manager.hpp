@@ -61,7 +61,7 @@ struct ManagerOptions {
   std::function<void(const Error&)> log_failed;
   // Called when the group was recreated without this manager, which is now obsolete. Runs on the
   // loop at most once, and may destroy the manager.
-  std::function<void(raft::Generation)> outlived;
+  std::function<void(raft::Generation)> on_superseded;
 };
 
 // A log that was read from disk and verified.
@@ -80,7 +80,7 @@ class Manager {
   using EventSink = std::function<void(const Control::ClusterEvent&)>;
 
   // Creates a new cluster's log, which must not exist yet.
-  static Status found(const ManagerOptions& options);
+  static Status create_group(const ManagerOptions& options);
   // Creates an empty log for a node that joins the group with this raft id.
   static Status prepare(const ManagerOptions& options, raft::RaftId member,
                         raft::Generation generation);

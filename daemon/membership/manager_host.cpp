@@ -64,7 +64,7 @@ manager::ManagerOptions ManagerHost::manager_options(
   options.listen_address = addresses_.get().listen_address;
   options.advertise_address = addresses_.get().advertise_address;
   options.own_address = own_address(addresses_.get().listen_address);
-  options.outlived = [this](raft::Generation present) { supersede(present); };
+  options.on_superseded = [this](raft::Generation present) { supersede(present); };
   options.unlock_keys = keyring_.keys();
   options.lock_changed = [this] { loops_.lock.wake(); };
   return options;
@@ -73,7 +73,7 @@ manager::ManagerOptions ManagerHost::manager_options(
 Status ManagerHost::start(const transport::NodeCredentials& credentials,
                           manager::Queue::Request founding) {
   manager::ManagerOptions options = manager_options(credentials);
-  if (founding) SKEP_TRY(manager::Manager::found(options));
+  if (founding) SKEP_TRY(manager::Manager::create_group(options));
   const model::NodeId node = credentials.identity.node;
   // A write failure may be transient, provided the log is intact. An entry that is too new for this
   // version is permanent.

@@ -289,7 +289,7 @@ void Persister::look_around() {
   const DiskSpace room = store_->room();
   if (read_only_ == room.read_only.has_value()) return;
   read_only_ = room.read_only.has_value();
-  post([this_room = room, tell = space_changed_] { tell(this_room); });
+  post([this_room = room, notify = space_changed_] { notify(this_room); });
 }
 
 }  // namespace skep::storage

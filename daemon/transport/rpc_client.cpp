@@ -100,7 +100,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
   void start();
   asio::awaitable<Result<std::string>> ask(Method method, std::string payload, OnItem on_item,
                                            std::optional<std::chrono::milliseconds> deadline);
-  void tell(Method method, std::string payload);
+  void notify(Method method, std::string payload);
   asio::awaitable<Error> closed();
 
   std::shared_ptr<Connection> connection;
@@ -157,7 +157,7 @@ void RpcClient::State::send_request(uint64_t stream, Method method, std::string 
   connection->send(frame);
 }
 
-void RpcClient::State::tell(Method method, std::string payload) {
+void RpcClient::State::notify(Method method, std::string payload) {
   SKEP_ASSERT(payload.size() <= identity::info(method).request_max, "what is told fits a request");
   if (!connection->closed()) send_request(++last_stream_, method, std::move(payload), {}, true);
 }
@@ -343,8 +343,8 @@ asio::awaitable<Result<std::string>> RpcClient::call(Method method, std::string 
   co_return co_await state->ask(method, std::move(payload), nullptr, deadline);
 }
 
-void RpcClient::tell(Method method, std::string payload) {
-  state_->tell(method, std::move(payload));
+void RpcClient::notify(Method method, std::string payload) {
+  state_->notify(method, std::move(payload));
 }
 
 asio::awaitable<Status> RpcClient::open_stream(Method method, std::string payload, OnItem on_item) {

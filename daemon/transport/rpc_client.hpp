@@ -47,7 +47,7 @@ class RpcClient {
                                             std::chrono::milliseconds deadline);
   // Sends a one-way call; neither delivery nor the response is reported. Does nothing on a closed
   // connection. Sending faster than the peer reads eventually closes the connection.
-  void tell(Method method, std::string payload);
+  void notify(Method method, std::string payload);
   // Returns when the stream ends: with success, the server's error, or an error from on_item (which
   // ends the stream).
   using OnItem = std::function<Status(std::string item)>;

@@ -146,7 +146,7 @@ void Monitor::on_standing() {
           deleted_.clear();
         }
         set_health(true, "");
-        tell({{"type", "gap"}, {"time", now_rfc3339()}});
+        broadcast({{"type", "gap"}, {"time", now_rfc3339()}});
       });
 }
 
@@ -209,7 +209,7 @@ void Monitor::disown(const std::string& id) {
   own_.erase(id);
 }
 
-void Monitor::tell(sdk::json item) {
+void Monitor::broadcast(sdk::json item) {
   const std::lock_guard lock(mutex_);
   std::erase_if(events_, [](const HeldPtr& held) { return held->finished(); });
   item["seq"] = ++seq_;
@@ -234,7 +234,7 @@ bool Monitor::advance(const std::string& id, Stage stage, const std::string& tim
       }
     }
   }
-  if (start_missing) tell({{"type", "start"}, {"id", id}, {"time", time}});
+  if (start_missing) broadcast({{"type", "start"}, {"id", id}, {"time", time}});
   return true;
 }
 
@@ -243,12 +243,12 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
   if (topic == "/tasks/create") {
     const auto event = parse<task_events::TaskCreate>(bytes);
     if (advance(event.container_id(), Stage::created, time)) {
-      tell({{"type", "create"}, {"id", event.container_id()}, {"time", time}});
+      broadcast({{"type", "create"}, {"id", event.container_id()}, {"time", time}});
     }
   } else if (topic == "/tasks/start") {
     const auto event = parse<task_events::TaskStart>(bytes);
     if (advance(event.container_id(), Stage::started, time)) {
-      tell({{"type", "start"}, {"id", event.container_id()}, {"time", time}});
+      broadcast({{"type", "start"}, {"id", event.container_id()}, {"time", time}});
     }
   } else if (topic == "/tasks/exit") {
     const auto event = parse<task_events::TaskExit>(bytes);
@@ -258,7 +258,7 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
                       {"exit_code", event.exit_status()},
                       {"time", rfc3339(event.exited_at())}};
     if (main_process) {
-      if (advance(event.container_id(), Stage::exited, time)) tell(std::move(item));
+      if (advance(event.container_id(), Stage::exited, time)) broadcast(std::move(item));
       return;
     }
     item["exec_id"] = event.id();
@@ -267,7 +267,7 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
       const std::lock_guard lock(mutex_);
       ours = own_.contains(event.container_id());
     }
-    if (ours) tell(std::move(item));
+    if (ours) broadcast(std::move(item));
   } else if (topic == "/tasks/oom") {
     const auto event = parse<task_events::TaskOOM>(bytes);
     bool ours = false;
@@ -275,12 +275,12 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
       const std::lock_guard lock(mutex_);
       ours = own_.contains(event.container_id());
     }
-    if (ours) tell({{"type", "oom"}, {"id", event.container_id()}, {"time", time}});
+    if (ours) broadcast({{"type", "oom"}, {"id", event.container_id()}, {"time", time}});
   } else if (topic == "/tasks/delete") {
     const auto event = parse<task_events::TaskDelete>(bytes);
     const bool main_process = event.id().empty() || event.id() == event.container_id();
     if (main_process && advance(event.container_id(), Stage::deleted, time)) {
-      tell({{"type", "delete"}, {"id", event.container_id()}, {"time", time}});
+      broadcast({{"type", "delete"}, {"id", event.container_id()}, {"time", time}});
     }
   }
 }

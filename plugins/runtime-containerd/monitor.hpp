@@ -60,7 +60,7 @@ class Monitor {
   void on_task_event(const std::string& topic, const std::string& bytes, const std::string& time);
   // Drops duplicates and fills in a missing start. Returns false if the event should be dropped.
   bool advance(const std::string& id, Stage stage, const std::string& time);
-  void tell(sdk::json item);
+  void broadcast(sdk::json item);
   sdk::json fingerprint_item() const;  // requires mutex_
 
   Rpc& rpc_;

@@ -149,7 +149,7 @@ void populate(const Filling& filling) {
       filling.check();
     } catch (const std::exception&) {
       unwanted = std::current_exception();
-      stop.tell();
+      stop.request();
     }
   }
   thread.join();

@@ -66,16 +66,16 @@ Metadata metadata_kept_by(int folder) {
   return Metadata::modes_and_owners;
 }
 
-Stop::Stop() : told_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  if (!told_) throw filling_failed("eventfd");
+Stop::Stop() : requested_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+  if (!requested_) throw filling_failed("eventfd");
 }
 
-void Stop::tell() const {
-  eventfd_write(told_.get(), 1);  // fails only after 2^64 calls
+void Stop::request() const {
+  eventfd_write(requested_.get(), 1);  // fails only after 2^64 calls
 }
 
 bool Stop::is_told() const {
-  pollfd told = {told_.get(), POLLIN, 0};
+  pollfd told = {requested_.get(), POLLIN, 0};
   return poll(&told, 1, 0) == 1;
 }
 

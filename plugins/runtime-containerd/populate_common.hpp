@@ -36,14 +36,14 @@ Metadata metadata_kept_by(int folder);
 class Stop {
  public:
   Stop();
-  void tell() const;
-  // Throws Failure(SKEP_E_CANCELLED) after tell().
+  void request() const;
+  // Throws Failure(SKEP_E_CANCELLED) after request().
   void check() const;
-  int descriptor() const { return told_.get(); }  // readable after tell()
+  int descriptor() const { return requested_.get(); }  // readable after request()
 
  private:
   bool is_told() const;
-  Descriptor told_;
+  Descriptor requested_;
 };
 
 }  // namespace skep::containerd

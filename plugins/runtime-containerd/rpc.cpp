@@ -48,7 +48,7 @@ bool to_bytes(const grpc::ByteBuffer& buffer, std::string& bytes) {
 // Delivers the outcome. No exception may escape the queue's thread, because that would terminate
 // the host's process. If the callback throws (out of memory, unreadable reply), it is called once
 // more with that error, so that the waiting caller is notified. A second exception is only logged.
-void tell(const Rpc::Done& done, RpcStatus status, const Rpc::Log& log) {
+void complete(const Rpc::Done& done, RpcStatus status, const Rpc::Log& log) {
   std::string reason;
   try {
     return done(std::move(status));
@@ -116,12 +116,13 @@ class Unary final : public RpcOperation {
     reader_->Finish(&buffer_, &status_, static_cast<Operation*>(this));
   }
   bool proceed(bool) override {
-    tell([this](RpcStatus status) { read_and_tell(std::move(status)); }, from_grpc(status_), log_);
+    complete([this](RpcStatus status) { read_and_complete(std::move(status)); }, from_grpc(status_),
+             log_);
     return true;
   }
 
  private:
-  void read_and_tell(RpcStatus status) {
+  void read_and_complete(RpcStatus status) {
     std::string bytes;
     if (status.ok() && (!to_bytes(buffer_, bytes) || !reply_->ParseFromString(bytes))) {
       status = {RpcCode::unknown, "containerd's reply can't be read"};
@@ -168,7 +169,7 @@ class Stream final : public RpcOperation {
         return false;
       }
       case Step::finish:
-        tell(done_, refused_.ok() ? from_grpc(status_) : refused_, log_);
+        complete(done_, refused_.ok() ? from_grpc(status_) : refused_, log_);
         return true;
     }
     return true;

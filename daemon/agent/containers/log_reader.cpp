@@ -428,8 +428,8 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
     const auto now = base::mono_time();
     if (!ended_at) ended_at = now;
     if (!written || now - *ended_at > kWriterBehindMax) co_return true;
-    asio::steady_timer look(loop, kWriterPollPeriod);
-    co_await (watch.changed() || look.async_wait(asio::as_tuple(asio::use_awaitable)));
+    asio::steady_timer poll_timer(loop, kWriterPollPeriod);
+    co_await (watch.changed() || poll_timer.async_wait(asio::as_tuple(asio::use_awaitable)));
   }
 }
 

@@ -136,7 +136,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   Status check_generation(const LinkPtr& link, raft::Generation generation);
   Status follow_redirect(const LinkPtr& link, const rpc::SessionItem& item);
   Status take_managers(const rpc::SessionItem& item);
-  void stand(const LinkPtr& link);
+  void mark_established(const LinkPtr& link);
   void spawn(asio::awaitable<void> body) {
     async::spawn(loop, std::move(body), shared_from_this());
   }
@@ -186,25 +186,25 @@ asio::awaitable<void> AgentSession::State::run() {
     if (stopped) break;
     Error reason;
     const base::MonoTime began = base::mono_time();
-    bool stood = false;
+    bool was_established = false;
     if (client) {
       const LinkPtr link = std::make_shared<Link>(loop, std::move(*client), address);
       reason = co_await serve(link);
-      stood = !link->session.empty();
+      was_established = !link->session.empty();
     } else {
       reason = client.error();
     }
     if (stopped) break;
     reason = explain(std::move(reason));
     log("no session with the manager at " + address + ": " + reason.message);
-    if (stood && events.on_connected) events.on_connected(false, reason.message);
+    if (was_established && events.on_connected) events.on_connected(false, reason.message);
     const bool lasting =
         reason.kind == ErrorKind::unauthenticated || reason.kind == ErrorKind::too_large;
     if (lasting && !refused && !stopped) {
       refused = true;
       if (events.on_refused) events.on_refused(reason);
     }
-    co_await wait_before_next(stood && base::mono_time() - began > kStableSession);
+    co_await wait_before_next(was_established && base::mono_time() - began > kStableSession);
   }
   current.reset();
 }
@@ -268,7 +268,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   }
   if (link->session.empty()) {
     link->session = item.session();
-    stand(link);
+    mark_established(link);
   }
   if (node) wanted_role = node->role;
   take_trust(link, item);
@@ -418,7 +418,7 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
   return {};
 }
 
-void AgentSession::State::stand(const LinkPtr& link) {
+void AgentSession::State::mark_established(const LinkPtr& link) {
   link->first.cancel();
   refused = false;
   redirected = false;

@@ -209,7 +209,7 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
   }
   model::Labels attributes;
   attributes["reclaimed"] = "0";
-  context.events.tell("network", "prune", "", std::move(attributes));
+  context.events.record("network", "prune", "", std::move(attributes));
   co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 

@@ -151,7 +151,7 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
     base::log_warning("api", "volume prune: " + warning);
   model::Labels attributes;
   attributes["reclaimed"] = std::to_string(pruned.bytes);
-  context.events.tell("volume", "prune", "", std::move(attributes));
+  context.events.record("volume", "prune", "", std::move(attributes));
   co_return Response::json(
       docker_json::pruned_volumes_to_json(pruned.names, pruned.bytes, pruned.warnings));
 }

@@ -59,7 +59,7 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
         wake_(loop.get_executor()) {}
 
   void start() { async::spawn(loop_.get_executor(), run(), shared_from_this()); }
-  void look() { wake_.notify(); }
+  void recheck() { wake_.notify(); }
   void stop() {
     stopped_ = true;
     wake_.notify();
@@ -287,8 +287,8 @@ Members::~Members() {
   stop();
 }
 
-void Members::look() {
-  loop_->look();
+void Members::recheck() {
+  loop_->recheck();
 }
 
 void Members::stop() {

@@ -43,7 +43,7 @@ class Members {
   Members& operator=(const Members&) = delete;
 
   // Signals that relevant state may have changed. Cheap; call it often.
-  void look();
+  void recheck();
   void stop();
 
  private:

@@ -197,7 +197,7 @@ asio::awaitable<Status> Peers::Lane::deliver() {
   }
   unacked_bytes_ += batch.size();
   if (asking_ || !due) {
-    client->tell(method_, std::move(batch));
+    client->notify(method_, std::move(batch));
     co_return Status{};
   }
   asking_ = true;

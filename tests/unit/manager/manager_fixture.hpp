@@ -29,7 +29,7 @@ class ManagerFixture : public transport::World {
     options_.advertise_address = options_.own_address = options_.listen_address;
     options_.log_path = folder_.file("raft.db");
     options_.credentials = node(1, Role::manager);
-    REQUIRE(Manager::found(options_));
+    REQUIRE(Manager::create_group(options_));
     start([this](store::Draft& draft) { return bootstrap_cluster(draft); });
     REQUIRE(run(manager->ready()));
   }

@@ -141,10 +141,10 @@ class Managers {
     One& one = managers_.at(number);
     Queue::Events events;
     events.applied = [&one](const store::Applied&) {
-      if (one.members) one.members->look();
+      if (one.members) one.members->recheck();
     };
     events.leading = [&one] {
-      if (one.members) one.members->look();
+      if (one.members) one.members->recheck();
     };
     events.broken = [](const Error&) {};
     events.send = [this](const raft::Message& message) { deliver(message); };

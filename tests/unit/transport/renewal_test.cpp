@@ -146,7 +146,7 @@ struct RenewalStage {
     world.until([&] { return connections == 1 || !refusals.empty(); });
   }
   // The next item makes the session recheck the clock.
-  void tell() { news.cancel(); }
+  void notify() { news.cancel(); }
   // Exchanges heartbeats and items for a while.
   void idle() {
     const size_t lines = world.logged.size();
@@ -162,11 +162,11 @@ TEST_CASE("a certificate is renewed when due, with a new key, on the existing co
   RenewalStage stage;
   stage.start();
   stage.now = identity::renewal_time(stage.mine.life, stage.mine.draw) + std::chrono::seconds(-1);
-  stage.tell();
+  stage.notify();
   stage.idle();
   CHECK(stage.signed_count == 0);
   stage.now = stage.now + std::chrono::seconds(2);
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.stored.size() == 1; });
   CHECK(stage.stored[0].key_pem != stage.mine.key_pem);
   CHECK(stage.stored[0].life.not_after > stage.mine.life.not_after);
@@ -181,7 +181,7 @@ TEST_CASE("a role change renews at once, and the node reconnects with the new ro
   RenewalStage stage;
   stage.start();
   stage.role = model::NodeRole::manager;
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.connections == 2; });
   REQUIRE(stage.stored.size() == 1);
   CHECK(stage.stored[0].identity.role == model::NodeRole::manager);
@@ -198,7 +198,7 @@ TEST_CASE("a node trusts a new root, renews under it, and drops the old one, on 
   stage.chain = *cross_sign(stage.signer, next.certificate_pem, wall_now());
   stage.signer = next;
   stage.roots = old_root + next.certificate_pem;
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.stored.size() == 2 && !stage.told.empty(); });
   CHECK(stage.stored[0].certificate_pem == stage.mine.certificate_pem);  // the roots alone
   CHECK(stage.stored[0].root_pem == stage.roots);
@@ -206,7 +206,7 @@ TEST_CASE("a node trusts a new root, renews under it, and drops the old one, on 
   stage.world.until([&] { return stage.told.back().issuer == wanted; });
   CHECK(stage.told.back().roots_pem == stage.roots);
   stage.roots = next.certificate_pem;
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.told.back().roots_pem == next.certificate_pem; });
   CHECK(stage.stored.back().root_pem == next.certificate_pem);
   CHECK(stage.stored.back().issuer == wanted);
@@ -219,7 +219,7 @@ TEST_CASE("a failed renewal is reported and retried, and stores nothing partial"
   stage.refuse = true;
   stage.start();
   stage.role = model::NodeRole::manager;
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.warnings.size() == 1; });
   CHECK(stage.warnings[0].find(
             "(this node is being promoted to manager): there is no leader; next try in") !=
@@ -227,13 +227,13 @@ TEST_CASE("a failed renewal is reported and retried, and stores nothing partial"
   stage.refuse = false;
   stage.full_disk = true;
   stage.now = stage.now + std::chrono::seconds(3);
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.warnings.size() == 2; });
   CHECK(stage.warnings[1].find("no space left") != std::string::npos);
   CHECK(stage.sessions == 1);  // still with the old certificate
   stage.full_disk = false;
   stage.now = stage.now + std::chrono::seconds(5);
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.connections == 2; });
   CHECK(stage.stored.size() == 1);
 }
@@ -242,7 +242,7 @@ TEST_CASE("an untrusted certificate is rejected and not requested in a loop") {
   RenewalStage stage;
   stage.start();
   stage.signer = *make_root(wall_now());  // an untrusted signer
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.warnings.size() == 1; });
   stage.idle();
   CHECK(stage.warnings.size() == 1);
@@ -268,7 +268,7 @@ TEST_CASE("a new certificate that isn't valid yet by the node's clock is rejecte
   stage.signs_ahead = std::chrono::hours(2);
   stage.start();
   stage.role = model::NodeRole::manager;
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.warnings.size() == 1; });
   CHECK(stage.warnings[0].find("this machine's clock is behind the managers'") !=
         std::string::npos);
@@ -276,6 +276,6 @@ TEST_CASE("a new certificate that isn't valid yet by the node's clock is rejecte
   // Backdating covers half an hour of clock skew.
   stage.signs_ahead = std::chrono::minutes(30);
   stage.now = stage.now + std::chrono::seconds(3);
-  stage.tell();
+  stage.notify();
   stage.world.until([&] { return stage.stored.size() == 1; });
 }

@@ -253,15 +253,15 @@ TEST_CASE("a one-way message is handled without a reply, and its refusal affects
   REQUIRE(server.listen("127.0.0.1:0"));
   auto manager = dial(world, server, world.node(2, model::NodeRole::manager));
   REQUIRE(manager);
-  (*manager)->tell(Method::raft, "a");
-  (*manager)->tell(Method::raft, "?");
-  (*manager)->tell(Method::raft, "b");
+  (*manager)->notify(Method::raft, "a");
+  (*manager)->notify(Method::raft, "?");
+  (*manager)->notify(Method::raft, "b");
   const auto answer = world.run((*manager)->call(Method::raft, "c", kLong));
   REQUIRE(answer);
   CHECK(*answer == "a?bc");
   CHECK(world.run((*manager)->call(Method::raft, "?", kLong)).error().kind == ErrorKind::denied);
   (*manager)->close("enough");
-  (*manager)->tell(Method::raft, "nobody hears this");
+  (*manager)->notify(Method::raft, "nobody hears this");
 }
 
 // A follower may forward the requests of a thousand callers.
