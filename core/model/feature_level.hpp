@@ -19,14 +19,12 @@ namespace skep::model {
 
 // The numbers are persisted in rows: append only.
 enum class FeatureLevel : uint32_t {
-  base = 0,             // everything released before there were levels
-  rolling_updates = 1,  // template changes of services, and the update's status in a service's row
-  networks = 2,         // overlay networks, published ports, and what is allocated for them
-  privileges = 3,       // seccomp, AppArmor and no-new-privileges in a container's spec
+  base = 3,             // 0.4, the first release
+  node_loss_grace = 4,  // tasks with data wait for a silent node
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::privileges;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::node_loss_grace;
 
 struct FeatureLevelInfo {
   std::string_view what;   // "WHAT needs all managers to run ..."
@@ -36,13 +34,9 @@ struct FeatureLevelInfo {
 constexpr FeatureLevelInfo info(FeatureLevel level) {
   switch (level) {
     case FeatureLevel::base:
-      return {"this", "0.1"};
-    case FeatureLevel::rolling_updates:
-      return {"changing a service's tasks", "0.2"};
-    case FeatureLevel::networks:
-      return {"using networks or published ports", "0.3"};
-    case FeatureLevel::privileges:
-      return {"setting a container's privileges", "0.4"};
+      return {"this", "0.4"};
+    case FeatureLevel::node_loss_grace:
+      return {"the label skep.node-loss-grace", "0.5"};
   }
   return {"this", "(a newer version than this one)"};
 }

@@ -194,6 +194,7 @@ struct NodeStatus {
   std::string address;  // as the managers see it
   // The daemon shut down cleanly and is expected back by this time. Zero: not set.
   WallTime away_until;
+  WallTime down_since;  // the leader's time when it declared the node down; zero in other states
   bool operator==(const NodeStatus&) const = default;
 };
 
@@ -288,7 +289,7 @@ struct Mount {
 enum class SeccompMode : uint8_t { unset, builtin, unconfined, custom };
 enum class AppArmorMode : uint8_t { unset, builtin, disabled };
 
-// How a container's processes are confined. Setting any member needs FeatureLevel::privileges.
+// How a container's processes are confined.
 struct Privileges {
   SeccompMode seccomp = SeccompMode::unset;
   std::string seccomp_profile;  // JSON in Docker's format; only with SeccompMode::custom
@@ -508,6 +509,8 @@ struct TaskStatus {
   // The node has, or may have, interfaces with Task::addresses. A terminated task keeps its
   // addresses until the node clears this flag.
   bool holds_addresses = false;
+  // The node found that the task's writable binds are all files or sockets, and none is a folder.
+  bool binds_files_only = false;
   bool operator==(const TaskStatus&) const = default;
 };
 
@@ -532,6 +535,12 @@ struct Task {
   // A rolling update will stop this task once its successor is prepared, or has already done so.
   // The task keeps its reservation until it terminates, but doesn't count towards its node's load.
   bool outgoing = false;
+  // Replaces a task of the same spec that ended or had to leave its node. It starts from an image
+  // that the node already has, without asking the registry.
+  bool is_restart = false;
+  // Was told to stop only because its node was down. If the node returns before a replacement is
+  // told to run, the task is wanted again.
+  bool lost_node = false;
   // One per network, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;

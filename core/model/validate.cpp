@@ -21,7 +21,8 @@ namespace {
 constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
-constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel};
+constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel,
+                                             kNodeLossGraceLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -301,13 +302,26 @@ Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
                               "'; expected a duration above zero, at most 87600h, such as 15m");
 }
 
-Result<Nanoseconds> drain_time(const Labels& service_labels) {
-  const auto label = service_labels.find(std::string(kDrainLabel));
-  if (label == service_labels.end()) return kDrainDefault;
+namespace {
+
+Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::string_view name) {
+  const auto label = labels.find(std::string(name));
+  if (label == labels.end()) return std::nullopt;
   const Result<Nanoseconds> length = parse_duration(label->second);
   if (length && validate_duration("Labels", *length)) return *length;
   return refuse("Labels", "label '" + label->first + "' is '" + label->second +
                               "'; expected a duration from 0s to 87600h, such as 2s");
+}
+
+}  // namespace
+
+Result<Nanoseconds> drain_time(const Labels& service_labels) {
+  SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainLabel));
+  return time.value_or(kDrainDefault);
+}
+
+Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels) {
+  return duration_label(service_labels, kNodeLossGraceLabel);
 }
 
 Status validate_service_spec(const ServiceSpec& spec) {
@@ -315,6 +329,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
+  SKEP_TRY(node_loss_grace(spec.labels));
   SKEP_TRY(validate_task(spec.task));
   if (spec.replicas > kReplicasMax) {
     return refuse("Mode.Replicated.Replicas", "must be at most 1000000");

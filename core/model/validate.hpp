@@ -27,6 +27,10 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Service label: how long before its stop signal a task stops getting new connections.
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
+// Service label: how long after its node is declared down a task is replaced. The default applies
+// to tasks that keep data on the node; others are replaced at once.
+inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
+inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
 inline constexpr size_t kConfigNameLengthMax = 64;
 inline constexpr size_t kConfigDataBytesMax = 1000 * 1024;
 
@@ -42,6 +46,8 @@ Status validate_service_spec(const ServiceSpec& spec);
 Result<Nanoseconds> progress_deadline(const Labels& service_labels);
 // The label's value ("2s"), or the default. `invalid` unless it is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
+// The label's value ("5m"), or nullopt without it. `invalid` unless it is a non-negative duration.
+Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels);
 
 // Whether the driver exists is not checked here.
 Status validate_network_spec(const NetworkSpec& spec);

@@ -5,7 +5,6 @@
 #include "core/allocator/networks.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
-#include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
@@ -61,7 +60,6 @@ bool uses_network(const store::View& view, const model::Service& service, model:
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
                                         model::IdSource& ids) {
   SKEP_TRY(model::validate_network_spec(spec));
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::networks));
   if (const std::string name = store::lower_case(spec.name);
       is_node_local(name) || name == "ingress") {
     return fail(ErrorKind::denied, name + " is a pre-defined network and cannot be created");
@@ -117,11 +115,6 @@ Status resolve_networks(const store::View& view, model::TaskSpec& task) {
     attachment.target = network->id.str();
   }
   return {};
-}
-
-Status networking_is_readable(const store::View& view, const model::ServiceSpec& spec) {
-  if (spec.task.networks.empty() && (!spec.endpoint || spec.endpoint->ports.empty())) return {};
-  return needs_level(view, model::FeatureLevel::networks);
 }
 
 }  // namespace skep::planner

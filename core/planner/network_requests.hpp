@@ -26,7 +26,4 @@ Status remove_network(store::Draft& draft, model::NetworkId id);
 // node-local network), invalid (ingress, an ambiguous prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 
-// Whether all managers can read the spec's networks and ports. Errors: those of needs_level().
-Status networking_is_readable(const store::View& view, const model::ServiceSpec& spec);
-
 }  // namespace skep::planner

@@ -152,7 +152,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   if (spec.name != present->name) {
     return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
-  SKEP_TRY(update_is_readable(draft, id, spec));
+  SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
@@ -173,23 +173,12 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 }
 
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec) {
-  if (spec.task.container.privileges != model::Privileges{}) {
-    SKEP_TRY(needs_level(view, model::FeatureLevel::privileges));
-  }
-  return networking_is_readable(view, spec);
-}
-
-Status update_is_readable(const store::View& view, model::ServiceId id,
-                          const model::ServiceSpec& spec) {
-  SKEP_TRY(spec_is_readable(view, spec));
-  const store::Row<model::Service> service = view.service(id);
-  if (!service || !update::replaces_tasks(view.spec_of(*service)->task, spec.task)) return {};
-  return needs_level(view, model::FeatureLevel::rolling_updates);
+  if (!spec.labels.contains(std::string(model::kNodeLossGraceLabel))) return {};
+  return needs_level(view, model::FeatureLevel::node_loss_grace);
 }
 
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::rolling_updates));
   return update::roll_back(draft, *service, update::Afterwards::swapped,
                            "manually requested rollback");
 }

@@ -45,10 +45,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 // row had its current spec at `version`.
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
-// The needs_level() check for this update: whether all managers can read its result.
-Status update_is_readable(const store::View& view, model::ServiceId id,
-                          const model::ServiceSpec& spec);
-// Whether all managers can read every field that the spec sets. Errors: those of needs_level().
+// Whether all managers understand everything that the spec sets. Errors: those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);
 // Swaps the current and previous specs. Errors: those of update::roll_back().
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);

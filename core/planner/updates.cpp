@@ -54,9 +54,6 @@ void Updates::forget(model::ServiceId service) {
 }
 
 void Updates::decide(store::Draft& draft, model::WallTime now) {
-  // An older manager would drop the fields that an update writes. Due services stay due.
-  const store::Row<model::Cluster> cluster = draft.cluster();
-  if (!cluster || cluster->feature_level < model::FeatureLevel::rolling_updates) return;
   for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now; ++it) {
     due_.insert(it->second);
   }

@@ -29,10 +29,9 @@ enum class Refusal : uint8_t {
   platform,
   copies,
   overlay,
-  balancer,
-  privileges
+  balancer
 };
-constexpr size_t kRefusals = 9;
+constexpr size_t kRefusals = 8;
 
 struct Demand {
   const model::ServiceSpec* spec = nullptr;
@@ -131,11 +130,6 @@ std::optional<Refusal> refusal(const Demand& demand, const NodeLoad& load, size_
       std::ranges::count(plugins, "Balancer", &model::EnginePlugin::type) == 0) {
     return Refusal::balancer;
   }
-  // An older agent would ignore the field and run the task unconfined.
-  if (node.description.feature_level < model::FeatureLevel::privileges &&
-      demand.spec->task.container.privileges != model::Privileges{}) {
-    return Refusal::privileges;
-  }
   return std::nullopt;
 }
 
@@ -153,8 +147,7 @@ std::string explain(const std::array<size_t, kRefusals>& counts) {
       "unsupported platform on " + nodes_text(counts[4]),
       "max replicas per node limit exceed",
       "no overlay network driver on " + nodes_text(counts[6]),
-      "no load balancer for published ports on " + nodes_text(counts[7]),
-      "skepd too old for Privileges on " + nodes_text(counts[8])};
+      "no load balancer for published ports on " + nodes_text(counts[7])};
   std::vector<size_t> order;
   for (size_t i = 0; i < kRefusals; ++i) {
     if (counts[i] > 0) order.push_back(i);

@@ -69,10 +69,6 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
     if (adopted_ || stored_.status.holds_addresses || context_.networks.knows(id()))
       reserve_endpoints();
   }
-  // Versions before 0.3 didn't report it.
-  if (!stored_.status.local_address) {
-    stored_.status.local_address = context_.networks.local_address(stored_.endpoints);
-  }
 }
 
 void TaskController::reserve_endpoints() {

@@ -23,7 +23,6 @@ using sdk::json;
 constexpr int kRecordVersion = 1;
 constexpr const char* kUnfinishedPrefix = ".new-";
 constexpr const char* kOldPrefix = ".old-";
-constexpr mode_t kFormerRootMode = 0701;  // of a root that skep 0.3 or older created
 
 [[noreturn]] void fail(const std::string& path) {
   throw std::system_error(errno, std::generic_category(), path);
@@ -75,7 +74,7 @@ void Folders::make_private() const {
     shared |= !has(name) && !name.starts_with(kUnfinishedPrefix) && !name.starts_with(kOldPrefix) &&
               name != "lost+found";
   }
-  if (shared && mode != kFormerRootMode) {
+  if (shared) {
     throw Failure(
         SKEP_E_INVALID,
         "config.root: " + root_ +

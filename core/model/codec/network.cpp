@@ -36,8 +36,6 @@ void encode(const model::Network& from, proto::Network* to) {
   to->Clear();
   to->set_id(encode_id(from.id));
   encode(from.meta, to->mutable_meta());
-  to->set_name(from.spec.name);
-  to->set_driver(from.spec.driver);
   encode(from.spec, to->mutable_spec());
   to->set_ingress(from.ingress);
   to->set_subnet(from.subnet.str());
@@ -55,16 +53,10 @@ Result<model::Network> decode(const proto::Network& from) {
   to.last_address = {from.last_address()};
   to.subnet = model::Cidr::parse(from.subnet()).value_or(model::Cidr{});
   to.gateway = model::Ipv4::parse(from.gateway()).value_or(model::Ipv4{});
-  // Older versions built the ingress subnet from unchecked text, and their logs must stay readable.
-  if (!to.ingress && !(to.subnet && to.gateway)) {
+  if (!to.subnet || !to.gateway) {
     return fail(ErrorKind::invalid, "network: the subnet or the gateway is not IPv4");
   }
-  if (from.has_spec()) {
-    SKEP_TRY_ASSIGN(to.spec, decode(from.spec()));
-  } else {
-    to.spec.name = from.name();
-    to.spec.driver = from.driver();
-  }
+  SKEP_TRY_ASSIGN(to.spec, decode(from.spec()));
   return to;
 }
 

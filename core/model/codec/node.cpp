@@ -96,6 +96,7 @@ void encode(const model::NodeStatus& from, proto::NodeStatus* to) {
   to->set_message(from.message);
   to->set_address(from.address);
   to->set_away_until_unix_ns(from.away_until.unix_ns);
+  to->set_down_since_unix_ns(from.down_since.unix_ns);
 }
 
 Result<model::NodeStatus> decode(const proto::NodeStatus& from) {
@@ -104,6 +105,7 @@ Result<model::NodeStatus> decode(const proto::NodeStatus& from) {
   to.message = from.message();
   to.address = from.address();
   to.away_until = {from.away_until_unix_ns()};
+  to.down_since = {from.down_since_unix_ns()};
   return to;
 }
 

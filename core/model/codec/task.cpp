@@ -38,6 +38,7 @@ void encode(const model::TaskStatus& from, proto::TaskStatus* to) {
   to->set_error(from.error);
   to->set_local_address(from.local_address.bits);
   to->set_holds_addresses(from.holds_addresses);
+  to->set_binds_files_only(from.binds_files_only);
   if (from.container) {
     proto::ContainerStatus* out = to->mutable_container();
     out->set_container_id(from.container->container_id);
@@ -55,6 +56,7 @@ Result<model::TaskStatus> decode(const proto::TaskStatus& from) {
   to.error = from.error();
   to.local_address = {from.local_address()};
   to.holds_addresses = from.holds_addresses();
+  to.binds_files_only = from.binds_files_only();
   if (from.has_container()) {
     to.container = model::ContainerStatus{from.container().container_id(), from.container().pid(),
                                           from.container().exit_code()};
@@ -77,6 +79,8 @@ void encode(const model::Task& from, proto::Task* to) {
   to->set_start_after(encode_id(from.start_after));
   to->set_by_update(from.by_update);
   to->set_outgoing(from.outgoing);
+  to->set_is_restart(from.is_restart);
+  to->set_lost_node(from.lost_node);
   for (const model::NetworkAddress& address : from.addresses) encode(address, to->add_addresses());
 }
 
@@ -96,6 +100,8 @@ Result<model::Task> decode(const proto::Task& from) {
                   decode_id_or_none<model::TaskId>(from.start_after(), "task: start_after"));
   to.by_update = from.by_update();
   to.outgoing = from.outgoing();
+  to.is_restart = from.is_restart();
+  to.lost_node = from.lost_node();
   SKEP_TRY(decode_list(from.addresses(), "task: addresses", &to.addresses));
   return to;
 }

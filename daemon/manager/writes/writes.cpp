@@ -158,17 +158,11 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 }
 
 Status readable_by_all(const Write& write, const store::View& view) {
-  if (std::holds_alternative<CreateNetwork>(write)) {
-    return planner::needs_level(view, model::FeatureLevel::networks);
-  }
   if (const auto* create = std::get_if<CreateService>(&write)) {
     return planner::spec_is_readable(view, create->spec);
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
-    return planner::update_is_readable(view, update->service, update->spec);
-  }
-  if (std::holds_alternative<RollbackService>(write)) {
-    return planner::needs_level(view, model::FeatureLevel::rolling_updates);
+    return planner::spec_is_readable(view, update->spec);
   }
   return {};
 }

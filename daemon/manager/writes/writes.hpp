@@ -107,8 +107,8 @@ struct GroupFacts {
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 
-// Checks that all managers can read the write's result. perform() checks this too, but only in
-// versions that know feature levels, so call this before forwarding a write to the leader.
+// Checks that all managers can read the write's result. perform() checks this too, but an older
+// leader can't know what it lacks, so call this before forwarding a write.
 Status readable_by_all(const Write& write, const store::View& view);
 
 void encode(const Write& write, rpc::ForwardRequest* to);

@@ -39,7 +39,7 @@ inline model::Cluster cluster() {
   c.blocked_nodes = {{{{3, 4}}, {99}}};
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
   c.unlock_key = "SWMKEY-1-k";
-  c.feature_level = model::FeatureLevel::rolling_updates;
+  c.feature_level = model::kNewestFeatureLevel;
   return c;
 }
 
@@ -168,6 +168,9 @@ inline model::Task task() {
   t.start_after = {{13, 14}};
   t.by_update = true;
   t.outgoing = true;
+  t.is_restart = true;
+  t.lost_node = true;
+  t.status.binds_files_only = true;
   t.status.local_address = {0xac110002};
   t.status.holds_addresses = true;
   t.addresses = {kAddress};

@@ -168,7 +168,7 @@ TEST_CASE("a promoted node gets the same raft id however often it asks") {
 TEST_CASE("a node with a program too old for the cluster can't become a manager") {
   Group group;
   model::Cluster cluster = *group.store.cluster();
-  cluster.feature_level = model::FeatureLevel::rolling_updates;
+  cluster.feature_level = model::kNewestFeatureLevel;
   group.put(cluster);
   model::Node four = *group.node(4);
   four.description.hostname = "old";
@@ -196,11 +196,11 @@ TEST_CASE("a write that an old manager can't read is detected before it is forwa
   const model::ServiceId id = *model::ServiceId::parse(*made);
   ++spec.replicas;
   CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
-  spec.task.container.image = "httpd:2.4.35";
+  spec.labels["skep.node-loss-grace"] = "1m";
   CHECK_FALSE(readable_by_all(UpdateService{id, 0, spec}, group.store));
-  CHECK_FALSE(readable_by_all(RollbackService{id, 0}, group.store));
+  CHECK_FALSE(readable_by_all(CreateService{spec}, group.store));
   model::Cluster cluster = *group.store.cluster();
-  cluster.feature_level = model::FeatureLevel::rolling_updates;
+  cluster.feature_level = model::kNewestFeatureLevel;
   group.put(cluster);
   CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
 }

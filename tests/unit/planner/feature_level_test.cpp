@@ -14,7 +14,7 @@ using skep::test::World;
 namespace {
 
 constexpr FeatureLevel kOld = FeatureLevel::base;
-constexpr FeatureLevel kNew = FeatureLevel::rolling_updates;
+constexpr FeatureLevel kNew = FeatureLevel::node_loss_grace;
 
 // Simulates a cluster created by the first release. Node 0 is already a manager.
 void begin_old(World& world) {
@@ -69,7 +69,7 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
-      "changing a service's tasks needs all managers to run skep 0.2 or newer; node "));
+      "the label skep.node-loss-grace needs all managers to run skep 0.5 or newer; node "));
   CHECK(refused.error().message.ends_with(" doesn't yet"));
   const uint64_t before = world.entries();
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
@@ -85,7 +85,8 @@ TEST_CASE("a refusal names every manager that is too old") {
   runs(world, 0, kOld);
   runs(world, 1, kOld);
   CHECK(planner::needs_level(world.store(), kNew).error().message ==
-        "changing a service's tasks needs all managers to run skep 0.2 or newer; node host-0, node "
+        "the label skep.node-loss-grace needs all managers to run skep 0.5 or newer; node host-0, "
+        "node "
         "host-1 don't yet");
 }
 
@@ -107,7 +108,7 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 0.4 or newer first");
+        "write; upgrade it to 0.5 or newer first");
 }
 
 TEST_CASE("a new leader recounts the managers") {
@@ -121,50 +122,25 @@ TEST_CASE("a new leader recounts the managers") {
   CHECK(level(world) == kNew);
 }
 
-TEST_CASE("a service's image can be changed once every manager supports updates") {
+TEST_CASE("a grace for lost nodes can be set once every manager would keep to it") {
   World world(2);
   begin_old(world);
   runs(world, 0, kOld);
   const model::ServiceId web = world.create("web", 1);
-  const auto change_image = [&] {
+  const auto set_grace = [&] {
     return world.ask([&](store::Draft& draft) {
       const auto row = draft.service(web);
       model::ServiceSpec spec = *draft.spec_of(*row);
-      spec.task.container.image = "httpd:2.4.35";
+      spec.labels["skep.node-loss-grace"] = "1m";
       return planner::update_service(draft, web, row->meta.version, spec);
     });
   };
-  const Status refused = change_image();
+  const Status refused = set_grace();
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.find("host-0") != std::string::npos);
   CHECK(world.scale(web, 2));
   CHECK(world.tasks(web).size() == 2);
   runs(world, 0, kNew);
-  CHECK(change_image());
-}
-
-TEST_CASE("privileges are refused while a manager would drop them") {
-  World world(1);
-  begin_old(world);
-  runs(world, 0, FeatureLevel::networks);
-  model::ServiceSpec spec = World::spec("web", 1);
-  const model::ServiceId web = world.create(spec);
-  spec.task.container.privileges.no_new_privileges = true;
-  CHECK_FALSE(planner::spec_is_readable(world.store(), spec));
-  CHECK_FALSE(planner::update_is_readable(world.store(), web, spec));
-  runs(world, 0, FeatureLevel::privileges);
-  CHECK(planner::update_is_readable(world.store(), web, spec));
-}
-
-TEST_CASE("a task with privileges waits for a node that enforces them") {
-  World world(1);
-  runs(world, 0, FeatureLevel::networks);
-  model::ServiceSpec spec = World::spec("web", 1);
-  spec.task.container.privileges.no_new_privileges = true;
-  const model::ServiceId web = world.create(spec);
-  CHECK(world.tasks(web)[0]->status.error ==
-        "no suitable node (skepd too old for Privileges on 1 node)");
-  runs(world, 0, FeatureLevel::privileges);
-  CHECK(world.tasks(web)[0]->node);
+  CHECK(set_grace());
 }

@@ -199,17 +199,6 @@ TEST_CASE("a rollback to a port that is taken is refused, and an automatic one p
   CHECK(world.store().service(web)->ports == std::vector{port(8080)});
 }
 
-TEST_CASE("networks and ports wait for the last manager to be upgraded") {
-  NetworkWorld world(1);
-  world.edit(world.store().cluster()->id, [](model::Cluster& cluster) {
-    cluster.feature_level = model::FeatureLevel::rolling_updates;
-  });
-  const std::string refusal = outcome(world.add_network("a"));
-  CHECK(refusal.starts_with("503 using networks or published ports needs all managers"));
-  CHECK(outcome(world.add_service(publishing("web", {port(80)}))) == refusal);
-  CHECK(outcome(world.update(world.create("web", 1), publishing("web", {port(80)}))) == refusal);
-}
-
 TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and report why") {
   NetworkWorld world(1);
   world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
