@@ -1,12 +1,17 @@
 // Users and groups. The first layer that has the file wins. A character device 0/0 is an overlayfs
 // whiteout: an upper layer deleted the file. An /etc with the opaque attribute also ends the
 // search.
+//
+// The image's author chose these files, and we are root on the node: opening a device is enough to
+// arm a watchdog or rewind a tape. So a path is first resolved without opening what it names.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/user.hpp"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <linux/openat2.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
@@ -26,17 +31,28 @@ namespace {
 
 constexpr size_t kFileBytesMax = 1u << 20;  // of /etc/passwd; more is not read
 
-int open_inside(int root, const char* path, int flags) {
+// Finds a file without opening it. No link leads out of `root`.
+Descriptor locate_inside(int root, const char* path, int flags) {
   open_how how{};
-  how.flags = static_cast<uint64_t>(flags | O_CLOEXEC);
+  how.flags = static_cast<uint64_t>(flags | O_PATH | O_CLOEXEC);
   how.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS;
-  return static_cast<int>(syscall(SYS_openat2, root, path, &how, sizeof how));
+  return Descriptor(static_cast<int>(syscall(SYS_openat2, root, path, &how, sizeof how)));
 }
 
 bool is_whiteout(int root, const char* path) {
+  const Descriptor file = locate_inside(root, path, O_NOFOLLOW);
   struct stat about {};
-  return fstatat(root, path, &about, AT_SYMLINK_NOFOLLOW) == 0 && S_ISCHR(about.st_mode) &&
+  return file && fstat(file.get(), &about) == 0 && S_ISCHR(about.st_mode) &&
          about.st_rdev == makedev(0, 0);
+}
+
+// A running container's link may also lead to files such as /proc/kmsg, which look regular.
+bool holds_plain_data(const Descriptor& file) {
+  struct stat about {};
+  struct statfs system {};
+  return fstat(file.get(), &about) == 0 && S_ISREG(about.st_mode) &&
+         fstatfs(file.get(), &system) == 0 && system.f_type != PROC_SUPER_MAGIC &&
+         system.f_type != SYSFS_MAGIC;
 }
 
 std::string read_all(int fd) {
@@ -49,20 +65,23 @@ std::string read_all(int fd) {
   return text;
 }
 
-// The file's text; empty when no layer has it. `name` is "passwd" or "group".
+// The file's text; empty when no layer has it, or it is no plain file. `name` is "passwd" or "group".
 std::string read_etc(const RootLayers& layers, const char* name) {
   const std::string path = std::string("etc/") + name;
   for (const std::filesystem::path& layer : layers) {
     const Descriptor root(open(layer.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     if (!root) continue;
     if (is_whiteout(root.get(), "etc") || is_whiteout(root.get(), path.c_str())) return {};
-    const Descriptor file(open_inside(root.get(), path.c_str(), O_RDONLY | O_NONBLOCK));
-    struct stat about {};
-    if (file && fstat(file.get(), &about) == 0 && S_ISREG(about.st_mode))
+    if (const Descriptor found = locate_inside(root.get(), path.c_str(), 0)) {
+      if (!holds_plain_data(found)) return {};
+      const std::string same = "/proc/self/fd/" + std::to_string(found.get());
+      const Descriptor file(open(same.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+      if (!file) throw sdk::Failure(SKEP_E_INTERNAL, "can't read the container's /" + path);
       return read_all(file.get());
+    }
     const std::string etc = layer / "etc";
     char value = 0;
-    if (getxattr(etc.c_str(), "trusted.overlay.opaque", &value, 1) == 1 && value == 'y') return {};
+    if (lgetxattr(etc.c_str(), "trusted.overlay.opaque", &value, 1) == 1 && value == 'y') return {};
   }
   return {};
 }
@@ -158,12 +177,16 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
     throw sdk::Failure(SKEP_E_INVALID,
                        "unable to find user " + name + ": no matching entries in passwd file");
   }
-  if (colon != std::string::npos) {
+  if (colon != std::string::npos && colon + 1 < text.size()) {
     user.gid = find_group(group_file, text.substr(colon + 1));
   } else if (entry) {
     user.groups = groups_of(group_file, entry->name);
   }
   for (const std::string& group : groups) user.groups.push_back(find_group(group_file, group));
+  // Else a set-group-id program would shed the primary group, and with it a rule that denies that
+  // group (CVE-2022-36109).
+  std::erase(user.groups, user.gid);
+  user.groups.insert(user.groups.begin(), user.gid);
   return user;
 }
 

@@ -14,7 +14,7 @@ namespace skep::containerd {
 struct User {
   uint32_t uid = 0;
   uint32_t gid = 0;
-  std::vector<uint32_t> groups;  // supplementary
+  std::vector<uint32_t> groups;  // supplementary; the first is `gid`
 };
 
 using RootLayers = std::vector<std::filesystem::path>;

@@ -258,7 +258,8 @@ TEST_CASE("user names, environment, hostname and limits reach the program") {
   plugin->call(plugin->runtime->wait, {{"id", id}});
   remove(*plugin, id);
   const std::string log = world.log_of(id);
-  CHECK(log.find("uid=1000(alice) gid=1001(alice) groups=2000(friends)") != std::string::npos);
+  CHECK(log.find("uid=1000(alice) gid=1001(alice) groups=1001(alice),2000(friends)") !=
+        std::string::npos);
   CHECK(log.find("tiny\\n") != std::string::npos);
   CHECK(log.find("yes also") != std::string::npos);
   CHECK(log.find("/" + id) != std::string::npos);

@@ -1,7 +1,7 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and volume population.
 # Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp strays_test.cpp
+add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp strays_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_common.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
@@ -10,7 +10,8 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp s
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp_default.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/strays.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp)
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
 target_link_libraries(containerd_test PRIVATE skep_test_main skep::sdk skep_containerd_messages
   PkgConfig::SKEP_GRPC Threads::Threads)
