@@ -1,6 +1,6 @@
 // The profile allows everything except a few ways to reach the host's kernel. It matters most for containers
 // with added capabilities, which could otherwise undo the read-only and masked mounts. It includes
-// no files, so it doesn't depend on the distribution's /etc/apparmor.d.
+// none of the distribution's rules.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/apparmor.hpp"
 
@@ -18,6 +18,9 @@ namespace {
 constexpr const char* kParser = "/sbin/apparmor_parser";
 constexpr const char* kParserTimeout = "30s";  // half of a create's deadline
 constexpr const char* kLoadedProfiles = "/sys/kernel/security/apparmor/profiles";
+// Unless its configuration pins a feature set, the parser silently drops the network rules of a
+// profile that names none. AppArmor 3 and later have this file.
+constexpr const char* kFeatureSet = "/etc/apparmor.d/abi/3.0";
 constexpr const char* kProfileName = "skep-default";
 
 constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_deleted) {
@@ -27,6 +30,10 @@ constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_del
   ptrace (readby, tracedby),
   ptrace (read, trace) peer=@{profile_name},
   deny mount,
+
+  # Seccomp denies these too, but can't see the arguments of the 32-bit socketcall.
+  deny network alg,
+  deny network vsock,
 
   # In /proc only the folders of processes are writable, and in /sys only fs/cgroup.
   deny /proc/[^0-9]** w,
@@ -85,7 +92,10 @@ std::string AppArmor::profile_for(const sdk::json& request) {
 void AppArmor::load() const {
   const std::filesystem::path source = folder_ / "apparmor.profile";
   const std::filesystem::path output = folder_ / "apparmor.log";
-  if (!(std::ofstream(source) << "profile " << kProfileName << kProfileBody << std::flush)) {
+  const std::string features =
+      access(kFeatureSet, R_OK) == 0 ? std::string("abi \"") + kFeatureSet + "\",\n" : "";
+  if (!(std::ofstream(source) << features << "profile " << kProfileName << kProfileBody
+                              << std::flush)) {
     throw sdk::Failure(SKEP_E_PRECONDITION, "can't write " + source.string());
   }
   if (!run_parser(source, output)) {
