@@ -5,9 +5,11 @@
 #include "runtime-containerd/oci_spec.hpp"
 
 #include <glob.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <set>
 #include <sstream>
 
@@ -225,6 +227,14 @@ std::string octal_mode(int64_t bits) {
   return text.str();
 }
 
+// "ro" leaves the mounts below a source writable: /run and /dev of "/", for example.
+const char* recursive_read_only() {
+  if (mount_setattr(-1, "", 0, nullptr, 0) != 0 && errno == ENOSYS) {
+    throw Failure(SKEP_E_UNIMPLEMENTED, "read-only mounts need Linux 5.12 or later");
+  }
+  return "rro";
+}
+
 json user_mount(const json& mount) {
   const std::string type = mount.value("type", std::string("bind"));
   const std::string target = mount.at("target").get<std::string>();
@@ -233,10 +243,12 @@ json user_mount(const json& mount) {
     throw Failure(SKEP_E_INVALID, "the mount target '" + target + "' is not absolute");
   }
   if (type == "bind") {
+    json options = {"rbind", "rprivate", mode};
+    if (mode == "ro") options.push_back(recursive_read_only());
     return {{"destination", target},
             {"type", "bind"},
             {"source", mount.at("source")},
-            {"options", {"rbind", "rprivate", mode}}};
+            {"options", std::move(options)}};
   }
   if (type == "tmpfs") {
     json options = {"noexec", "nosuid", "nodev", mode};
