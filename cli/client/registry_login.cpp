@@ -8,26 +8,12 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/base64.hpp"
+#include "core/model/image_reference.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr const char* kDockerHub = "https://index.docker.io/v1/";  // as `docker login` names it
-
-std::string registry_of(const std::string& image) {
-  const size_t slash = image.find('/');
-  const std::string first = image.substr(0, std::min(slash, image.size()));
-  const bool is_host = slash != std::string::npos &&
-                       (first == "localhost" || first.find_first_of(".:") != std::string::npos);
-  return is_host && first != "docker.io" && first != "index.docker.io" ? first : kDockerHub;
-}
-
-// Reduces "https://host:5000/v2/" to "host:5000".
-std::string host_of(std::string server) {
-  const size_t scheme = server.find("://");
-  if (scheme != std::string::npos) server.erase(0, scheme + 3);
-  return server.substr(0, server.find('/'));
-}
 
 std::string base64url(const std::string& bytes) {
   std::string text = model::to_base64(bytes);
@@ -68,7 +54,9 @@ Result<Json> read_docker_config() {
 }
 
 Result<std::string> registry_login(const Json& config, const std::string& image) {
-  const std::string registry = registry_of(image);
+  const std::string host =
+      model::parse_image_reference(image).value_or(model::ImageReference()).registry;
+  const std::string registry = host == "docker.io" ? kDockerHub : host;
   const Json& helpers = value_at(config, "/credHelpers");
   if (!text_at(config, "/credsStore").empty() ||
       (helpers.is_object() && helpers.contains(registry))) {
@@ -78,7 +66,7 @@ Result<std::string> registry_login(const Json& config, const std::string& image)
   const Json& logins = value_at(config, "/auths");
   if (logins.is_object()) {
     for (const auto& [server, entry] : logins.items()) {
-      if (server == registry || host_of(server) == host_of(registry)) {
+      if (model::registry_of_server(server) == host) {
         return base64url(compact(login_of(server, entry)));
       }
     }

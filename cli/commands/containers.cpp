@@ -8,6 +8,7 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
+#include "core/model/image_reference.hpp"
 
 namespace skep::cli {
 namespace {
@@ -46,6 +47,7 @@ Json row_of(const Json& container, bool truncate) {
   constexpr size_t kCommandCharactersMax = 20;
   constexpr int64_t kSecondNs = 1'000'000'000;
   const std::string id = text_at(container, "/Id");
+  const std::string image = text_at(container, "/Image");
   const std::string command = text_at(container, "/Command");
   const model::WallTime created{integer_at(container, "/Created") * kSecondNs};
   std::string labels;
@@ -55,7 +57,7 @@ Json row_of(const Json& container, bool truncate) {
     labels += (labels.empty() ? "" : ",") + key + "=" + value.get<std::string>();
   }
   return {{"ID", truncate ? short_id(id) : id},
-          {"Image", text_at(container, "/Image")},
+          {"Image", truncate ? model::without_needless_digest(image) : image},
           {"Command", compact(truncate ? ellipsis(command, kCommandCharactersMax) : command)},
           {"CreatedAt", format_time(created)},
           {"RunningFor", human_duration(now() - created) + " ago"},

@@ -12,6 +12,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
+#include "core/model/image_reference.hpp"
 
 namespace skep::cli {
 namespace {
@@ -29,16 +30,6 @@ Reference split_reference(const std::string& text) {
   const size_t colon = text.find(':', slash == std::string::npos ? 0 : slash);
   if (colon == std::string::npos) return {text, ""};
   return {text.substr(0, colon), text.substr(colon + 1)};
-}
-
-// "busybox" becomes "docker.io/library/busybox". A prefix is a registry only if it looks like a
-// host.
-std::string full_repository(const std::string& repository) {
-  const size_t slash = repository.find('/');
-  if (slash == std::string::npos) return "docker.io/library/" + repository;
-  const std::string first = repository.substr(0, slash);
-  const bool is_host = first.find_first_of(".:") != std::string::npos || first == "localhost";
-  return is_host ? repository : "docker.io/" + repository;
 }
 
 struct ImageListOptions {
@@ -61,7 +52,12 @@ Result<int> list(const ImageListOptions& options, const Words& words, const Sess
     const std::string id = text_at(image, "/Id");
     const model::WallTime created{integer_at(image, "/Created") * kSecondNs};
     Json tags = array_at(image, "/RepoTags");
-    if (tags.empty()) tags.push_back("<none>:<none>");
+    if (tags.empty()) {  // as after a service's pull, which names a digest
+      const Json& digests = array_at(image, "/RepoDigests");
+      const std::string name =
+          !digests.empty() && digests[0].is_string() ? digests[0].get<std::string>() : "<none>";
+      tags.push_back(name.substr(0, name.find('@')) + ":<none>");
+    }
     for (const Json& tag : tags) {
       const Reference name = split_reference(tag.is_string() ? tag.get<std::string>() : "");
       rows.push_back(
@@ -163,9 +159,7 @@ Result<int> pull(const PullOptions& options, const std::string& text, const Sess
   };
   SKEP_TRY(daemon.stream_lines(Method::post, path, show, login));
   if (!failure.empty()) return fail(ErrorKind::unavailable, failure);
-  const bool is_digest = name.tag.starts_with("sha256:");
-  std::printf("%s%s%s\n", full_repository(name.repository).c_str(), is_digest ? "@" : ":",
-              name.tag.c_str());
+  std::printf("%s\n", model::full_image_name(text).c_str());
   return 0;
 }
 

@@ -9,16 +9,16 @@
 #include "cli/commands/container_options.hpp"
 #include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/mount_option.hpp"
+#include "core/model/image_reference.hpp"
 
 namespace skep::cli {
 namespace {
 
 // Makes the tag explicit, so listings show which image is meant. The daemon validates the rest.
 std::string tagged(const std::string& image) {
-  if (image.empty() || image.find('@') != std::string::npos) return image;
-  const size_t slash = image.rfind('/');
-  const size_t colon = image.find(':', slash == std::string::npos ? 0 : slash);
-  return colon == std::string::npos ? image + ":latest" : image;
+  const Result<model::ImageReference> name = model::parse_image_reference(image);
+  const bool is_bare = name && name->tag.empty() && name->digest.empty();
+  return is_bare && !model::is_image_id(image) ? image + ":latest" : image;
 }
 
 std::string variable_name(const Json& variable) {

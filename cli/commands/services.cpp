@@ -15,6 +15,7 @@
 #include "cli/output/converge.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
+#include "core/model/image_reference.hpp"
 
 namespace skep::cli {
 namespace {
@@ -85,9 +86,8 @@ Result<int> list(const ServiceListOptions& options, const Session& session) {
   });
   std::vector<Json> rows;
   for (const Json& service : services) {
-    std::string image = text_at(service, "/Spec/TaskTemplate/ContainerSpec/Image");
-    const size_t at = image.find('@');
-    if (at != std::string::npos && image.find(':') < at) image.resize(at);
+    const std::string image =
+        model::without_needless_digest(text_at(service, "/Spec/TaskTemplate/ContainerSpec/Image"));
     rows.push_back({{"ID", short_id(text_at(service, "/ID"))},
                     {"Name", text_at(service, "/Spec/Name")},
                     {"Mode", mode_name(service)},

@@ -9,6 +9,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/task_history.hpp"
 #include "cli/values.hpp"
+#include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 
 namespace skep::cli {
@@ -43,14 +44,6 @@ std::string task_name(const Json& task, Names& names) {
   const std::string service = names.service(text_at(task, "/ServiceID"));
   const int64_t slot = integer_at(task, "/Slot");
   return service + "." + (slot != 0 ? std::to_string(slot) : text_at(task, "/NodeID"));
-}
-
-// "busybox:1.28.3@sha256:..." shows without its digest, unless that is all there is.
-std::string shown_image(const std::string& image, bool truncate) {
-  const size_t at = image.find('@');
-  if (!truncate || at == std::string::npos) return image;
-  const size_t tag = image.find(':', image.rfind('/', at) + 1);
-  return tag < at ? image.substr(0, at) : image;
 }
 
 std::string title(std::string word) {
@@ -110,9 +103,10 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
   for (const TaskLine& line : lines) {
     const Json& task = tasks[line.index];
     const std::string id = text_at(task, "/ID");
+    const std::string image = text_at(task, "/Spec/ContainerSpec/Image");
     rows.push_back({{"ID", truncate && !options.quiet ? short_id(id) : id},
                     {"Name", line.name},
-                    {"Image", shown_image(text_at(task, "/Spec/ContainerSpec/Image"), truncate)},
+                    {"Image", truncate ? model::without_needless_digest(image) : image},
                     {"Node", names.node(text_at(task, "/NodeID"))},
                     {"DesiredState", title(text_at(task, "/DesiredState"))},
                     {"CurrentState", current_state(task)},

@@ -10,6 +10,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
+#include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/signal.hpp"
@@ -39,10 +40,6 @@ Status validate_duration(std::string_view field, Nanoseconds length) {
 
 bool is_letter_or_digit(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
-bool is_lower_or_digit(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
 }
 
 Status validate_labels(std::string_view field, const Labels& labels, bool reserved_known) {
@@ -193,81 +190,6 @@ Status validate_task(const TaskSpec& task) {
   return {};
 }
 
-// "name", "name/part": lower case, digits, and single separators inside.
-bool is_path_component(std::string_view part) {
-  if (part.empty() || !is_lower_or_digit(part.front()) || !is_lower_or_digit(part.back())) {
-    return false;
-  }
-  for (size_t i = 0; i < part.size(); ++i) {
-    const char c = part[i];
-    if (is_lower_or_digit(c) || c == '-') continue;
-    if (c != '.' && c != '_') return false;
-    if (c == '.' && !is_lower_or_digit(part[i - 1])) return false;
-    if (c == '_' && part[i - 1] == '.') return false;
-  }
-  return true;
-}
-
-bool is_domain(std::string_view text) {
-  const size_t colon = text.rfind(':');
-  if (colon != std::string_view::npos && !text.ends_with(']')) {
-    const std::string_view port = text.substr(colon + 1);
-    if (port.empty() ||
-        !std::all_of(port.begin(), port.end(), [](char c) { return c >= '0' && c <= '9'; })) {
-      return false;
-    }
-    text = text.substr(0, colon);
-  }
-  if (text.starts_with('[') && text.ends_with(']')) return text.size() > 2;
-  if (text.empty() || text.front() == '.' || text.back() == '.') return false;
-  return std::all_of(text.begin(), text.end(),
-                     [](char c) { return is_letter_or_digit(c) || c == '.' || c == '-'; });
-}
-
-bool is_tag(std::string_view tag) {
-  if (tag.empty() || tag.size() > 128 || tag.front() == '.' || tag.front() == '-') return false;
-  return std::all_of(tag.begin(), tag.end(), [](char c) {
-    return is_letter_or_digit(c) || c == '_' || c == '.' || c == '-';
-  });
-}
-
-bool is_digest(std::string_view digest) {
-  constexpr std::string_view kAlgorithm = "sha256:";
-  if (!digest.starts_with(kAlgorithm) || digest.size() != kAlgorithm.size() + 64) return false;
-  const std::string_view hex = digest.substr(kAlgorithm.size());
-  return std::all_of(hex.begin(), hex.end(),
-                     [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); });
-}
-
-// The first part is a registry when it can't be a path: it has a dot, a port, capitals, or is
-// localhost.
-bool looks_like_domain(std::string_view part) {
-  return part.find_first_of(".:") != std::string_view::npos || part == "localhost" ||
-         std::any_of(part.begin(), part.end(), [](char c) { return c >= 'A' && c <= 'Z'; });
-}
-
-bool is_reference(std::string_view text) {
-  if (const size_t at = text.find('@'); at != std::string_view::npos) {
-    if (!is_digest(text.substr(at + 1))) return false;
-    text = text.substr(0, at);
-  }
-  if (const size_t slash = text.find('/');
-      slash != std::string_view::npos && looks_like_domain(text.substr(0, slash))) {
-    if (!is_domain(text.substr(0, slash))) return false;
-    text = text.substr(slash + 1);
-  }
-  if (const size_t colon = text.rfind(':'); colon != std::string_view::npos) {
-    if (!is_tag(text.substr(colon + 1))) return false;
-    text = text.substr(0, colon);
-  }
-  while (true) {
-    const size_t slash = text.find('/');
-    if (!is_path_component(text.substr(0, slash))) return false;
-    if (slash == std::string_view::npos) return true;
-    text.remove_prefix(slash + 1);
-  }
-}
-
 }  // namespace
 
 Status validate_name(std::string_view field, std::string_view name) {
@@ -284,13 +206,11 @@ Status validate_name(std::string_view field, std::string_view name) {
 }
 
 Status validate_image_reference(std::string_view field, std::string_view reference) {
-  constexpr size_t kReferenceLengthMax = 1024;  // name 255, tag 128, a digest, and a margin
   if (reference.empty()) return refuse(field, "an image is needed");
-  if (reference.size() > kReferenceLengthMax || !is_reference(reference)) {
-    return refuse(field,
-                  "'" + std::string(reference.substr(0, 200)) + "' is not a valid image reference");
-  }
-  return {};
+  const Result<ImageReference> parsed = parse_image_reference(reference);
+  if (parsed || is_image_id(reference)) return {};
+  return refuse(field, "'" + std::string(reference.substr(0, 200)) +
+                           "' is not a valid image reference: " + parsed.error().message);
 }
 
 Result<Nanoseconds> progress_deadline(const Labels& service_labels) {

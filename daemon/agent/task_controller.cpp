@@ -9,12 +9,12 @@
 #include <utility>
 #include <variant>
 
+#include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/images/image_name.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -173,7 +173,7 @@ asio::awaitable<void> TaskController::prepare_step() {
 asio::awaitable<Status> TaskController::prepare() {
   const AssignedTask& assigned = stored_.assigned;
   // Reject a bad name before creating anything.
-  SKEP_CO_TRY(normalize_image_name(assigned.spec->container.image));
+  SKEP_CO_TRY(model::validate_image_reference("image", assigned.spec->container.image));
   reserve_endpoints();
   stored_.container_intended = true;
   SKEP_CO_TRY(context_.db.put(stored_));
@@ -208,9 +208,8 @@ asio::awaitable<Status> TaskController::attach() {
 }
 
 asio::awaitable<Status> TaskController::make_container() {
-  SKEP_CO_TRY_ASSIGN(drivers::ContainerRequest request,
-                     container_request(stored_.assigned, context_.options,
-                                       context_.networks.namespace_path(id())));
+  drivers::ContainerRequest request =
+      container_request(stored_.assigned, context_.options, context_.networks.namespace_path(id()));
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ContainerMount> wanted, co_await mounts());
   put_mounts(std::move(wanted), &request);
   Result<drivers::CreatedContainer> made = co_await create(request);
@@ -274,7 +273,7 @@ Container TaskController::shown_container() const {
 asio::awaitable<Status> TaskController::pull() {
   // Copy the shared_ptr: assign() may replace the spec during the pull.
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
-  SKEP_CO_TRY_ASSIGN(std::string image, normalize_image_name(spec->container.image));
+  std::string image = model::full_image_name(spec->container.image);
   std::optional<drivers::RegistryAuth> auth = registry_auth(spec->registry_auth);
   std::function<void(drivers::PullProgress)> no_progress;
   std::variant<Result<drivers::ImageInfo>, std::monostate> first = co_await (
@@ -285,7 +284,7 @@ asio::awaitable<Status> TaskController::pull() {
     NodeEvent event;
     event.type = "image";
     event.action = "pull";
-    event.id = familiar_image_name(spec->container.image);
+    event.id = model::familiar_image_name(spec->container.image);
     event.attributes["name"] = event.id;
     context_.events.publish(std::move(event));
     co_return Status();

@@ -6,6 +6,8 @@
 #include <boost/asio/this_coro.hpp>
 #include <nlohmann/json.hpp>
 
+#include "core/model/image_reference.hpp"
+
 namespace skep::api {
 namespace {
 
@@ -21,36 +23,6 @@ std::string progress_line(const agent::PullProgress& progress) {
   Json json = {{"status", progress.status}, {"progressDetail", std::move(detail)}};
   if (!progress.layer.empty()) json["id"] = progress.layer;
   return line(json);
-}
-
-// Clients send the full name, but users know the short one.
-std::string short_spelling(const std::string& reference) {
-  std::string_view rest = reference;
-  if (rest.starts_with("docker.io/")) rest.remove_prefix(10);
-  if (rest.starts_with("library/")) rest.remove_prefix(8);
-  return std::string(rest);
-}
-
-// "busybox:1.28.3" splits into "library/busybox" and "1.28.3" for the pull's first message. The
-// colon before a registry's port doesn't start a tag.
-struct RepositoryAndTag {
-  std::string repository;
-  std::string tag = "latest";
-};
-
-RepositoryAndTag split_reference(const std::string& reference) {
-  RepositoryAndTag parts{.repository = short_spelling(reference)};
-  std::string& name = parts.repository;
-  const size_t slash = name.rfind('/');
-  const size_t from = slash == std::string::npos ? 0 : slash;
-  size_t mark = name.find('@', from);
-  if (mark == std::string::npos) mark = name.find(':', from);
-  if (mark != std::string::npos) {
-    parts.tag = name.substr(mark + 1);
-    name.erase(mark);
-  }
-  if (slash == std::string::npos) name.insert(0, "library/");
-  return parts;
 }
 
 }  // namespace
@@ -81,8 +53,10 @@ asio::awaitable<void> PullStream::pull() {
 }
 
 asio::awaitable<void> PullStream::send_progress(Exchange& exchange) {
-  const RepositoryAndTag asked = split_reference(reference_);
-  const Json first = {{"status", "Pulling from " + asked.repository}, {"id", asked.tag}};
+  const model::ImageReference asked =
+      model::parse_image_reference(reference_).value_or(model::ImageReference());
+  const Json first = {{"status", "Pulling from " + asked.repository},
+                      {"id", asked.digest.empty() ? asked.tag : asked.digest}};
   if (!co_await exchange.write(line(first))) co_return;
   while (!outcome_ || !waiting_.empty()) {
     while (!waiting_.empty()) {
@@ -109,7 +83,7 @@ asio::awaitable<void> PullStream::send_progress(Exchange& exchange) {
   }
   const char* news =
       image.id == known_id_ ? "Image is up to date for " : "Downloaded newer image for ";
-  const Json done = {{"status", std::string("Status: ") + news + short_spelling(reference_)}};
+  const Json done = {{"status", std::string("Status: ") + news + asked.familiar()}};
   co_await exchange.write(line(done));
 }
 

@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "core/model/base64.hpp"
+#include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/size.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
 namespace {
@@ -79,13 +79,13 @@ std::string container_log_folder(const AgentOptions& options, const std::string&
   return options.data_dir + "/logs/" + id;
 }
 
-Result<drivers::ContainerRequest> container_request(const AssignedTask& assigned,
-                                                    const AgentOptions& options,
-                                                    const std::string& netns_path) {
+drivers::ContainerRequest container_request(const AssignedTask& assigned,
+                                            const AgentOptions& options,
+                                            const std::string& netns_path) {
   const model::ContainerSpec& spec = assigned.spec->container;
   drivers::ContainerRequest request;
   request.id = container_id_of(assigned.task.id);
-  SKEP_TRY_ASSIGN(request.image, normalize_image_name(spec.image));
+  request.image = model::full_image_name(spec.image);
   if (!spec.command.empty()) request.command = spec.command;
   if (!spec.args.empty()) request.args = spec.args;
   request.env = spec.env;

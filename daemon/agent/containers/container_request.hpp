@@ -23,10 +23,9 @@ std::string container_hostname(const AssignedTask& assigned);
 std::string container_files_folder(const AgentOptions& options, const std::string& id);
 std::string container_log_folder(const AgentOptions& options, const std::string& id);
 
-// Errors: invalid for a malformed image name.
-Result<drivers::ContainerRequest> container_request(const AssignedTask& assigned,
-                                                    const AgentOptions& options,
-                                                    const std::string& netns_path);
+drivers::ContainerRequest container_request(const AssignedTask& assigned,
+                                            const AgentOptions& options,
+                                            const std::string& netns_path);
 
 // Converts a spec mount and normalizes its target. The caller fills in a volume's source.
 drivers::ContainerMount runtime_mount(const model::Mount& mount);

@@ -3,10 +3,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/node_images.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/agent/images/image_name.hpp"
 
 namespace skep::agent {
 namespace {
@@ -16,9 +17,9 @@ constexpr std::string_view kIdAlgorithm = "sha256:";
 Image shown(drivers::ImageInfo info) {
   Image image;
   image.id = std::move(info.id);
-  for (const std::string& tag : info.tags) image.tags.push_back(familiar_image_name(tag));
+  for (const std::string& tag : info.tags) image.tags.push_back(model::familiar_image_name(tag));
   for (const std::string& digest : info.digests) {
-    image.digests.push_back(familiar_image_name(digest));
+    image.digests.push_back(model::familiar_image_name(digest));
   }
   image.created_at = model::time_or_unset(info.created_at);
   image.size = info.size;
@@ -95,11 +96,14 @@ asio::awaitable<Result<Image>> NodeImages::by_id(std::string reference) {
 }
 
 asio::awaitable<Result<Image>> NodeImages::find(std::string reference) {
-  const Result<std::string> full = normalize_image_name(reference);
-  const bool may_be_id = looks_like_image_id(reference);
-  if (!full && !may_be_id) co_return fail(full.error());
-  if (full) {
-    Result<drivers::ImageInfo> info = co_await runtime_.image_inspect(*full);
+  constexpr size_t kIdPrefixMin = 4;
+  const Result<model::ImageReference> name = model::parse_image_reference(reference);
+  const bool may_be_id = model::is_image_id(reference) ||
+                         (reference.size() >= kIdPrefixMin &&
+                          reference.find_first_not_of("0123456789abcdef") == std::string::npos);
+  if (!name && !may_be_id) co_return fail(name.error());
+  if (name) {
+    Result<drivers::ImageInfo> info = co_await runtime_.image_inspect(name->full());
     if (info) co_return shown(std::move(*info));
     if (info.error().kind != ErrorKind::not_found) co_return fail(std::move(info).error());
   }
@@ -110,7 +114,8 @@ asio::awaitable<Result<Image>> NodeImages::find(std::string reference) {
 asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::optional<RegistryAuth> auth,
                                                 std::function<void(const PullProgress&)> progress) {
-  SKEP_CO_TRY_ASSIGN(const std::string full, normalize_image_name(reference));
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
+  const std::string full = name.full();
   std::optional<drivers::RegistryAuth> credentials;
   if (auth) {
     credentials.emplace();
@@ -132,25 +137,24 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
   }
   SKEP_CO_TRY_ASSIGN(drivers::ImageInfo info,
                      co_await runtime_.image_pull(full, std::move(credentials), std::move(pass)));
-  publish("pull", familiar_image_name(full));
+  publish("pull", model::familiar_image_name(full));
   co_return shown(std::move(info));
 }
 
 asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, bool force) {
   SKEP_CO_TRY_ASSIGN(const Image target, co_await find(reference));
   // Removing by name removes only that name. Removing by id removes the whole image.
-  const Result<std::string> full = normalize_image_name(reference);
-  bool by_name = false;
-  if (full) {
-    const std::string name = familiar_image_name(*full);
-    for (const std::string& tag : target.tags) by_name = by_name || tag == name;
-    for (const std::string& digest : target.digests) by_name = by_name || digest == name;
-  }
-  const std::string wanted = by_name ? *full : target.id;
+  const std::string full = model::full_image_name(reference);
+  model::ImageReference named =
+      model::parse_image_reference(full).value_or(model::ImageReference());
+  if (!named.digest.empty()) named.tag.clear();  // it is stored under the digest alone
+  const bool by_name = std::ranges::count(target.tags, named.familiar()) > 0 ||
+                       std::ranges::count(target.digests, named.familiar()) > 0;
+  const std::string wanted = by_name ? named.full() : target.id;
   SKEP_CO_TRY_ASSIGN(drivers::RemovedImage removed, co_await runtime_.image_remove(wanted, force));
   ImageRemoval result;
   for (const std::string& name : removed.untagged) {
-    result.untagged.push_back(familiar_image_name(name));
+    result.untagged.push_back(model::familiar_image_name(name));
     publish("untag", result.untagged.back());
   }
   for (std::string& id : removed.deleted) {

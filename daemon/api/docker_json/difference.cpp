@@ -6,6 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
+#include "core/model/image_reference.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -44,28 +45,13 @@ std::optional<std::string> first_difference(const Json& before, const Json& afte
   return before == after ? std::nullopt : std::optional<std::string>(path);
 }
 
-// "httpd", "httpd:latest" and "docker.io/library/httpd" are the same image. Clients abbreviate
-// names differently, and one may send back what another stored.
-std::string full_name(std::string image) {
-  for (const std::string_view prefix : {"index.docker.io/", "docker.io/"}) {
-    if (!image.starts_with(prefix)) continue;
-    image.erase(0, prefix.size());
-    break;
-  }
-  // "library/httpd" has no host, so it refers to the same path in the same registry.
-  if (image.starts_with("library/")) image.erase(0, std::string_view("library/").size());
-  const size_t slash = image.rfind('/');
-  const size_t name = slash == std::string::npos ? 0 : slash;
-  if (image.empty() || image.find_first_of(":@", name) != std::string::npos) return image;
-  return image + ":latest";
-}
-
 Json normalised(const model::TaskSpec& task) {
   model::ServiceSpec spec;
   spec.task = task;
   spec = with_defaults(std::move(spec));
   if (spec.task.placement) spec.task.placement->constraints.clear();
-  spec.task.container.image = full_name(std::move(spec.task.container.image));
+  // Clients abbreviate names differently, and one may send back what another stored.
+  spec.task.container.image = model::full_image_name(spec.task.container.image);
   // Docker's CLI sorts the mounts on every service update.
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
   if (spec.task.runtime == "container") spec.task.runtime.clear();

@@ -9,8 +9,8 @@
 #include <deque>
 #include <nlohmann/json.hpp>
 
+#include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
-#include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -47,9 +47,14 @@ bool has_reference(const agent::Image& image, const std::string& wanted) {
   const auto fits = [&](const std::string& text) {
     return fnmatch(wanted.c_str(), text.c_str(), FNM_PATHNAME) == 0;
   };
-  return std::ranges::any_of(image.tags, [&](const std::string& tag) {
+  const auto fits_tag = [&](const std::string& tag) {
     return fits(tag) || fits(tag.substr(0, tag.rfind(':')));
-  });
+  };
+  const auto fits_digest = [&](const std::string& name) {
+    return fits(name) || fits(name.substr(0, name.find('@')));
+  };
+  return std::ranges::any_of(image.tags, fits_tag) ||
+         std::ranges::any_of(image.digests, fits_digest);
 }
 
 // The creation time of the image named by before= or since=, or nullopt if the filter isn't used.
@@ -82,7 +87,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
         filters.allows_label("label", as_map(labels)) &&
         filters.allows("reference",
                        [&](const std::string& wanted) { return has_reference(image, wanted); }) &&
-        (!dangling || *dangling == image.tags.empty());
+        (!dangling || *dangling == (image.tags.empty() && image.digests.empty()));
     if (!fits) continue;
     json.push_back(Json{{"Id", image.id},
                         {"ParentId", ""},
@@ -162,7 +167,7 @@ asio::awaitable<Result<Response>> create_image(Context& context, const Request& 
                                                Exchange& exchange) {
   SKEP_CO_TRY(can_be_pulled(request));
   SKEP_CO_TRY_ASSIGN(const std::string reference, reference_of(request));
-  SKEP_CO_TRY(model::validate_image_reference("fromImage", reference));
+  SKEP_CO_TRY(model::parse_image_reference(reference));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
                      parse_auth(request.registry_auth.value_or("")));
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();

@@ -3,27 +3,20 @@
 // reference = [domain "/"] path [":" tag] ["@" algorithm ":" hex]. Path components are lower-case
 // letters and digits, separated by one "." or "_", two "__" or any number of "-".
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/images/image_name.hpp"
+#include "core/model/image_reference.hpp"
 
 #include <algorithm>
-#include <optional>
 
-namespace skep::agent {
+namespace skep::model {
 namespace {
 
 constexpr size_t kNameMax = 255;  // the registries' limit on domain plus path
 constexpr size_t kTagMax = 128;
 constexpr size_t kIdDigits = 64;
-constexpr size_t kIdPrefixMin = 4;
+constexpr size_t kShortIdDigits = 12;
+constexpr std::string_view kAlgorithm = "sha256:";
 constexpr std::string_view kDefaultDomain = "docker.io";
 constexpr std::string_view kOfficialPrefix = "library/";
-
-struct Parts {
-  std::string domain;
-  std::string path;
-  std::string tag;     // empty: none
-  std::string digest;  // "sha256:...", empty: none
-};
 
 bool is_digit(char c) {
   return c >= '0' && c <= '9';
@@ -101,7 +94,6 @@ bool valid_tag(std::string_view tag) {
 }
 
 bool valid_digest(std::string_view digest) {
-  constexpr std::string_view kAlgorithm = "sha256:";
   return digest.starts_with(kAlgorithm) && digest.size() == kAlgorithm.size() + kIdDigits &&
          all_hex(digest.substr(kAlgorithm.size()));
 }
@@ -110,8 +102,11 @@ tl::unexpected<Error> refused() {
   return fail(ErrorKind::invalid, "invalid reference format");
 }
 
-Result<Parts> parse(std::string_view text) {
-  Parts parts;
+}  // namespace
+
+Result<ImageReference> parse_image_reference(std::string_view text) {
+  if (valid_digest(text)) return fail(ErrorKind::invalid, "an image id is in no registry");
+  ImageReference parts;
   const size_t at = text.find('@');
   if (at != std::string_view::npos) {
     parts.digest = text.substr(at + 1);
@@ -137,57 +132,72 @@ Result<Parts> parse(std::string_view text) {
       (first.find_first_of(".:") != std::string_view::npos || first == "localhost" ||
        std::any_of(first.begin(), first.end(), [](char c) { return c >= 'A' && c <= 'Z'; }));
   if (has_domain) {
-    parts.domain = first == "index.docker.io" ? kDefaultDomain : first;
-    parts.path = text.substr(slash + 1);
-    if (!valid_domain(parts.domain)) return refused();
+    parts.registry = first == "index.docker.io" ? kDefaultDomain : first;
+    parts.repository = text.substr(slash + 1);
+    if (!valid_domain(parts.registry)) return refused();
   } else {
-    parts.domain = kDefaultDomain;
-    parts.path = text;
+    parts.registry = kDefaultDomain;
+    parts.repository = text;
   }
-  if (std::any_of(parts.path.begin(), parts.path.end(),
+  if (std::any_of(parts.repository.begin(), parts.repository.end(),
                   [](char c) { return c >= 'A' && c <= 'Z'; })) {
     return fail(ErrorKind::invalid, "invalid reference format: repository name must be lowercase");
   }
-  if (!valid_path(parts.path)) return refused();
-  if (parts.domain == kDefaultDomain && parts.path.find('/') == std::string::npos) {
-    parts.path.insert(0, kOfficialPrefix);
+  if (!valid_path(parts.repository)) return refused();
+  if (parts.registry == kDefaultDomain && parts.repository.find('/') == std::string::npos) {
+    parts.repository.insert(0, kOfficialPrefix);
   }
-  if (parts.domain.size() + parts.path.size() + 1 > kNameMax) {
+  if (parts.registry.size() + parts.repository.size() + 1 > kNameMax) {
     return fail(ErrorKind::invalid, "repository name must not be more than 255 characters");
   }
   return parts;
 }
 
-}  // namespace
-
-Result<std::string> normalize_image_name(std::string_view reference) {
-  SKEP_TRY_ASSIGN(const Parts parts, parse(reference));
-  std::string full = parts.domain + "/" + parts.path;
-  if (!parts.tag.empty()) full += ":" + parts.tag;
-  if (!parts.digest.empty()) full += "@" + parts.digest;
-  if (parts.tag.empty() && parts.digest.empty()) full += ":latest";
-  return full;
+std::string ImageReference::full() const {
+  std::string name = registry + "/" + repository;
+  if (!tag.empty() || digest.empty()) name += ":" + (tag.empty() ? "latest" : tag);
+  return digest.empty() ? name : name + "@" + digest;
 }
 
-std::string familiar_image_name(std::string_view reference) {
-  const Result<Parts> parts = parse(reference);
-  if (!parts) return std::string(reference);
-  std::string name = parts->path;
-  if (parts->domain == kDefaultDomain) {
-    const std::string_view inner = std::string_view(name).substr(
-        name.starts_with(kOfficialPrefix) ? kOfficialPrefix.size() : 0);
-    if (inner.find('/') == std::string_view::npos) name = std::string(inner);
-  } else {
-    name = parts->domain + "/" + name;
+std::string ImageReference::familiar() const {
+  std::string name = repository;
+  if (registry != kDefaultDomain) {
+    name.insert(0, registry + "/");
+  } else if (name.starts_with(kOfficialPrefix) && name.rfind('/') < kOfficialPrefix.size()) {
+    name.erase(0, kOfficialPrefix.size());
   }
-  if (!parts->tag.empty()) name += ":" + parts->tag;
-  if (!parts->digest.empty()) name += "@" + parts->digest;
-  return name;
+  if (!tag.empty()) name += ":" + tag;
+  return digest.empty() ? name : name + "@" + digest;
 }
 
-bool looks_like_image_id(std::string_view text) {
-  if (valid_digest(text)) return true;
-  return text.size() >= kIdPrefixMin && text.size() <= kIdDigits && all_hex(text);
+bool is_image_id(std::string_view text) {
+  if (text.starts_with(kAlgorithm)) text.remove_prefix(kAlgorithm.size());
+  return text.size() >= kShortIdDigits && text.size() <= kIdDigits && all_hex(text);
 }
 
-}  // namespace skep::agent
+std::string full_image_name(std::string_view text) {
+  const Result<ImageReference> reference = parse_image_reference(text);
+  return reference && !is_image_id(text) ? reference->full() : std::string(text);
+}
+
+std::string familiar_image_name(std::string_view text) {
+  const Result<ImageReference> reference = parse_image_reference(text);
+  return reference ? reference->familiar() : std::string(text);
+}
+
+std::string without_needless_digest(std::string_view text) {
+  const Result<ImageReference> reference = parse_image_reference(text);
+  return std::string(reference && !reference->tag.empty() ? text.substr(0, text.find('@')) : text);
+}
+
+std::string registry_of_server(std::string_view server_address) {
+  if (const size_t scheme = server_address.find("://"); scheme != std::string_view::npos) {
+    server_address.remove_prefix(scheme + 3);
+  }
+  const std::string_view host = server_address.substr(0, server_address.find('/'));
+  const bool is_hub = host == "index.docker.io" || host == "registry-1.docker.io" ||
+                      host == "registry.hub.docker.com";
+  return std::string(is_hub ? kDefaultDomain : host);
+}
+
+}  // namespace skep::model
