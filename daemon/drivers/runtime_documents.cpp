@@ -299,6 +299,20 @@ PullProgress pull_progress(const json& document) {
   return progress;
 }
 
+ResolvedImage resolved_image(const json& document) {
+  ResolvedImage image;
+  document.at("digest").get_to(image.digest);
+  get(document, "media_type", image.media_type);
+  get(document, "size", image.size);
+  for (const json& entry : document.at("platforms")) {
+    ImagePlatform& platform = image.platforms.emplace_back();
+    get(entry, "os", platform.os);
+    get(entry, "architecture", platform.architecture);
+    get(entry, "variant", platform.variant);
+  }
+  return image;
+}
+
 RemovedImage removed_image(const json& document) {
   RemovedImage removed;
   get(document, "untagged", removed.untagged);

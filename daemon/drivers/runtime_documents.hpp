@@ -26,6 +26,7 @@ RuntimeHealth runtime_health(const nlohmann::json& document);
 ImageInfo image_info(const nlohmann::json& document);
 std::vector<ImageInfo> image_infos(const nlohmann::json& document);
 PullProgress pull_progress(const nlohmann::json& document);
+ResolvedImage resolved_image(const nlohmann::json& document);
 RemovedImage removed_image(const nlohmann::json& document);
 
 }  // namespace skep::drivers

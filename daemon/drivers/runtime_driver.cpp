@@ -48,6 +48,12 @@ json image_document(const std::string& reference) {
   return document;
 }
 
+// A reference with a digest is often longer than a key may be. Two that end alike merely wait for
+// each other.
+std::string image_key(const std::string& reference) {
+  return reference.substr(reference.size() - std::min<size_t>(reference.size(), SKEP_ID_MAX));
+}
+
 bool read_confinement(const json& capabilities) {
   return capabilities.value("confinement", false);
 }
@@ -179,8 +185,8 @@ asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(
   json request = image_document(reference);
   if (auth) request["auth"] = to_json(*auth);
   CallOptions options = stream_of(*plugin_, &pull_progress, std::move(on_progress));
-  return ask(*plugin_, IMAGES_CALL(pull), reference, to_text(request), std::move(options),
-             &image_info);
+  return ask(*plugin_, IMAGES_CALL(pull), image_key(reference), to_text(request),
+             std::move(options), &image_info);
 }
 
 asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_inspect(std::string reference_or_id) {
@@ -196,8 +202,23 @@ asio::awaitable<Result<RemovedImage>> RuntimeDriver::image_remove(std::string re
                                                                   bool force) {
   json request = image_document(reference_or_id);
   request["force"] = force;
-  return ask(*plugin_, IMAGES_CALL(remove), reference_or_id, to_text(request),
+  return ask(*plugin_, IMAGES_CALL(remove), image_key(reference_or_id), to_text(request),
              within_ms(kImageRemoveDeadlineMs), &removed_image);
+}
+
+asio::awaitable<Result<ResolvedImage>> RuntimeDriver::image_resolve(
+    std::string reference, std::optional<RegistryAuth> auth) {
+  json request = image_document(reference);
+  if (auth) request["auth"] = to_json(*auth);
+  const host::Operation& resolve = IMAGES_CALL(resolve);
+  return ask(*plugin_, resolve, {}, to_text(request), within_ms(resolve.deadline_ms),
+             &resolved_image);
+}
+
+asio::awaitable<Status> RuntimeDriver::registry_login(std::string registry, RegistryAuth auth) {
+  const json request = {{"registry", registry}, {"auth", to_json(auth)}};
+  const host::Operation& login = IMAGES_CALL(login);
+  return call_for_status(*plugin_, login, {}, to_text(request), within_ms(login.deadline_ms));
 }
 
 asio::awaitable<Status> RuntimeDriver::restore_from(RestoreSource source) {

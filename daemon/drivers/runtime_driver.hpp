@@ -171,6 +171,20 @@ struct PullProgress {
   int64_t total = 0;
 };
 
+struct ImagePlatform {
+  std::string os;
+  std::string architecture;  // Go's name: "amd64"
+  std::string variant;
+};
+
+// What a registry says of a reference.
+struct ResolvedImage {
+  std::string digest;  // "sha256:..", of the manifest or index
+  std::string media_type;
+  int64_t size = 0;                      // bytes of that document
+  std::vector<ImagePlatform> platforms;  // empty: any, or not known
+};
+
 struct RemovedImage {
   std::vector<std::string> untagged;
   std::vector<std::string> deleted;
@@ -215,6 +229,9 @@ class RuntimeDriver {
   virtual Reply<ImageInfo> image_inspect(std::string reference_or_id);
   virtual Reply<std::vector<ImageInfo>> image_list();
   virtual Reply<RemovedImage> image_remove(std::string reference_or_id, bool force);
+  virtual Reply<ResolvedImage> image_resolve(std::string reference,
+                                             std::optional<RegistryAuth> auth);
+  virtual Reply<void> registry_login(std::string registry, RegistryAuth auth);
 
   // skep.base/1: registers the source of the existing containers, restores them and ends the
   // restore phase. This happens now and after each driver restart

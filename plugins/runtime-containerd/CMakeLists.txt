@@ -7,6 +7,7 @@
 # stripped on the way, which does not change the wire.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
+find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
 find_program(SKEP_PROTOC protoc REQUIRED)
 
 set(containerd_api github.com/containerd/containerd/api)
@@ -51,12 +52,12 @@ set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
   apparmor.cpp cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
-  populate_common.cpp populate_record.cpp populate_view.cpp record.cpp rpc.cpp seccomp.cpp seccomp_default.cpp
-  strays.cpp sweep.cpp text.cpp user.cpp)
+  populate_common.cpp populate_record.cpp populate_view.cpp record.cpp registries.cpp registry_client.cpp
+  registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
-  PkgConfig::SKEP_CRYPTO Threads::Threads ${CMAKE_DL_LIBS})
+  PkgConfig::SKEP_CRYPTO CURL::libcurl Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
 add_executable(skep-log skep_log/main.c skep_log/line.c skep_log/sink.c)

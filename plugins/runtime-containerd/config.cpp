@@ -22,6 +22,8 @@ const char* const kConfigSchema = R"({
       "description": "containerd's namespace; images are pulled through CRI, which knows k8s.io alone"},
     "snapshotter": {"type": "string", "default": "overlayfs", "description": "as in 'ctr plugins ls'"},
     "runtime": {"type": "string", "default": "io.containerd.runc.v2", "description": "the shim"},
+    "registry_config_path": {"type": "string",
+      "description": "containerd's registry.config_path, if that is containerd 2 and not its default"},
     "log_program": {"type": "string",
       "description": "absolute path of skep-log, when it is not in the driver's folder"}
   }
@@ -45,12 +47,13 @@ Config Config::parse(const sdk::json& request) {
   const sdk::json section = request.value("config", sdk::json());
   if (!section.is_object()) throw invalid("config: missing or not an object");
   for (const auto& [name, value] : section.items()) {
-    std::string* target = name == "address"       ? &config.address
-                          : name == "namespace"   ? &config.space
-                          : name == "snapshotter" ? &config.snapshotter
-                          : name == "runtime"     ? &config.runtime
-                          : name == "log_program" ? &log_program
-                                                  : nullptr;
+    std::string* target = name == "address"                ? &config.address
+                          : name == "namespace"            ? &config.space
+                          : name == "snapshotter"          ? &config.snapshotter
+                          : name == "runtime"              ? &config.runtime
+                          : name == "log_program"          ? &log_program
+                          : name == "registry_config_path" ? &config.registry_config_path
+                                                           : nullptr;
     if (target == nullptr) throw invalid("config." + name + ": unknown member");
     if (!value.is_string() || value.get_ref<const std::string&>().empty()) {
       throw invalid("config." + name + ": must be a non-empty string");

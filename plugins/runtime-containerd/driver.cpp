@@ -17,6 +17,7 @@
 #include "runtime-containerd/leases.hpp"
 #include "runtime-containerd/monitor.hpp"
 #include "runtime-containerd/pending.hpp"
+#include "runtime-containerd/registries.hpp"
 #include "runtime-containerd/rpc.hpp"
 #include "runtime-containerd/sweep.hpp"
 #include "skep/cpp/driver.hpp"
@@ -44,6 +45,7 @@ struct Session {
         containers(rpc, config, leases, store, monitor),
         execs(rpc, containers),
         images(rpc, leases, store),
+        registries(rpc, config),
         sweep([this](bool may_wait) { containers.clean_up(may_wait); },
               [this] { return monitor.health().healthy; }, std::move(log)) {}
   // Stop the callbacks first, because they use all the members below. Closing the connection also
@@ -73,6 +75,7 @@ struct Session {
   Containers containers;
   Execs execs;
   Images images;
+  Registries registries;
   Sweep sweep;  // last: its thread uses the others
 };
 
@@ -145,6 +148,12 @@ class ContainerdDriver final : public sdk::Driver {
   json image_inspect(const json& request) { return session().images.inspect(request); }
   json image_list(const json&) { return session().images.list(); }
   json image_remove(const json& request) { return accepting().images.remove(request); }
+  void image_resolve(Call call) {
+    hold(std::move(call), [this](HeldPtr held) { session_->registries.resolve(held); });
+  }
+  void image_login(Call call) {
+    hold(std::move(call), [this](HeldPtr held) { session_->registries.login(held); });
+  }
 
  private:
   Session& session() {
@@ -249,9 +258,10 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
                                            op<&Me::exec_wait>,
                                            op<&Me::exec_close_stdin>,
                                            op<&Me::exec_signal>};
-  static const skep_runtime_images_1 images = {sizeof images,       0,
-                                               op<&Me::image_pull>, op<&Me::image_inspect>,
-                                               op<&Me::image_list>, op<&Me::image_remove>};
+  static const skep_runtime_images_1 images = {sizeof images,          0,
+                                               op<&Me::image_pull>,    op<&Me::image_inspect>,
+                                               op<&Me::image_list>,    op<&Me::image_remove>,
+                                               op<&Me::image_resolve>, op<&Me::image_login>};
   if (id == SKEP_BASE_1) return &base;
   if (id == SKEP_RUNTIME_1) return &runtime;
   if (id == SKEP_RUNTIME_EXEC_1) return &exec;

@@ -33,17 +33,20 @@ std::string own_architecture() {
   return machine;  // riscv64, ppc64le and s390x have the same name on both sides
 }
 
-// The digest of the manifest for this machine.
-std::string pick_manifest(const sdk::json& index) {
+// The digests of the manifests for this machine's architecture. There are several if the image has
+// variants, such as amd64/v3.
+std::vector<std::string> own_manifests(const sdk::json& index) {
   const std::string architecture = own_architecture();
+  std::vector<std::string> digests;
   std::string offered;
   for (const sdk::json& entry : index.at("manifests")) {
     const sdk::json platform = entry.value("platform", sdk::json::object());
     const std::string os = platform.value("os", std::string("linux"));
     const std::string machine = platform.value("architecture", architecture);
-    if (os == "linux" && machine == architecture) return entry.at("digest").get<std::string>();
+    if (os == "linux" && machine == architecture) digests.push_back(entry.at("digest"));
     offered += (offered.empty() ? "" : ", ") + os + "/" + machine;
   }
+  if (!digests.empty()) return digests;
   throw sdk::Failure(SKEP_E_NOTFOUND, "the image has no version for linux/" + architecture +
                                           ", only for: " + offered);
 }
@@ -90,18 +93,30 @@ std::string ImageStore::read_content(const std::string& digest) {
   return std::move(state->bytes);
 }
 
+// containerd pulls only the variant that it chose.
+std::string ImageStore::read_first_present(const std::vector<std::string>& digests) {
+  for (size_t i = 0; i + 1 < digests.size(); ++i) {
+    try {
+      return read_content(digests[i]);
+    } catch (const sdk::Failure& failure) {
+      if (failure.code() != SKEP_E_NOTFOUND) throw;
+    }
+  }
+  return read_content(digests.back());
+}
+
 ImageFactsPtr ImageStore::load(const std::string& target_digest) {
   auto facts = std::make_shared<ImageFacts>();
   sdk::json manifest;
-  std::string digest = target_digest;
+  std::vector<std::string> digests = {target_digest};
   for (int depth = 0; !manifest.contains("config"); ++depth) {
     if (depth == kIndexDepthMax) {
       throw sdk::Failure(SKEP_E_INVALID, "the image " + target_digest + " has no manifest");
     }
-    const std::string bytes = read_content(digest);
+    const std::string bytes = read_first_present(digests);
     manifest = sdk::json::parse(bytes);
     facts->size = static_cast<int64_t>(bytes.size());
-    if (!manifest.contains("config")) digest = pick_manifest(manifest);
+    if (!manifest.contains("config")) digests = own_manifests(manifest);
   }
   facts->id = manifest.at("config").at("digest").get<std::string>();
   const std::string config = read_content(facts->id);
@@ -136,6 +151,14 @@ ImageFactsPtr ImageStore::find(const std::string& reference) {
       rpc_.begin<images::GetImageResponse>("/containerd.services.images.v1.Images/Get", request);
   const RpcStatus status = started.status();
   if (status.code == RpcCode::not_found) {
+    // An image that was imported, or pulled under another name, has no record for this one.
+    if (const size_t at = reference.find('@'); at != std::string::npos) {
+      images::ListImagesRequest list;
+      list.add_filters("target.digest==" + filter_quoted(reference.substr(at + 1)));
+      const auto same =
+          rpc_.call<images::ListImagesResponse>("/containerd.services.images.v1.Images/List", list);
+      if (same.images_size() > 0) return facts(reference.substr(at + 1));
+    }
     throw sdk::Failure(SKEP_E_NOTFOUND, "No such image: " + reference);
   }
   throw_if_failed(status);

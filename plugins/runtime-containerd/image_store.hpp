@@ -30,7 +30,7 @@ using ImageFactsPtr = std::shared_ptr<const ImageFacts>;
 class ImageStore {
  public:
   explicit ImageStore(Rpc& rpc) : rpc_(rpc) {}
-  // By reference, in any of its spellings, or by image id. Blocks. Throws Failure(SKEP_E_NOTFOUND)
+  // By reference, in any of its spellings, or by image id. A digest matches under any name. Blocks. Throws Failure(SKEP_E_NOTFOUND)
   // "No such image: REF". [any-thread]
   ImageFactsPtr find(const std::string& reference);
   // Looks up an image by the descriptor digest that its record points to. Blocks.
@@ -38,6 +38,7 @@ class ImageStore {
 
  private:
   std::string read_content(const std::string& digest);
+  std::string read_first_present(const std::vector<std::string>& digests);
   ImageFactsPtr load(const std::string& target_digest);
 
   Rpc& rpc_;

@@ -111,9 +111,11 @@ void Images::pull(HeldPtr held) {
   request.mutable_image()->set_image(reference);
   const json auth = held->request().value("auth", json::object());
   if (auth.is_object() && !auth.empty()) {
-    request.mutable_auth()->set_username(auth.value("username", std::string()));
+    // CRI ignores a token that comes with a name, which is how `docker login` stores it.
+    const std::string token = auth.value("identity_token", std::string());
+    request.mutable_auth()->set_identity_token(token);
+    request.mutable_auth()->set_username(token.empty() ? auth.value("username", "") : "");
     request.mutable_auth()->set_password(auth.value("password", std::string()));
-    request.mutable_auth()->set_identity_token(auth.value("identity_token", std::string()));
   }
   leases_.take_for_pull([this, held, reference, request](RpcStatus status, std::string lease) {
     if (!status.ok()) return held->fail(status);
@@ -216,8 +218,10 @@ std::vector<Images::Known> Images::all() {
 Images::Known Images::find(const std::string& reference) {
   const std::string name = normalise_reference(reference);
   for (Known& known : all()) {
-    const bool named = std::any_of(known.records.begin(), known.records.end(),
-                                   [&](const Record& record) { return record.name == name; });
+    const bool named =
+        std::any_of(known.records.begin(), known.records.end(), [&](const Record& record) {
+          return record.name == name || name.ends_with("@" + record.target);
+        });
     if (named || known.facts->id == name) return std::move(known);
   }
   throw Failure(SKEP_E_NOTFOUND, "No such image: " + reference);

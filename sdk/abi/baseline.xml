@@ -473,7 +473,7 @@
         <var-decl name='signal' type-id='type-id-39' visibility='default'/>
       </data-member>
     </class-decl>
-    <class-decl name='skep_runtime_images_1' size-in-bits='320' is-struct='yes' visibility='default' id='type-id-63'>
+    <class-decl name='skep_runtime_images_1' size-in-bits='448' is-struct='yes' visibility='default' id='type-id-63'>
       <data-member access='public' layout-offset-in-bits='0'>
         <var-decl name='struct_size' type-id='type-id-38' visibility='default'/>
       </data-member>
@@ -491,6 +491,12 @@
       </data-member>
       <data-member access='public' layout-offset-in-bits='256'>
         <var-decl name='remove' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='320'>
+        <var-decl name='resolve' type-id='type-id-39' visibility='default'/>
+      </data-member>
+      <data-member access='public' layout-offset-in-bits='384'>
+        <var-decl name='login' type-id='type-id-39' visibility='default'/>
       </data-member>
     </class-decl>
     <class-decl name='skep_str' size-in-bits='128' is-struct='yes' visibility='default' id='type-id-64'>

@@ -154,13 +154,15 @@ LOCK_SLOT(skep_runtime_exec_1, signal, 48);
 
 LOCK_TEXT(SKEP_RUNTIME_IMAGES_1, "skep.runtime.images/1");
 
-LOCK_SIZE(skep_runtime_images_1, 40);
+LOCK_SIZE(skep_runtime_images_1, 56);
 LOCK_FIELD(skep_runtime_images_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_runtime_images_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_runtime_images_1, pull, 8);
 LOCK_SLOT(skep_runtime_images_1, inspect, 16);
 LOCK_SLOT(skep_runtime_images_1, list, 24);
 LOCK_SLOT(skep_runtime_images_1, remove, 32);
+LOCK_SLOT(skep_runtime_images_1, resolve, 40);
+LOCK_SLOT(skep_runtime_images_1, login, 48);
 
 /* ---- skep/network.h */
 

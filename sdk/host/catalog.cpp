@@ -21,6 +21,8 @@ constexpr int64_t kProbeMs = 5'000;
 constexpr int64_t kShutdownMs = 10'000;
 constexpr int64_t kContainerMs = 60'000;  // create unpacks an image; remove deletes a tree
 constexpr int64_t kImageRemoveMs = 120'000;
+constexpr int64_t kResolveMs = 3'000;  // every deploy waits for it
+constexpr int64_t kLoginMs = 15'000;
 constexpr int64_t kNetworkMs = 10'000;
 constexpr int64_t kAttachMs = 10'000;
 constexpr int64_t kApplyMs = 10'000;  // the first one may load eBPF programs or kernel modules
@@ -80,6 +82,8 @@ constexpr std::array kImagesOperations{
     IMAGES(inspect, "image", reads, kRequired, kUsualMs),
     IMAGES(list, "", reads, kRequired, kUsualMs),
     IMAGES(remove, "image", changes, kRequired, kImageRemoveMs),
+    IMAGES(resolve, "", reads, kOptional, kResolveMs),
+    IMAGES(login, "", reads, kOptional, kLoginMs),
 };
 
 #define NETWORK(field, ...) SLOT(SKEP_NETWORK_1, skep_network_1, field, __VA_ARGS__)

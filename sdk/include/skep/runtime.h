@@ -134,6 +134,14 @@ typedef struct skep_runtime_images_1 {
   /* {"image": REF or ID, "force": BOOL} -> {"untagged": [REF..], "deleted": [ID..]}. If a
    * container uses the image and force isn't set: SKEP_E_BUSY, naming the container. */
   skep_call remove;
+  /* Optional. Asks the registry what a reference means now, and downloads no layer. Uses the mirrors
+   * and certificates that pull uses. {"image": REF, "auth"?: as for pull} -> {"digest": "sha256:.." (of
+   *  the manifest or index), "media_type", "size": BYTES, "platforms": [{"os"?, "architecture"?, "variant"?}]
+   *  (empty: any, or not known)}. 3 s. Errors as for pull. Does not block a host thread. */
+  skep_call resolve;
+  /* Optional. Checks credentials, and keeps nothing. {"registry": HOST or HOST:PORT, "auth"} -> {}. 15 s.
+   * SKEP_E_DENIED if they are wrong. Does not block a host thread. */
+  skep_call login;
 } skep_runtime_images_1;
 
 #ifdef __cplusplus

@@ -1,11 +1,12 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and volume population.
 # Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp seccomp_test.cpp strays_test.cpp user_test.cpp
+add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_common.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_view.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/registry_hosts.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/rpc.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp_default.cpp

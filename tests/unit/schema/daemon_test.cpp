@@ -145,6 +145,10 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   driver.ok(runtime.image_pull("docker.io/library/httpd:2.4", std::nullopt, {}));
   driver.ok(runtime.image_inspect(digest));
   driver.ok(runtime.image_list());
+  driver.ok(runtime.image_resolve("docker.io/library/httpd:2.4", auth));
+  driver.ok(runtime.registry_login("registry.test", auth));
+  // Regression: a reference was refused as an object id of over 128 bytes.
+  driver.ok(runtime.image_pull("registry.test/" + std::string(200, 'a') + ":1", std::nullopt, {}));
   driver.ok(runtime.image_remove(digest, false));
   const RestoreSource source = [] {
     RestorePlan plan;

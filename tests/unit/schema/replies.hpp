@@ -48,6 +48,9 @@ inline constexpr Canned kCanned[] = {
     {"skep.runtime.images/1", "inspect", IMAGE},
     {"skep.runtime.images/1", "list", R"({"images":[)" IMAGE "]}"},
     {"skep.runtime.images/1", "remove", R"({"untagged":[],"deleted":[]})"},
+    {"skep.runtime.images/1", "resolve",
+     R"({"digest":"sha256:)" DIGEST_64
+     R"(","media_type":"","size":1,"platforms":[{"os":"linux"}]})"},
     {"skep.network/1", "create",
      R"({"handle":null,"subnet":"10.0.0.0/24","gateway":"10.0.0.1","mtu":1500,"device":"b0"})"},
     {"skep.network/1", "endpoint_create",

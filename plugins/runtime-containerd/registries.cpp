@@ -1,0 +1,193 @@
+// Tries a registry's servers in order, and reads the platforms from the manifest.
+// SPDX-License-Identifier: Apache-2.0
+#include "runtime-containerd/registries.hpp"
+
+#include <algorithm>
+
+#include "cri.pb.h"
+#include "runtime-containerd/record.hpp"
+#include "runtime-containerd/registry_client.hpp"
+#include "runtime-containerd/text.hpp"
+
+namespace skep::containerd {
+
+using sdk::Failure;
+using sdk::json;
+
+namespace {
+
+constexpr size_t kRequestsMax = 64;     // at once; each holds a thread
+constexpr int64_t kRequestMs = 15'000;  // when the host sets no deadline
+constexpr int64_t kReplySpareMs = 200;  // so that our reason arrives before the host gives up
+constexpr int kStatusTimeoutMs = 2'000;
+constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
+
+// Returns the first answer that `ask` gets from one of `hosts`, or throws with all their reasons.
+json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
+                  const std::string& scope,
+                  const std::function<json(RegistryClient&, const RegistryHost&)>& ask) {
+  const json auth = held.request().value("auth", json::object());
+  RegistryLogin login;
+  if (auth.is_object()) {
+    login = {auth.value("username", ""), auth.value("password", ""),
+             auth.value("identity_token", "")};
+  }
+  skep_status code = SKEP_E_UNAVAILABLE;
+  std::string reasons;
+  for (const RegistryHost& host : hosts) {
+    int64_t left_ms = held.remaining_ms().value_or(kRequestMs) - kReplySpareMs;
+    if (&host != &hosts.back()) left_ms = left_ms * 2 / 3;  // a silent mirror leaves some time
+    RegistryClient client(host, login, scope,
+                          std::chrono::steady_clock::now() + std::chrono::milliseconds(left_ms),
+                          [&held] { return held.finished(); });
+    try {
+      return ask(client, host);
+    } catch (const Failure& failure) {
+      if (code != SKEP_E_DENIED && failure.code() != SKEP_E_UNAVAILABLE) code = failure.code();
+      if (reasons.find(failure.what()) != std::string::npos) continue;
+      reasons += (reasons.empty() ? "" : "; ") + std::string(failure.what());
+    }
+  }
+  throw Failure(code, reasons.empty() ? "its hosts.toml allows no server to answer" : reasons);
+}
+
+json platform_of(const json& described) {
+  json platform = json::object();
+  for (const char* name : {"os", "architecture", "variant"}) {
+    if (described.contains(name) && described[name].is_string()) platform[name] = described[name];
+  }
+  return platform;
+}
+
+// An entry without a platform runs anywhere. "unknown" marks an attestation, which is no image.
+json platforms_of_index(const json& entries) {
+  json platforms = json::array();
+  for (const json& entry : entries) {
+    if (!entry.contains("platform")) return json::array();
+    json platform = platform_of(entry["platform"]);
+    if (platform.value("os", "") != "unknown") platforms.push_back(std::move(platform));
+  }
+  return platforms;
+}
+
+// `object` is a tag or a digest. `query` is appended to each path.
+json describe_manifest(RegistryClient& client, const std::string& repository,
+                       const std::string& object, const std::string& query) {
+  const RegistryAnswer answer = client.get("/" + repository + "/manifests/" + object + query);
+  const std::string digest = sha256_digest(answer.body);
+  if (object.starts_with("sha256:") && digest != object) {
+    throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
+  }
+  const json manifest = json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  const json::json_pointer config("/config/digest");
+  json platforms = json::array();
+  if (manifest.contains("manifests")) {
+    platforms = platforms_of_index(manifest["manifests"]);
+  } else if (manifest.contains(config) && manifest[config].is_string()) {
+    try {
+      const std::string path = "/" + repository + "/blobs/" + manifest[config].get<std::string>();
+      const json platform = platform_of(json::parse(client.get(path + query).body, nullptr, false));
+      if (!platform.empty()) platforms.push_back(platform);
+    } catch (const Failure&) {
+      platforms.clear();  // blobs often come from another, slower server; the digest matters more
+    }
+  } else {
+    throw Failure(SKEP_E_UNAVAILABLE, "the registry's answer is not a manifest of schema 2");
+  }
+  return {{"digest", digest},
+          {"media_type", answer.media_type},
+          {"size", answer.body.size()},
+          {"platforms", std::move(platforms)}};
+}
+
+}  // namespace
+
+void Registries::resolve(HeldPtr held) {
+  const std::string reference = normalise_reference(text_of(held->request(), "image"));
+  const size_t slash = reference.find('/');
+  if (slash == std::string::npos) throw Failure(SKEP_E_INVALID, "an image id is in no registry");
+  in_thread(held, [this, held, reference, slash] {
+    const std::string registry = reference.substr(0, slash);
+    const size_t end = reference.find_first_of(":@", slash);
+    const std::string repository = reference.substr(slash + 1, end - slash - 1);
+    std::vector<RegistryHost> hosts = hosts_of(registry);
+    std::erase_if(hosts, [&](const RegistryHost& host) {
+      return !host.pulls || (reference[end] == ':' && !host.resolves);
+    });
+    return ask_in_order(hosts, *held, "repository:" + repository + ":pull",
+                        [&](RegistryClient& client, const RegistryHost& host) {
+                          // A mirror of several registries learns from "ns" which one is meant.
+                          return describe_manifest(
+                              client, repository, reference.substr(end + 1),
+                              host.is_mirror ? "?ns=" + url_encoded(registry) : "");
+                        });
+  });
+}
+
+void Registries::login(HeldPtr held) {
+  const std::string registry = text_of(held->request(), "registry");
+  if (registry.empty() || registry.front() == '.' || registry.find('/') != std::string::npos) {
+    throw Failure(SKEP_E_INVALID, "registry: not a host");
+  }
+  in_thread(held, [this, held, registry] {
+    std::vector<RegistryHost> hosts = hosts_of(registry);
+    // A mirror that needs no login would accept a wrong one. But a section for the registry's own
+    // address is how plain HTTP and its CA are commonly set.
+    std::erase_if(hosts, [&](const RegistryHost& host) {
+      return host.is_mirror && host.url.find("://" + registry + "/") == std::string::npos;
+    });
+    return ask_in_order(hosts, *held, "", [](RegistryClient& client, const RegistryHost&) {
+      client.get("/");
+      return json::object();
+    });
+  });
+}
+
+void Registries::in_thread(HeldPtr held, std::function<json()> work) {
+  const std::lock_guard lock(mutex_);
+  requests_.remove_if([](const std::future<void>& request) {
+    return request.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
+  if (requests_.size() >= kRequestsMax) {
+    throw Failure(SKEP_E_BUSY, "too many requests to registries are still unanswered");
+  }
+  requests_.push_back(std::async(std::launch::async, [held, work = std::move(work)] {
+    try {
+      held->reply(work());
+    } catch (const Failure& failure) {
+      held->fail(failure.code(), failure.what());
+    } catch (const std::exception& error) {
+      held->fail(SKEP_E_INTERNAL, error.what());
+    }
+  }));
+}
+
+std::vector<RegistryHost> Registries::hosts_of(const std::string& registry) {
+  if (!config_.registry_config_path.empty()) {
+    return registry_hosts(config_.registry_config_path, registry);
+  }
+  ::runtime::v1::StatusRequest request;
+  request.set_verbose(true);
+  CallOptions options;
+  options.timeout_ms = kStatusTimeoutMs;
+  const auto status = rpc_.call<::runtime::v1::StatusResponse>("/runtime.v1.RuntimeService/Status",
+                                                               request, options);
+  json config;
+  for (const auto& entry : status.info()) {
+    if (entry.key() == "config") config = json::parse(entry.value());
+  }
+  // containerd 2 no longer shows these settings.
+  if (!config.contains("registry")) return registry_hosts(kContainerd2Folders, registry);
+  json& settings = config["registry"];
+  const std::string folders = settings.value("configPath", "");
+  if (folders.empty() &&
+      (settings["mirrors"].contains(registry) || settings["mirrors"].contains("*") ||
+       settings["configs"].contains(registry))) {
+    throw Failure(SKEP_E_PRECONDITION,
+                  "containerd's config.toml sets up " + registry +
+                      " by the deprecated registry.mirrors or registry.configs; use config_path");
+  }
+  return registry_hosts(folders, registry);
+}
+
+}  // namespace skep::containerd

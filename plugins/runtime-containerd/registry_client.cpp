@@ -1,0 +1,204 @@
+// One libcurl handle for each request, and the two schemes of login.
+// SPDX-License-Identifier: Apache-2.0
+#include "runtime-containerd/registry_client.hpp"
+
+#include <curl/curl.h>
+#include <openssl/evp.h>
+#include <strings.h>
+
+#include <algorithm>
+#include <fstream>
+#include <iterator>
+#include <memory>
+
+#include "runtime-containerd/text.hpp"
+#include "skep/cpp/driver.hpp"
+
+namespace skep::containerd {
+namespace {
+
+constexpr size_t kAnswerBytesMax = 4u << 20;  // containerd's limit for a manifest
+constexpr long kRedirectsMax = 5;
+constexpr const char* kAcceptManifests =
+    "Accept: application/vnd.docker.distribution.manifest.v2+json, "
+    "application/vnd.docker.distribution.manifest.list.v2+json, "
+    "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json, */*";
+
+size_t append_answer(char* bytes, size_t, size_t count, void* body) {
+  std::string& text = *static_cast<std::string*>(body);
+  return text.size() + count > kAnswerBytesMax ? 0 : (text.append(bytes, count), count);
+}
+
+int stop_if_unwanted(void* unwanted, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
+  return (*static_cast<const std::function<bool()>*>(unwanted))() ? 1 : 0;
+}
+
+// "https://host:5000/v2/a?b" -> "https://host:5000"
+std::string server_of(const std::string& url) {
+  return url.substr(0, url.find_first_of("/?", url.find("://") + 3));
+}
+
+void set_tls(CURL* curl, const RegistryHost& host) {
+  std::string certificates;
+  for (const std::string& path : host.ca_files) {
+    std::ifstream file(path);
+    if (!file) throw sdk::Failure(SKEP_E_PRECONDITION, "can't read " + path);
+    certificates.append(std::istreambuf_iterator<char>(file), {}).push_back('\n');
+  }
+  // This replaces libcurl's file of CAs. Its folder of CAs, which has the same ones, still counts.
+  curl_blob blob{certificates.data(), certificates.size(), CURL_BLOB_COPY};
+  if (!certificates.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, &blob);
+  if (!host.client_certificate.empty()) {
+    curl_easy_setopt(curl, CURLOPT_SSLCERT, host.client_certificate.c_str());
+  }
+  if (!host.client_key.empty()) curl_easy_setopt(curl, CURLOPT_SSLKEY, host.client_key.c_str());
+  if (host.skip_verify) {
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, 0L);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 0L);
+  }
+}
+
+std::vector<std::string> headers_named(CURL* curl, const char* name) {
+  std::vector<std::string> values;
+  curl_header* header = nullptr;
+  while (curl_easy_header(curl, name, values.size(), CURLH_HEADER, -1, &header) == CURLHE_OK) {
+    values.emplace_back(header->value);
+  }
+  return values;
+}
+
+// The value of `name` in: Bearer realm="https://auth.example/token",service=registry
+std::string challenge_value(const std::string& challenge, const std::string& name) {
+  size_t from = challenge.find(name + "=");
+  if (from == std::string::npos) return {};
+  from += name.size() + 1;
+  const bool quoted = challenge[from] == '"';
+  if (quoted) ++from;
+  return challenge.substr(from, challenge.find(quoted ? '"' : ',', from) - from);
+}
+
+void throw_unless_ok(const RegistryAnswer& answer, const std::string& url) {
+  if (answer.status == 200) return;
+  const bool denied = answer.status == 401 || answer.status == 403;
+  const bool missing = answer.status == 404;
+  throw sdk::Failure(denied    ? SKEP_E_DENIED
+                     : missing ? SKEP_E_NOTFOUND
+                               : SKEP_E_UNAVAILABLE,
+                     server_of(url) + " answered " + std::to_string(answer.status) +
+                         (denied    ? ", access denied"
+                          : missing ? ", not found"
+                                    : ""));
+}
+
+}  // namespace
+
+RegistryClient::RegistryClient(RegistryHost host, RegistryLogin login, std::string scope,
+                               std::chrono::steady_clock::time_point deadline,
+                               std::function<bool()> unwanted)
+    : host_(std::move(host)),
+      login_(std::move(login)),
+      scope_(std::move(scope)),
+      deadline_(deadline),
+      unwanted_(std::move(unwanted)) {}
+
+RegistryAnswer RegistryClient::get(const std::string& path) {
+  const std::string url = host_.url + path;
+  RegistryAnswer answer = send(url, authorization_, "");
+  if (answer.status == 401 && authorization_.empty()) {
+    for (const std::string& challenge : answer.challenges) {
+      if (!authorization_.empty()) break;
+      if (strncasecmp(challenge.c_str(), "Bearer", 6) == 0) {
+        authorization_ = "Bearer " + token_for(challenge);
+      } else if (strncasecmp(challenge.c_str(), "Basic", 5) == 0) {
+        authorization_ = basic_authorization();
+      }
+    }
+    if (!authorization_.empty()) answer = send(url, authorization_, "");
+  }
+  throw_unless_ok(answer, url);
+  return answer;
+}
+
+std::string RegistryClient::basic_authorization() const {
+  if (login_.username.empty()) return {};
+  const std::string pair = login_.username + ":" + login_.password;
+  std::string text(4 * ((pair.size() + 2) / 3), '\0');
+  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
+                  reinterpret_cast<const unsigned char*>(pair.data()),
+                  static_cast<int>(pair.size()));
+  return "Basic " + text;
+}
+
+std::string RegistryClient::token_for(const std::string& challenge) const {
+  const std::string realm = challenge_value(challenge, "realm");
+  const bool anonymous = login_.username.empty() && login_.identity_token.empty();
+  if (!anonymous && host_.url.starts_with("https:") && !realm.starts_with("https:")) {
+    throw sdk::Failure(SKEP_E_PRECONDITION,
+                       server_of(host_.url) + " asks for the login at " + realm + ", without TLS");
+  }
+  std::string query =
+      "client_id=skep&service=" + url_encoded(challenge_value(challenge, "service"));
+  if (!scope_.empty()) query += "&scope=" + url_encoded(scope_);
+  const char* const joint = realm.find('?') == std::string::npos ? "?" : "&";
+  const RegistryAnswer answer = login_.identity_token.empty()
+                                    ? send(realm + joint + query, basic_authorization(), "")
+                                    : send(realm, "",
+                                           query + "&grant_type=refresh_token&refresh_token=" +
+                                               url_encoded(login_.identity_token));
+  throw_unless_ok(answer, realm);
+  const sdk::json document = sdk::json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  for (const char* name : {"access_token", "token"}) {
+    if (!document.contains(name) || !document[name].is_string()) continue;
+    const std::string token = document[name];
+    if (!token.empty() && token.find_first_of("\r\n") == std::string::npos) return token;
+  }
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, server_of(realm) + " answered without a token");
+}
+
+RegistryAnswer RegistryClient::send(const std::string& url, const std::string& authorization,
+                                    const std::string& form) const {
+  std::vector<std::string> lines = host_.headers;
+  if (url.find("/manifests/") != std::string::npos) lines.emplace_back(kAcceptManifests);
+  if (!authorization.empty()) lines.push_back("Authorization: " + authorization);
+  std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers(nullptr, &curl_slist_free_all);
+  for (const std::string& line : lines) {
+    headers.reset(curl_slist_append(headers.release(), line.c_str()));
+  }
+  RegistryAnswer answer;
+  char reason[CURL_ERROR_SIZE] = "";
+  const std::unique_ptr<CURL, void (*)(CURL*)> handle(curl_easy_init(), &curl_easy_cleanup);
+  CURL* const curl = handle.get();
+  if (curl == nullptr) throw sdk::Failure(SKEP_E_INTERNAL, "libcurl could not be started");
+  const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
+      deadline_ - std::chrono::steady_clock::now());
+  curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
+  curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+  curl_easy_setopt(curl, CURLOPT_USERAGENT, "skep");
+  curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
+  if (!form.empty()) curl_easy_setopt(curl, CURLOPT_POSTFIELDS, form.c_str());
+  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, form.empty() ? 1L : 0L);
+  curl_easy_setopt(curl, CURLOPT_MAXREDIRS, kRedirectsMax);
+  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+  curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, std::max<long>(left.count(), 1));
+  curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+  curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, &stop_if_unwanted);
+  curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &unwanted_);
+  curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, &append_answer);
+  curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer.body);
+  curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, reason);
+  set_tls(curl, host_);
+  if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) {
+    const std::string why = code == CURLE_WRITE_ERROR ? "its answer is longer than 4 MiB"
+                            : reason[0] != '\0'       ? reason
+                                                      : curl_easy_strerror(code);
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, server_of(url) + ": " + why);
+  }
+  curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer.status);
+  for (const std::string& type : headers_named(curl, "Content-Type")) {
+    answer.media_type = type.substr(0, type.find(';'));
+  }
+  answer.challenges = headers_named(curl, "WWW-Authenticate");
+  return answer;
+}
+
+}  // namespace skep::containerd

@@ -1,0 +1,59 @@
+// Requests to one registry server, with the login that it asks for. libcurl does the HTTP and TLS.
+//
+// The first request is anonymous. A 401 names the scheme: Basic repeats the request with the
+// password, and Bearer first trades the login for a token at the server that the answer names.
+// Redirects are followed, and never carry the login to another server.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "runtime-containerd/registry_hosts.hpp"
+
+namespace skep::containerd {
+
+// All empty: anonymous.
+struct RegistryLogin {
+  std::string username;
+  std::string password;
+  std::string identity_token;  // used instead of the other two
+};
+
+struct RegistryAnswer {
+  long status = 0;
+  std::string media_type;
+  std::string body;
+  std::vector<std::string> challenges;  // the WWW-Authenticate headers
+};
+
+// Not thread-safe.
+class RegistryClient {
+ public:
+  // `scope` is what a token must allow ("repository:a/b:pull"); empty for a mere login. All
+  // requests end by `deadline`, or within a second after `unwanted` returns true.
+  RegistryClient(RegistryHost host, RegistryLogin login, std::string scope,
+                 std::chrono::steady_clock::time_point deadline, std::function<bool()> unwanted);
+
+  // Gets `path` below the API's root. Blocks. Throws Failure for anything but 200: SKEP_E_DENIED,
+  // SKEP_E_NOTFOUND, or else SKEP_E_UNAVAILABLE. The message names the server.
+  RegistryAnswer get(const std::string& path);
+
+ private:
+  // Posts `form` unless it is empty.
+  RegistryAnswer send(const std::string& url, const std::string& authorization,
+                      const std::string& form) const;
+  std::string token_for(const std::string& challenge) const;
+  std::string basic_authorization() const;  // empty without a user
+
+  RegistryHost host_;
+  RegistryLogin login_;
+  std::string scope_;
+  std::chrono::steady_clock::time_point deadline_;
+  std::function<bool()> unwanted_;
+  std::string authorization_;  // the header's value, once the server has asked for one
+};
+
+}  // namespace skep::containerd
