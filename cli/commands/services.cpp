@@ -28,7 +28,11 @@ std::string service_path(const std::string& name) {
   return "/services/" + url_escape(name);
 }
 
-void print_warnings(const Json& answer) {
+// `pinned` is the outcome of pin_image(). A daemon that warns of that itself knows more.
+void print_warnings(const Json& answer, const Status& pinned) {
+  if (!pinned && array_at(answer, "/Warnings").empty()) {
+    std::fprintf(stderr, "%s\n", pinned.error().message.c_str());
+  }
   for (const Json& warning : array_at(answer, "/Warnings")) {
     std::fprintf(stderr, "%s\n", warning.is_string() ? warning.get<std::string>().c_str() : "");
   }
@@ -43,12 +47,39 @@ Result<std::vector<Header>> login_headers(const ServiceFields& fields, const Jso
   return std::vector<Header>{{"X-Registry-Auth", login}};
 }
 
+// Pins the spec's image to its digest and platforms, exactly as the docker client does, so that
+// neither finds a difference in the other's spec. If that fails, the spec keeps the tag.
+Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& spec) {
+  const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
+  if (model::is_image_id(image)) return {};
+  const Result<Response> answer = daemon.client().call(
+      Method::get, "/distribution/" + url_escape(image) + "/json", {}, {.headers = login});
+  if (!answer) return fail(answer.error().within("image " + image + " could not be looked up"));
+  const Json found = Json::parse(answer->body, nullptr, /*allow_exceptions=*/false);
+  Json& task = spec["TaskTemplate"];
+  if (image.find('@') == std::string::npos) {
+    task["ContainerSpec"]["Image"] =
+        model::familiar_image_name(image + "@" + text_at(found, "/Descriptor/digest"));
+  }
+  Json platforms;
+  for (const Json& platform : array_at(found, "/Platforms")) {
+    // Nodes call it "armv7l" or the like, so the docker client leaves "arm" out.
+    const std::string machine = text_at(platform, "/architecture");
+    platforms.push_back(
+        {{"Architecture", machine == "arm" ? "" : machine}, {"OS", text_at(platform, "/os")}});
+  }
+  if (!platforms.is_null()) task["Placement"]["Platforms"] = std::move(platforms);
+  return {};
+}
+
 Result<int> create(const CreateOptions& options, const Words& words, const Session& session) {
-  SKEP_TRY_ASSIGN(const Json spec, make_spec(options, words));
+  SKEP_TRY_ASSIGN(Json spec, make_spec(options, words));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
+  const Status pinned =
+      options.fields.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/services/create", spec, headers));
-  print_warnings(made);
+  print_warnings(made, pinned);
   const std::string id = text_at(made, "/ID");
   std::printf("%s\n", id.c_str());
   std::fflush(stdout);
@@ -174,12 +205,13 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
 
 // Sends the changed spec with the version that was read.
 Status send_update(const Daemon& daemon, const Json& service, const Json& spec,
-                   const std::string& extra_query, const std::vector<Header>& headers = {}) {
+                   const std::string& extra_query, const std::vector<Header>& headers = {},
+                   const Status& pinned = {}) {
   const std::string id = text_at(service, "/ID");
   SKEP_TRY_ASSIGN(const Json answer,
                   daemon.post(service_path(id) + "/update" + version_query(service) + extra_query,
                               spec, headers));
-  print_warnings(answer);
+  print_warnings(answer, pinned);
   return {};
 }
 
@@ -273,8 +305,10 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
   };
   SKEP_TRY(edit_networks(options.networks, network_id, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
-  SKEP_TRY(
-      send_update(daemon, service, spec, headers.empty() ? "&registryAuthFrom=spec" : "", headers));
+  const bool resolves = options.image && !options.fields.no_resolve_image;
+  const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();
+  SKEP_TRY(send_update(daemon, service, spec, headers.empty() ? "&registryAuthFrom=spec" : "",
+                       headers, pinned));
   std::printf("%s\n", name.c_str());
   std::fflush(stdout);
   if (options.fields.detach) return 0;

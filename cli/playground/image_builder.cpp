@@ -11,6 +11,7 @@
 #include <archive.h>
 #include <archive_entry.h>
 #include <openssl/evp.h>
+#include <sys/utsname.h>
 
 #include <algorithm>
 #include <memory>
@@ -190,6 +191,14 @@ std::vector<Entry> httpd_entries() {
           {file, "usr/local/bin/httpd-foreground", kForeground, 0755}};
 }
 
+// Go's name for it. A service is placed only on nodes of its image's architecture.
+std::string machine_architecture() {
+  utsname names{};
+  uname(&names);
+  const std::string machine = names.machine;
+  return machine == "x86_64" ? "amd64" : machine == "aarch64" ? "arm64" : machine;
+}
+
 Image assemble(const std::string& name, std::vector<std::string> tags, json settings,
                const std::vector<Layer>& layers) {
   json diffs = json::array();
@@ -205,7 +214,7 @@ Image assemble(const std::string& name, std::vector<std::string> tags, json sett
                       {"digest", layer.blob.digest}});
     image.blobs.push_back(layer.blob);
   }
-  const json config = {{"architecture", "amd64"},
+  const json config = {{"architecture", machine_architecture()},
                        {"os", "linux"},
                        {"created", "1970-01-01T00:00:00Z"},
                        {"config", std::move(settings)},

@@ -13,6 +13,7 @@
 #include "daemon/agent/node_resources.hpp"
 #include "daemon/api/event_log.hpp"
 #include "daemon/api/http/http.hpp"
+#include "daemon/api/image_lookups.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 
@@ -32,6 +33,7 @@ struct Context {
   drivers::DriverSet& drivers;
   EventLog& events;
   const Options& options;
+  ImageLookups image_lookups{};
 };
 
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,

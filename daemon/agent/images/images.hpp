@@ -1,6 +1,7 @@
 // The images of this node, as the Engine API needs them.
 //
-// Every call except count() goes to the runtime driver. All run on the event loop.
+// Every call except count() goes to the runtime driver. All run on the event loop. Credentials that
+// name a registry are sent to no other.
 //
 // Errors: not_found "No such image: X" for an unknown image; unavailable while the runtime is down.
 // SPDX-License-Identifier: Apache-2.0
@@ -46,6 +47,19 @@ struct RegistryAuth {
   std::string identity_token;
 };
 
+// What a registry says of a reference.
+struct RemoteImage {
+  struct Platform {
+    std::string os;
+    std::string architecture;  // "amd64"
+    std::string variant;
+  };
+  std::string digest;  // "sha256:...", of the manifest or index
+  std::string media_type;
+  int64_t size = 0;                 // bytes of that document
+  std::vector<Platform> platforms;  // empty: any, or not known
+};
+
 struct ImageRemoval {
   std::vector<std::string> untagged;
   std::vector<std::string> deleted;
@@ -65,6 +79,12 @@ class Images {
       std::string reference, std::optional<RegistryAuth> auth,
       std::function<void(const PullProgress&)> progress) = 0;
   virtual asio::awaitable<Result<ImageRemoval>> remove(std::string reference, bool force) = 0;
+  // Asks the registry, for 3 s at most. Errors: not_found, denied, unavailable; unimplemented if
+  // the runtime driver can't.
+  virtual asio::awaitable<Result<RemoteImage>> resolve(std::string reference,
+                                                       std::optional<RegistryAuth> auth) = 0;
+  // Checks the credentials with their registry, or Docker Hub if they name none. Stores nothing.
+  virtual asio::awaitable<Status> login(RegistryAuth auth) = 0;
 };
 
 }  // namespace skep::agent

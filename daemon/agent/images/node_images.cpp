@@ -30,6 +30,18 @@ Image shown(drivers::ImageInfo info) {
   return image;
 }
 
+// A service keeps its login when an update moves it to an image of another registry.
+std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry,
+                                                     const std::optional<RegistryAuth>& auth) {
+  if (!auth) return std::nullopt;
+  if (!auth->server_address.empty() &&
+      model::registry_of_server(auth->server_address) != registry) {
+    return std::nullopt;
+  }
+  return drivers::RegistryAuth{auth->username, auth->password, auth->server_address,
+                               auth->identity_token};
+}
+
 tl::unexpected<Error> no_such_image(const std::string& reference) {
   return fail(ErrorKind::not_found, "No such image: " + reference);
 }
@@ -116,14 +128,7 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
-  std::optional<drivers::RegistryAuth> credentials;
-  if (auth) {
-    credentials.emplace();
-    credentials->username = std::move(auth->username);
-    credentials->password = std::move(auth->password);
-    credentials->server_address = std::move(auth->server_address);
-    credentials->identity_token = std::move(auth->identity_token);
-  }
+  std::optional<drivers::RegistryAuth> credentials = credentials_for(name.registry, auth);
   std::function<void(drivers::PullProgress)> pass;
   if (progress) {
     pass = [progress](drivers::PullProgress item) {
@@ -139,6 +144,25 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                      co_await runtime_.image_pull(full, std::move(credentials), std::move(pass)));
   publish("pull", model::familiar_image_name(full));
   co_return shown(std::move(info));
+}
+
+asio::awaitable<Result<RemoteImage>> NodeImages::resolve(std::string reference,
+                                                         std::optional<RegistryAuth> auth) {
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
+  std::optional<drivers::RegistryAuth> credentials = credentials_for(name.registry, auth);
+  SKEP_CO_TRY_ASSIGN(const drivers::ResolvedImage found,
+                     co_await runtime_.image_resolve(name.full(), std::move(credentials)));
+  RemoteImage image{found.digest, found.media_type, found.size, {}};
+  for (const drivers::ImagePlatform& platform : found.platforms) {
+    image.platforms.push_back({platform.os, platform.architecture, platform.variant});
+  }
+  co_return image;
+}
+
+asio::awaitable<Status> NodeImages::login(RegistryAuth auth) {
+  const std::string registry =
+      auth.server_address.empty() ? "docker.io" : model::registry_of_server(auth.server_address);
+  return runtime_.registry_login(registry, *credentials_for(registry, auth));
 }
 
 asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, bool force) {

@@ -32,6 +32,9 @@ class NodeImages final : public Images {
   asio::awaitable<Result<Image>> pull(std::string reference, std::optional<RegistryAuth> auth,
                                       std::function<void(const PullProgress&)> progress) override;
   asio::awaitable<Result<ImageRemoval>> remove(std::string reference, bool force) override;
+  asio::awaitable<Result<RemoteImage>> resolve(std::string reference,
+                                               std::optional<RegistryAuth> auth) override;
+  asio::awaitable<Status> login(RegistryAuth auth) override;
 
  private:
   asio::awaitable<Result<Image>> by_id(std::string reference);

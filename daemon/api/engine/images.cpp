@@ -1,4 +1,5 @@
-// This node's images: list, pull with progress, inspect, remove.
+// This node's images: list, pull with progress, inspect, remove. And what clients ask of a
+// registry through the daemon: a tag's digest, and whether a login is right.
 //
 // A pull returns 200 immediately and reports failures in the stream, as clients expect. An invalid
 // reference is rejected before that.
@@ -9,6 +10,7 @@
 #include <deque>
 #include <nlohmann/json.hpp>
 
+#include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
@@ -125,15 +127,6 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
   co_return Response::json(image_text(json));
 }
 
-// Parses the X-Registry-Auth header. Returns nullopt if it is absent, empty or anonymous.
-Result<std::optional<agent::RegistryAuth>> parse_auth(const std::string& header) {
-  SKEP_TRY_ASSIGN(docker_json::RegistryLogin login, docker_json::parse_registry_login(header));
-  if (login.anonymous()) return std::optional<agent::RegistryAuth>{};
-  return std::optional(agent::RegistryAuth{std::move(login.username), std::move(login.password),
-                                           std::move(login.server_address),
-                                           std::move(login.identity_token)});
-}
-
 // Rejects unimplemented options instead of silently pulling a different image.
 Status can_be_pulled(const Request& request) {
   if (!request.query_value("fromSrc").empty()) {
@@ -169,7 +162,7 @@ asio::awaitable<Result<Response>> create_image(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(const std::string reference, reference_of(request));
   SKEP_CO_TRY(model::parse_image_reference(reference));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
-                     parse_auth(request.registry_auth.value_or("")));
+                     parse_registry_auth(request.registry_auth.value_or("")));
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
   PullStream stream(context, reference, auth);
   co_await exchange.until_gone(stream.run(exchange));
@@ -187,6 +180,44 @@ asio::awaitable<Result<Response>> remove_image(Context& context, const Request& 
   co_return Response::json(image_text(json));
 }
 
+asio::awaitable<Result<Response>> resolve_image(Context& context, const Request& request,
+                                                Exchange&) {
+  const std::string name = request.parameter("name");
+  // As for a service, a login that can't be read counts as none.
+  const std::optional<agent::RegistryAuth> auth =
+      parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
+  const Result<agent::RemoteImage> found = co_await context.images.resolve(name, auth);
+  if (!found) {
+    context.image_lookups.note_failure(name, found.error());
+    co_return fail(found.error());
+  }
+  Json platforms = Json::array();
+  for (const agent::RemoteImage::Platform& one : found->platforms) {
+    platforms.push_back(Json{{"architecture", one.architecture}, {"os", one.os}});
+    if (!one.variant.empty()) platforms.back()["variant"] = one.variant;
+  }
+  const Json descriptor = {
+      {"mediaType", found->media_type}, {"digest", found->digest}, {"size", found->size}};
+  const Json json = {{"Descriptor", descriptor}, {"Platforms", std::move(platforms)}};
+  co_return Response::json(image_text(json));
+}
+
+// The body is what the header X-Registry-Auth holds in base64.
+asio::awaitable<Result<Response>> check_login(Context& context, const Request& request, Exchange&) {
+  const auto auth = parse_registry_auth(model::to_base64(request.body));
+  if (!auth && auth.error().kind != ErrorKind::invalid) co_return fail(auth.error());
+  if (!auth || !*auth) {
+    co_return fail(ErrorKind::invalid,
+                   "expected a JSON object with a username or an identitytoken");
+  }
+  const Status right = co_await context.images.login(**auth);
+  if (right) co_return Response::json(R"({"Status":"Login Succeeded","IdentityToken":""})");
+  // After a 401 the docker client asks for the password again.
+  const ErrorKind kind = right.error().kind;
+  co_return fail(kind == ErrorKind::denied ? ErrorKind::unauthenticated : kind,
+                 "login failed: " + right.error().message);
+}
+
 }  // namespace
 
 std::span<const Route> image_routes() {
@@ -195,6 +226,8 @@ std::span<const Route> image_routes() {
       {"POST", "/images/create", &create_image},
       {"GET", "/images/{name...}/json", &inspect_image},
       {"DELETE", "/images/{name...}", &remove_image},
+      {"GET", "/distribution/{name...}/json", &resolve_image},
+      {"POST", "/auth", &check_login},
   };
   return routes;
 }

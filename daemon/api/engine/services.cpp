@@ -3,6 +3,7 @@
 // The planner decides how a spec change affects the tasks (core/update/rolling.hpp). This file only
 // converts the client's spec to its stored form.
 // SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "core/model/networks.hpp"
@@ -29,15 +30,25 @@ Result<model::ServiceSpec> requested_spec(const Request& request) {
   return spec;
 }
 
+// Adds to the JSON object `answer` what the client should show to the user.
+std::string with_warnings(std::string answer, const std::vector<std::string>& warnings) {
+  if (warnings.empty()) return answer;
+  nlohmann::json json = nlohmann::json::parse(answer);
+  json["Warnings"] = warnings;
+  return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
 asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request));
   spec.task.registry_auth = request.registry_auth.value_or("");
+  const std::vector<std::string> warnings =
+      co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY_ASSIGN(const model::ServiceId id,
                      co_await context.control.create_service(std::move(spec)));
-  co_return Response::json(docker_json::created_to_json(id.str()), 201);
+  co_return Response::json(with_warnings(docker_json::created_to_json(id.str()), warnings), 201);
 }
 
 asio::awaitable<Result<Response>> list_services(Context& context, const Request& request,
@@ -133,9 +144,12 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
     SKEP_CO_TRY_ASSIGN(const auto network, find_network(*store, attachment.target));
     attachment.target = network->id.str();
   }
+  // The store must not be used after this wait.
+  const std::vector<std::string> warnings =
+      co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   keep_template(before->task, after);
   SKEP_CO_TRY(co_await context.control.update_service(service->id, version, std::move(after)));
-  co_return Response::json("{\"Warnings\":null}");
+  co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));
 }
 
 asio::awaitable<Result<Response>> remove_service(Context& context, const Request& request,

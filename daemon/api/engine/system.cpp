@@ -1,4 +1,4 @@
-// _ping, version, info, auth, distribution: the calls that clients make before their real request.
+// _ping, version, info: the calls that clients make before their real request.
 //
 // /info reads only memory, because nearly every command calls it (`node ls` twice).
 // SPDX-License-Identifier: Apache-2.0
@@ -171,18 +171,6 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   co_return Response::json(text_of(json));
 }
 
-asio::awaitable<Result<Response>> auth(Context&, const Request&, Exchange&) {
-  co_return fail(ErrorKind::unimplemented, "not implemented yet: checking a registry login");
-}
-
-// Called before each service create. On any error the client continues without a digest. Querying
-// the registry here would slow down every create.
-asio::awaitable<Result<Response>> distribution(Context&, const Request& request, Exchange&) {
-  co_return fail(ErrorKind::not_found, "no distribution information for " +
-                                           request.parameter("name") +
-                                           ": digests are resolved by the nodes");
-}
-
 }  // namespace
 
 std::string swarm_header(const manager::Membership& membership) {
@@ -198,8 +186,6 @@ std::span<const Route> system_routes() {
       {"GET", "/_ping", &ping},
       {"GET", "/version", &version},
       {"GET", "/info", &info_of_node},
-      {"POST", "/auth", &auth},
-      {"GET", "/distribution/{name...}/json", &distribution},
   };
   return routes;
 }

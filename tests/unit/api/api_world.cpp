@@ -161,6 +161,16 @@ class FakeImages final : public agent::Images {
   asio::awaitable<Result<agent::ImageRemoval>> remove(std::string, bool) override {
     co_return fail(not_here());
   }
+  // A private registry that has one digest for everything, and knows the user "u".
+  asio::awaitable<Result<agent::RemoteImage>> resolve(
+      std::string, std::optional<agent::RegistryAuth> auth) override {
+    if (!auth || auth->username != "u") co_return fail(ErrorKind::denied, "denied");
+    co_return agent::RemoteImage{"sha256:" + std::string(64, 'b'), "", 1, {{"linux", "arm64", ""}}};
+  }
+  asio::awaitable<Status> login(agent::RegistryAuth auth) override {
+    if (auth.username != "u") co_return fail(ErrorKind::denied, "denied");
+    co_return Status();
+  }
 };
 
 class FakeNetworks final : public agent::Networks {

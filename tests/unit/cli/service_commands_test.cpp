@@ -45,6 +45,23 @@ TEST_CASE("a detached update sends the whole spec with its version, and waits fo
   CHECK(daemon.asked().size() == 2);
 }
 
+TEST_CASE("a new image is pinned to its digest and platforms, unless the user declines") {
+  FakeDaemon daemon;
+  serve(daemon, "null");
+  const std::string digest = "sha256:" + std::string(64, 'a');
+  daemon.answer("GET /distribution/httpd%3A3/json", 200,
+                R"({"Descriptor":{"digest":")" + digest +
+                    R"("},"Platforms":[{"architecture":"amd64","os":"linux"}]})");
+  run_skep(daemon, "service update -d --image httpd:3 web");
+  CHECK_THAT(daemon.asked().back(),
+             Catch::Contains("\"httpd:3@" + digest) &&
+                 Catch::Contains(R"([{"Architecture":"amd64","OS":"linux"}])"));
+  for (const char* options : {"--no-resolve-image --image httpd:3", "--image httpd:gone"}) {
+    run_skep(daemon, std::string("service update -d web ") + options);
+    CHECK_THAT(daemon.asked().back(), Catch::StartsWith("POST") && !Catch::Contains("sha256"));
+  }
+}
+
 TEST_CASE("an update succeeds once the tasks have run for the monitor time") {
   FakeDaemon daemon;
   serve(daemon, R"({"State":"updating","Message":"update in progress"})");

@@ -1,0 +1,105 @@
+// The memory of failed lookups, and the rules for a spec's digest and platforms.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/image_lookups.hpp"
+
+#include <algorithm>
+
+#include "core/model/image_reference.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+
+namespace skep::api {
+namespace {
+
+// The update follows the lookup at once, but may have to wait for an election.
+constexpr std::chrono::seconds kFailureLifetime{30};
+constexpr size_t kFailuresMax = 256;
+
+bool is_pinned(const model::TaskSpec& task) {
+  return task.container.image.find('@') != std::string::npos;
+}
+
+std::vector<model::Platform> platforms_of(const model::TaskSpec& task) {
+  return task.placement ? task.placement->platforms : std::vector<model::Platform>();
+}
+
+void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms) {
+  if (!task.placement && !platforms.empty()) task.placement.emplace();
+  if (task.placement) task.placement->platforms = std::move(platforms);
+}
+
+// Platforms belong to a digest. Clients that don't look it up again either leave them out (stack
+// deploy), which would replace every task, or send the last image's back (service update).
+void follow_digest(const model::TaskSpec& before, model::TaskSpec& task) {
+  if (!is_pinned(before)) return;
+  const bool same = model::full_image_name(before.container.image) ==
+                    model::full_image_name(task.container.image);
+  if (same && platforms_of(task).empty()) set_platforms(task, platforms_of(before));
+  if (!is_pinned(task) && platforms_of(task) == platforms_of(before)) set_platforms(task, {});
+}
+
+// As clients do, so that their next deploy finds no difference.
+void pin(model::TaskSpec& task, const agent::RemoteImage& found) {
+  task.container.image += "@" + found.digest;
+  std::vector<model::Platform> platforms;
+  for (const agent::RemoteImage::Platform& one : found.platforms) {
+    platforms.push_back(
+        {.architecture = one.architecture == "arm" ? "" : one.architecture, .os = one.os});
+  }
+  set_platforms(task, std::move(platforms));
+}
+
+}  // namespace
+
+Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header) {
+  SKEP_TRY_ASSIGN(docker_json::RegistryLogin login, docker_json::parse_registry_login(header));
+  if (login.anonymous()) return std::optional<agent::RegistryAuth>{};
+  return std::optional(agent::RegistryAuth{std::move(login.username), std::move(login.password),
+                                           std::move(login.server_address),
+                                           std::move(login.identity_token)});
+}
+
+void ImageLookups::note_failure(const std::string& image, Error error) {
+  if (image.find('@') != std::string::npos || model::is_image_id(image))
+    return;  // one build anyway
+  if (failures_.size() == kFailuresMax) failures_.pop_front();
+  failures_.push_back({model::full_image_name(image), std::move(error), base::mono_time()});
+}
+
+std::optional<Error> ImageLookups::take_failure(const std::string& image) {
+  const base::MonoTime oldest = base::mono_time() - kFailureLifetime;
+  while (!failures_.empty() && failures_.front().at < oldest) failures_.pop_front();
+  const auto found = std::ranges::find(failures_, model::full_image_name(image), &Failure::image);
+  if (found == failures_.end()) return std::nullopt;
+  Error error = std::move(found->error);
+  failures_.erase(found);
+  return error;
+}
+
+boost::asio::awaitable<std::vector<std::string>> ImageLookups::complete(
+    agent::Images& images, const model::TaskSpec* before, model::TaskSpec* task) {
+  const std::string image = task->container.image;
+  std::optional<Error> failure = take_failure(image);
+  const Result<std::optional<agent::RegistryAuth>> auth = parse_registry_auth(task->registry_auth);
+  // Without --with-registry-auth a client asks anonymously, although the service has a login.
+  if (failure && failure->kind == ErrorKind::denied && before != nullptr && auth && *auth) {
+    const Result<agent::RemoteImage> found = co_await images.resolve(image, *auth);
+    if (found) pin(*task, *found);
+    failure = found ? std::nullopt : std::optional(found.error());
+  }
+  std::vector<std::string> warnings;
+  if (failure) {
+    const std::string recorded =
+        before != nullptr && is_pinned(*before) ? before->container.image : "";
+    const bool keeps = !recorded.empty() && model::full_image_name(recorded).starts_with(
+                                                model::full_image_name(image) + "@");
+    if (keeps) task->container.image = recorded;
+    warnings.push_back(
+        "image " + image + " could not be looked up (" + failure->message + "), so " +
+        (keeps ? "the service keeps its digest " + recorded.substr(recorded.find('@') + 1)
+               : "no digest is recorded"));
+  }
+  if (before != nullptr) follow_digest(*before, *task);
+  co_return warnings;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,48 @@
+// Keeps a service on its digest when a redeploy can't look its tag up.
+//
+// Clients pin an image themselves: they ask /distribution, and put the digest into the spec. If that
+// fails they send the bare tag, exactly as for --no-resolve-image. Only the failed lookup just
+// before tells the two apart. So each failure is remembered briefly, and the next create or update
+// that names the tag uses it up. See docs/decisions/0026.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "daemon/agent/images/images.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::api {
+
+// Parses an X-Registry-Auth header. Returns nullopt if it is empty or anonymous.
+Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header);
+
+// Runs on the loop.
+class ImageLookups {
+ public:
+  // Notes that a client's lookup of `image` has failed.
+  void note_failure(const std::string& image, Error error);
+
+  // Completes the image and platforms of `task`, which a client sent to replace `before` (null for
+  // a new service). If the client was denied, looks the tag up with the task's own credentials.
+  // Returns warnings for the client. Both must live until then.
+  boost::asio::awaitable<std::vector<std::string>> complete(agent::Images& images,
+                                                            const model::TaskSpec* before,
+                                                            model::TaskSpec* task);
+
+ private:
+  struct Failure {
+    std::string image;  // the full name
+    Error error;
+    base::MonoTime at;
+  };
+  std::optional<Error> take_failure(const std::string& image);
+
+  std::deque<Failure> failures_;  // oldest first
+};
+
+}  // namespace skep::api

@@ -1,0 +1,94 @@
+// Tests what becomes of a service's digest at an update, and the check of a login.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/model/base64.hpp"
+#include "core/store/draft.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+namespace {
+
+const std::string kPinned = "app:latest@sha256:" + std::string(64, 'a');
+
+// A manager whose service "web" is pinned. Anonymous lookups fail.
+struct PinnedWorld : ApiWorld {
+  explicit PinnedWorld(const std::string& login = "") {
+    cluster.membership.state = manager::LocalState::active;
+    cluster.membership.is_manager = true;
+    cluster.leader.bits = {1, 1};
+    store::Draft draft(cluster.store);
+    model::Cluster row;
+    row.id.bits = {1, 1};
+    draft.put(row);
+    model::Service service;
+    service.id.bits = {5, 5};
+    service.name = spec.name = "web";
+    service.spec_version = 1;
+    spec.task.container.image = kPinned;
+    spec.task.placement.emplace().platforms = {{.architecture = "amd64", .os = "linux"}};
+    spec.task.registry_auth = model::to_base64(login);
+    draft.put_spec({service.id, 1}, spec);
+    draft.put(service);
+    cluster.store.apply(1, draft.transaction({1}));
+  }
+
+  std::string update(const std::string& image, const std::string& more = "") {
+    return told(ask("POST", "/services/web/update?version=1",
+                    R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":")" + image + "\"}" +
+                        more + "}}"));
+  }
+  void fail_lookup(const std::string& image) {
+    REQUIRE(ask("GET", "/distribution/" + image + "/json").status == 403);
+  }
+  const model::TaskSpec& stored() const { return cluster.updated_service.task; }
+
+  model::ServiceSpec spec;
+};
+
+TEST_CASE("a redeploy whose lookup failed keeps the digest and warns, but only that redeploy") {
+  PinnedWorld world;
+  world.fail_lookup("docker.io/library/app");
+  CHECK_THAT(world.update("app:latest"),
+             Catch::Contains("(denied), so the service keeps its digest"));
+  CHECK(world.stored() == world.spec.task);
+  CHECK(world.update("app:latest") == R"(200 {"Warnings":null})");
+  CHECK(world.stored().container.image == "app:latest");
+}
+
+TEST_CASE("another tag whose lookup failed is taken, without the last image's platforms") {
+  PinnedWorld world;
+  world.fail_lookup("app:late");
+  CHECK_THAT(world.update("app:late",
+                          R"(,"Placement":{"Platforms":[{"Architecture":"amd64","OS":"linux"}]})"),
+             Catch::Contains("no digest is recorded"));
+  CHECK(world.stored().container.image == "app:late");
+  CHECK(world.stored().placement->platforms.empty());
+}
+
+// As `docker stack deploy --resolve-image=changed` sends it.
+TEST_CASE("the recorded digest without its platforms is no change") {
+  PinnedWorld world;
+  world.update(kPinned);
+  CHECK(world.stored() == world.spec.task);
+}
+
+TEST_CASE("a lookup that was denied to the client is repeated with the service's login") {
+  PinnedWorld world(R"({"username":"u"})");
+  world.fail_lookup("app:latest");
+  CHECK(world.update("app:latest") == R"(200 {"Warnings":null})");
+  CHECK(world.stored().container.image == "app:latest@sha256:" + std::string(64, 'b'));
+  CHECK(world.stored().placement->platforms.at(0).architecture == "arm64");
+}
+
+TEST_CASE("a wrong login is 401, and a malformed one 400") {
+  ApiWorld world;
+  CHECK(world.ask("POST", "/auth", R"({"username":"u","email":""})").status == 200);
+  CHECK(told(world.ask("POST", "/auth", R"({"username":"x"})")) == "401 login failed: denied");
+  for (const char* body : {"", "{}", "[", R"({"username":1})"}) {
+    CHECK(world.ask("POST", "/auth", body).status == 400);
+  }
+}
+
+}  // namespace
+}  // namespace skep::api::test
