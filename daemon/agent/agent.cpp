@@ -127,6 +127,7 @@ class Agent::Core {
   std::optional<TaskContext> context_;
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
+  std::optional<TaskImages> task_images_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
@@ -156,13 +157,14 @@ asio::awaitable<Status> Agent::Core::start() {
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
-  context_.emplace(TaskContext{loop_, options_, runtime_, *networks_, *volumes_, disk_, paths_,
-                               *db_, table_, events_, group_, runtime_recovered_,
+  images_.emplace(runtime_, events_, group_);
+  task_images_.emplace(loop_, *images_, options_);
+  context_.emplace(TaskContext{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
+                               disk_, paths_, *db_, table_, events_, group_, runtime_recovered_,
                                [this] { return runtime_status_.trouble; },
                                [this](TaskReport report) { collect(report); }});
   containers_ =
       std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
-  images_.emplace(runtime_, events_, group_);
   containers_->release_old_execs();
   adoption_pending_ = tasks.empty();
   VolumeHolders holders = holders_of(tasks);

@@ -61,6 +61,7 @@ auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Mess
 std::string more_of(const StoredTask& task) {
   json more = {{"container_intended", task.container_intended},
                {"container_handle", task.container_handle},
+               {"image_config", task.image_config},
                {"service_labels", task.assigned.service_labels}};
   for (const StoredEndpoint& one : task.endpoints) {
     more["endpoints"].push_back({{"network", one.network},
@@ -102,6 +103,7 @@ Status read_more(std::string_view text, StoredTask* task) {
   }
   task->container_intended = more.value("container_intended", false);
   task->container_handle = member(more, "container_handle");
+  task->image_config = member(more, "image_config");
   task->assigned.service_labels = texts(more, "service_labels");
   for (const json& one : more.value("endpoints", json::array())) {
     task->endpoints.push_back({member(one, "network"), member(one, "endpoint"),

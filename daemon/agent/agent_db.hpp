@@ -42,6 +42,7 @@ struct StoredTask {
   // The runtime was asked, or was about to be asked, to create the container.
   bool container_intended = false;
   std::string container_handle;  // empty until the driver returns it
+  std::string image_config{};    // JSON; empty until the image is on the node, and before 0.5
 };
 
 struct StoredNetwork {

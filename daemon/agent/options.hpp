@@ -32,6 +32,8 @@ struct AgentOptions {
   std::chrono::milliseconds audit_period{4'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
+  // How long a task waits for a registry to send layers, if the node has an image of that tag.
+  std::chrono::milliseconds pull_silence_max{10'000};
   // Log limits for a container whose spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;

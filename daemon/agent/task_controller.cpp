@@ -9,7 +9,6 @@
 #include <utility>
 #include <variant>
 
-#include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
@@ -208,13 +207,16 @@ asio::awaitable<Status> TaskController::attach() {
 }
 
 asio::awaitable<Status> TaskController::make_container() {
+  SKEP_CO_TRY(co_await ensure_image());
   drivers::ContainerRequest request =
       container_request(stored_.assigned, context_.options, context_.networks.namespace_path(id()));
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ContainerMount> wanted, co_await mounts());
   put_mounts(std::move(wanted), &request);
+  request.image = image_->reference;
   Result<drivers::CreatedContainer> made = co_await create(request);
   if (!made && made.error().kind == ErrorKind::not_found) {
-    SKEP_CO_TRY(co_await pull());
+    image_.reset();  // it was removed meanwhile
+    SKEP_CO_TRY(co_await ensure_image());
     made = co_await create(request);
   }
   if (!made) co_return fail(std::move(made).error());
@@ -231,11 +233,11 @@ asio::awaitable<Result<drivers::CreatedContainer>> TaskController::create(
 }
 
 asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mounts() {
-  // Copy the shared_ptr, as in pull().
-  const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
+  const std::vector<model::Mount> wanted = with_image_volumes(
+      stored_.assigned.spec->container.mounts, parse_image_config(stored_.image_config));
   SKEP_CO_TRY(co_await check_sources());
   std::vector<drivers::ContainerMount> all;
-  for (const model::Mount& mount : spec->container.mounts) {
+  for (const model::Mount& mount : wanted) {
     drivers::ContainerMount made = runtime_mount(mount);
     if (mount.type == model::MountType::volume) {
       SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
@@ -250,7 +252,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mo
 }
 
 asio::awaitable<Status> TaskController::check_sources() {
-  // Copy the shared_ptr, as in pull().
+  // Copy the shared_ptr: assign() may replace the spec meanwhile.
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
   for (const model::Mount& mount : spec->container.mounts) {
     if (mount.type != model::MountType::bind) continue;
@@ -265,34 +267,41 @@ asio::awaitable<Status> TaskController::check_sources() {
 }
 
 Container TaskController::shown_container() const {
-  Container row = container_record(stored_.assigned, context_.options);
-  row.mounts = context_.volumes.shown_mounts(container_id_, row.spec.mounts);
+  const ImageConfig image = parse_image_config(stored_.image_config);
+  Container row = container_record(stored_.assigned, image, context_.options);
+  row.mounts =
+      context_.volumes.shown_mounts(container_id_, with_image_volumes(row.spec.mounts, image));
   return row;
 }
 
-asio::awaitable<Status> TaskController::pull() {
-  // Copy the shared_ptr: assign() may replace the spec during the pull.
-  const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
-  std::string image = model::full_image_name(spec->container.image);
-  std::optional<drivers::RegistryAuth> auth = registry_auth(spec->registry_auth);
-  std::function<void(drivers::PullProgress)> no_progress;
-  std::variant<Result<drivers::ImageInfo>, std::monostate> first = co_await (
-      context_.runtime.image_pull(std::move(image), std::move(auth), no_progress) || stop_wanted());
+asio::awaitable<Status> TaskController::ensure_image() {
+  if (image_) co_return Status();
+  const AssignedTask& assigned = stored_.assigned;
+  ImageNeed need;
+  need.image = assigned.spec->container.image;
+  need.auth = registry_auth(assigned.spec->registry_auth);
+  need.deploy = assigned.task.service.str() + "/" + std::to_string(assigned.task.spec_version);
+  // A task that had its image before skepd restarted has asked the registry already.
+  need.is_restart = assigned.task.is_restart || !stored_.image_config.empty();
+  std::variant<Result<TaskImage>, std::monostate> first =
+      co_await (context_.images.ensure(std::move(need)) || stop_wanted());
   if (first.index() == 1) co_return fail(unwanted_error());
-  Result<drivers::ImageInfo>& pulled = std::get<0>(first);
-  if (pulled) {
-    NodeEvent event;
-    event.type = "image";
-    event.action = "pull";
-    event.id = model::familiar_image_name(spec->container.image);
-    event.attributes["name"] = event.id;
-    context_.events.publish(std::move(event));
-    co_return Status();
+  SKEP_CO_TRY_ASSIGN(TaskImage image, std::get<0>(std::move(first)));
+  SKEP_CO_TRY(validate_image_config(parse_image_config(image.config_json)));
+  stored_.image_config = image.config_json;
+  image_ = std::move(image);
+  co_return Status();
+}
+
+std::string TaskController::warnings() const {
+  const bool unchecked = parse_image_config(stored_.image_config).has_health_check;
+  std::string text = context_.volumes.ignored_options(stored_.assigned.spec->container.mounts);
+  for (const std::string& more :
+       {image_ ? image_->warning : std::string(),
+        std::string(unchecked ? "the image's HEALTHCHECK is not run" : "")}) {
+    if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
   }
-  if (pulled.error().kind == ErrorKind::not_found) {
-    co_return fail(ErrorKind::not_found, "No such image: " + spec->container.image);
-  }
-  co_return fail(std::move(pulled).error());
+  return text;
 }
 
 asio::awaitable<void> TaskController::stop_wanted() {
@@ -320,8 +329,7 @@ asio::awaitable<void> TaskController::start_step() {
       end_by_exit();
     } else {
       // The error is the only text that `service ps` shows.
-      advance(TaskState::running, "started",
-              context_.volumes.ignored_options(stored_.assigned.spec->container.mounts));
+      advance(TaskState::running, "started", warnings());
     }
   } else if (is_temporary(started.error().kind)) {
     trouble(started.error());
@@ -468,7 +476,7 @@ void TaskController::end_by_exit() {
 asio::awaitable<Status> TaskController::stop_container() {
   if (!stored_.container_intended) co_return Status();
   co_await drain();
-  // Copy the shared_ptr, as in pull().
+  // Copy the shared_ptr: assign() may replace the spec meanwhile.
   const std::shared_ptr<const model::TaskSpec> task = stored_.assigned.spec;
   const model::ContainerSpec& spec = task->container;
   if (const auto row = context_.table.get(container_id_);

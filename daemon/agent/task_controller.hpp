@@ -1,7 +1,7 @@
 // A coroutine that drives one task through its states, from assignment to final cleanup.
 //
-//   ACCEPTED -> PREPARING (namespace, network, volumes, container; the image is pulled only if it
-//   is not here) -> READY (waits for desired > READY) -> STARTING -> RUNNING -> COMPLETE | FAILED
+//   ACCEPTED -> PREPARING (namespace, network, volumes, container; images/task_images.hpp says when
+//   the image is pulled) -> READY (waits for desired > READY) -> STARTING -> RUNNING -> COMPLETE | FAILED
 //   any -> SHUTDOWN when that is desired;  before STARTING a final error is REJECTED
 //
 // Invariants: the observed state never goes backwards, and every change is stored, shown and
@@ -17,8 +17,7 @@
 // or request its removal. Its container is stopped but can be inspected, and its network is
 // released.
 //
-// Note that the image isn't looked up first. Creating the container and pulling only on "no such
-// image" saves a round trip whenever the image is present. Runs on the loop.
+// Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,6 +32,7 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
@@ -49,6 +49,7 @@ struct TaskContext {
   boost::asio::any_io_executor loop;
   const AgentOptions& options;
   drivers::RuntimeDriver& runtime;
+  TaskImages& images;
   TaskNetworks& networks;
   NodeVolumes& volumes;
   async::BlockingWork& disk;  // for the node's own folders; user paths are checked by `paths`
@@ -107,7 +108,11 @@ class TaskController {
   boost::asio::awaitable<Result<std::vector<drivers::ContainerMount>>> mounts();
   boost::asio::awaitable<Status> check_sources();  // bind sources
   Container shown_container() const;
-  boost::asio::awaitable<Status> pull();
+  // Brings the image to the node and stores its configuration, unless that was done in this run.
+  // Gives up if the task is no longer wanted.
+  boost::asio::awaitable<Status> ensure_image();
+  // What a running task doesn't get as it was asked for. Usually empty.
+  std::string warnings() const;
   boost::asio::awaitable<void> stop_wanted();
   boost::asio::awaitable<void> await_listening();
   boost::asio::awaitable<void> drain();
@@ -149,7 +154,8 @@ class TaskController {
   bool describing_ = false;
   bool erased_ = false;  // nothing is left on the node
   bool drained_ = false;
-  bool shown_ = false;  // the table has, or had, our row
+  bool shown_ = false;              // the table has, or had, our row
+  std::optional<TaskImage> image_;  // once ensure_image() has succeeded
   std::optional<TaskExit> exit_;
   std::chrono::milliseconds delay_{0};
   async::Signal changed_;  // desired state changed, exited, or background work finished

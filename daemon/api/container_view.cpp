@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/container_view.hpp"
 
+#include <cstdlib>
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"
@@ -102,6 +103,22 @@ Json mounts_json(const Container& c) {
   return list;
 }
 
+Json ports_json(const Container& c) {
+  Json list = Json::array();
+  for (const std::string& port : c.exposed_ports) {
+    const auto number = static_cast<uint16_t>(std::strtoul(port.c_str(), nullptr, 10));
+    list.push_back(Json{{"PrivatePort", number}, {"Type", port.substr(port.find('/') + 1)}});
+  }
+  return list;
+}
+
+// Docker writes a set as an object.
+Json keys_json(const std::vector<std::string>& keys, const Json& value) {
+  Json object = Json::object();
+  for (const std::string& key : keys) object[key] = value;
+  return object;
+}
+
 Json summary(const Container& c, model::WallTime now) {
   return Json{{"Id", c.id},
               {"Names", Json::array({"/" + c.name})},
@@ -109,7 +126,7 @@ Json summary(const Container& c, model::WallTime now) {
               {"ImageID", c.image_id},
               {"Command", command_line(c)},
               {"Created", c.created_at.unix_ns / 1'000'000'000},
-              {"Ports", Json::array()},
+              {"Ports", ports_json(c)},
               {"Labels", Json(c.labels)},
               {"State", container_state(c)},
               {"Status", status_words(c, now)},
@@ -155,6 +172,8 @@ Json config_json(const Container& c) {
       {"Entrypoint", list_or_null(c.spec.command)},
       {"OnBuild", nullptr},
       {"Labels", Json(c.labels)}};
+  if (!c.image_volumes.empty()) json["Volumes"] = keys_json(c.image_volumes, Json::object());
+  if (!c.exposed_ports.empty()) json["ExposedPorts"] = keys_json(c.exposed_ports, Json::object());
   if (!c.stop_signal.empty()) json["StopSignal"] = c.stop_signal;
   return json;
 }
@@ -195,7 +214,7 @@ Json host_config_json(const Container& c) {
 }
 
 Json network_settings_json(const Container& c) {
-  Json json = {{"Bridge", ""}, {"SandboxID", ""}, {"Ports", Json::object()}};
+  Json json = {{"Bridge", ""}, {"SandboxID", ""}, {"Ports", keys_json(c.exposed_ports, nullptr)}};
   // The bridge address also appears at the top level, where scripts look for it.
   for (const agent::ContainerNetwork& network : c.networks) {
     if (network.name != "bridge") continue;

@@ -241,14 +241,14 @@ void Containers::stop(HeldPtr held) {
     return held->reply(json::object());
   }
   std::string signal_text = request.value("signal", std::string());
-  if (signal_text.empty()) {
-    const auto image_id = known.labels().find(kImageIdLabel);
-    if (image_id != known.labels().end()) {
-      try {
-        signal_text = images_.find(known.image())->run_config().value("StopSignal", std::string());
-      } catch (const Failure&) {
-        signal_text.clear();  // the image was removed: use the default
-      }
+  const auto recorded = known.labels().find(kStopSignalLabel);
+  if (signal_text.empty() && recorded != known.labels().end()) signal_text = recorded->second;
+  if (signal_text.empty() && known.labels().contains(kImageIdLabel)) {
+    try {
+      const ImageFactsPtr image = images_.find(known.labels().at(kImageIdLabel));
+      signal_text = image->run_config().value("StopSignal", std::string());
+    } catch (const Failure&) {
+      signal_text.clear();  // the image was removed: use the default
     }
   }
   const uint32_t signal_number = parse_signal(signal_text.empty() ? "SIGTERM" : signal_text);

@@ -120,7 +120,11 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
   }
   facts->id = manifest.at("config").at("digest").get<std::string>();
   const std::string config = read_content(facts->id);
-  facts->config = sdk::json::parse(config);
+  // Builders write null for what is unset.
+  facts->config =
+      sdk::json::parse(config, [](int, sdk::json::parse_event_t event, const sdk::json& value) {
+        return event != sdk::json::parse_event_t::value || !value.is_null();
+      });
   facts->size += static_cast<int64_t>(config.size());
   for (const sdk::json& layer : manifest.at("layers"))
     facts->size += layer.value("size", int64_t{0});

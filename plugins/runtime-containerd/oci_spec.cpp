@@ -152,6 +152,7 @@ std::vector<std::string> arguments(const json& request, const json& image) {
     argv = text_list(image, "Entrypoint");
     if (tail.empty()) tail = text_list(image, "Cmd");
   }
+  if (argv == std::vector<std::string>{""}) argv.clear();  // Docker's way to say "no entrypoint"
   argv.insert(argv.end(), tail.begin(), tail.end());
   if (argv.empty()) throw Failure(SKEP_E_INVALID, "No command specified");
   return argv;

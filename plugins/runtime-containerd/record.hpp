@@ -17,6 +17,7 @@ using ContainerRecord = ::containerd::services::containers::v1::Container;
 
 inline constexpr const char* kNodeLabel = "io.skep.node";
 inline constexpr const char* kImageIdLabel = "io.skep.image-id";
+inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";  // absent before 0.5
 inline constexpr const char* kRequestExtension = "io.skep/spec";
 
 // A required string member. Throws Failure(SKEP_E_INVALID), naming it.

@@ -4,11 +4,9 @@
 
 #include <algorithm>
 #include <iterator>
-#include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
 
-#include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/size.hpp"
@@ -52,15 +50,6 @@ void put_limits(const model::TaskSpec& spec, drivers::ContainerRequest* request)
   request->nano_cpus = spec.limits->nano_cpus;
   request->memory_bytes = spec.limits->memory_bytes;
   request->pids = spec.limits->pids;
-}
-
-// As in Docker, the name is case-insensitive and the last duplicate wins.
-std::string text_member(const nlohmann::json& object, const char* name) {
-  std::string text;
-  for (const auto& item : object.items()) {
-    if (item.value().is_string() && strcasecmp(item.key().c_str(), name) == 0) text = item.value();
-  }
-  return text;
 }
 
 }  // namespace
@@ -144,15 +133,20 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
                    [](const auto& a, const auto& b) { return a.target < b.target; });
 }
 
-Container container_record(const AssignedTask& assigned, const AgentOptions& options) {
+Container container_record(const AssignedTask& assigned, const ImageConfig& image,
+                           const AgentOptions& options) {
   Container container;
   container.id = container_id_of(assigned.task.id);
   container.name = model::task_name(assigned.task);
   container.image = assigned.spec->container.image;
   container.labels = task_labels(assigned);
+  container.labels.insert(image.labels.begin(), image.labels.end());  // the others win
+  container.exposed_ports = image.exposed_ports;
+  container.image_volumes = image.volumes;
   container.spec = assigned.spec->container;
   container.limits = assigned.spec->limits;
   container.stop_signal = assigned.spec->container.stop_signal;
+  if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;
   container.log_path = container_log_folder(options, container.id) + "/json.log";
   return container;
 }
@@ -184,17 +178,6 @@ void apply_state(const drivers::ContainerState& state, Container* container) {
   container->created_at = model::time_or_unset(state.created_at);
   container->started_at = model::time_or_unset(state.started_at);
   container->finished_at = model::time_or_unset(state.finished_at);
-}
-
-std::optional<drivers::RegistryAuth> registry_auth(const std::string& text) {
-  const nlohmann::json object =
-      nlohmann::json::parse(model::from_base64(text).value_or(""), nullptr, false);
-  if (!object.is_object()) return std::nullopt;
-  drivers::RegistryAuth auth{text_member(object, "username"), text_member(object, "password"),
-                             text_member(object, "serveraddress"),
-                             text_member(object, "identitytoken")};
-  if (auth.username.empty() && auth.identity_token.empty()) return std::nullopt;
-  return auth;
 }
 
 int64_t stop_grace_ms(const model::ContainerSpec& spec) {

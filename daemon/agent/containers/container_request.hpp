@@ -5,13 +5,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
-#include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/images/image_config.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
@@ -35,13 +34,11 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
 
 // The initial row for the container table, before any state from the runtime.
-Container container_record(const AssignedTask& assigned, const AgentOptions& options);
+Container container_record(const AssignedTask& assigned, const ImageConfig& image,
+                           const AgentOptions& options);
 
 // Updates the row with the state reported by the runtime.
 void apply_state(const drivers::ContainerState& state, Container* container);
-
-// Parses Docker's X-Registry-Auth, a base64url JSON object. Returns nullopt if empty or malformed.
-std::optional<drivers::RegistryAuth> registry_auth(const std::string& text);
 
 // The grace period for stopping a container.
 int64_t stop_grace_ms(const model::ContainerSpec& spec);

@@ -60,6 +60,8 @@ struct Container {
   std::string working_dir;
   std::string user;
   std::string stop_signal;
+  std::vector<std::string> exposed_ports;  // the image's: "80/tcp"
+  std::vector<std::string> image_volumes;  // the paths of its VOLUME lines
   ContainerState state = ContainerState::created;
   int64_t pid = 0;
   int64_t exit_code = 0;

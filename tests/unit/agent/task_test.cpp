@@ -10,14 +10,13 @@ namespace {
 
 using model::TaskState;
 
-TEST_CASE("a task with a local image runs without a pull") {
+TEST_CASE("a task runs, and its states are reported in order") {
   if (!can_run()) return;
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
   world.assign({task});
   REQUIRE(world.is(task, TaskState::running));
-  CHECK(world.runtime.pulls == 0);
   CHECK(world.last(task).container->container_id == World::id(task));
   CHECK(world.last(task).container->pid == 4711);
   CHECK(world.has_namespace(task));

@@ -5,6 +5,7 @@
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/images/task_images.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {

@@ -48,12 +48,19 @@ void settle_all(World& world) {
 
 // --- a task that never had a container
 
+// As a task's last mount, it rejects the task once the other volumes are held.
+model::Mount volume_of_no_driver() {
+  model::Mount mount = volume_at("other", "/other");
+  mount.volume.emplace().driver.emplace().name = "missing";
+  return mount;
+}
+
 TEST_CASE("a rejected task holds no volume, and its anonymous volumes are removed") {
   if (!can_run()) return;
   World world;
   world.start_agent();
-  const AssignedTask task =
-      with_mounts(World::task(1, "nowhere"), {volume_at("data", "/data"), volume_at("", "/own")});
+  const AssignedTask task = with_mounts(
+      World::task(1), {volume_at("data", "/data"), volume_at("", "/own"), volume_of_no_driver()});
   world.assign({task});
   REQUIRE(world.is(task, TaskState::rejected));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
@@ -88,7 +95,8 @@ TEST_CASE("a rejected task releases its volumes as soon as the driver and runtim
   world.start_agent();
   world.runtime.busy["remove"] = 2;
   world.local.refusals["unpublish"] = Error{ErrorKind::unavailable, "not now"};
-  const AssignedTask task = with_mounts(World::task(1, "nowhere"), {volume_at("data", "/data")});
+  const AssignedTask task =
+      with_mounts(World::task(1), {volume_at("data", "/data"), volume_of_no_driver()});
   world.assign({task});
   REQUIRE(world.is(task, TaskState::rejected));
   const std::string call = "unpublish data by " + World::id(task) + " with ";
@@ -102,10 +110,10 @@ TEST_CASE("a task stopped before it has a container holds no volume") {
   if (!can_run()) return;
   World world;
   world.start_agent();
-  world.runtime.registry_away = true;
-  AssignedTask task = with_mounts(World::task(1, "busybox:1"), {volume_at("data", "/data")});
+  world.runtime.busy["create"] = 1'000'000;
+  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "registry.test does not answer"; }));
+  REQUIRE(world.until([&] { return world.last(task).error == "create has to wait"; }));
   CHECK_FALSE(holds_nothing(world, "data"));
   task.task.desired = TaskState::shutdown;
   world.assign({task});
@@ -147,14 +155,16 @@ TEST_CASE("a task rejected after an agent restart leaves no container") {
   if (!can_run()) return;
   World world;
   world.start_agent();
-  world.runtime.registry_away = true;
-  const AssignedTask task = with_mounts(World::task(1, "busybox:1"), {volume_at("data", "/data")});
+  world.runtime.busy["create"] = 1'000'000;
+  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "registry.test does not answer"; }));
+  REQUIRE(world.until([&] { return world.last(task).error == "create has to wait"; }));
   world.stop_agent();
   world.start_agent();
   CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
-  world.runtime.registry_away = false;
+  world.runtime.busy.clear();
+  world.runtime.images.clear();
+  world.runtime.registry.clear();
   world.assign({task});
   REQUIRE(world.is(task, TaskState::rejected));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));

@@ -135,20 +135,32 @@ Reply<std::vector<drivers::ContainerState>> FakeRuntime::list() {
 }
 
 Reply<drivers::ImageInfo> FakeRuntime::image_pull(std::string reference,
-                                                  std::optional<drivers::RegistryAuth>,
+                                                  std::optional<drivers::RegistryAuth> auth,
                                                   std::function<void(drivers::PullProgress)>) {
   ++pulls;
+  pull_user = auth ? auth->username : "";
+  while (registry_hangs) co_await changed.changed();
   if (registry_away) co_return fail(ErrorKind::unavailable, "registry.test does not answer");
   if (!registry.contains(reference)) {
     co_return fail(ErrorKind::not_found, "No such image: " + reference);
   }
   images.insert(reference);
-  co_return drivers::ImageInfo{};
+  co_return co_await image_inspect(reference);
+}
+
+Reply<drivers::ImageInfo> FakeRuntime::image_inspect(std::string reference) {
+  if (away) co_return fail(away_error());
+  if (!images.contains(reference)) co_return fail(ErrorKind::not_found, "No such image");
+  drivers::ImageInfo image;
+  image.config = image_config;
+  co_return image;
 }
 
 Reply<std::vector<drivers::ImageInfo>> FakeRuntime::image_list() {
   if (away) co_return fail(away_error());
-  co_return std::vector<drivers::ImageInfo>(images.size());
+  std::vector<drivers::ImageInfo> all;
+  for (const std::string& name : images) all.emplace_back().id = name;
+  co_return all;
 }
 
 Reply<void> FakeRuntime::exec_create(drivers::ExecRequest request) {
@@ -279,6 +291,7 @@ World::World() {
   REQUIRE(mkdtemp(pattern.data()) != nullptr);
   folder = pattern;
   runtime.images.insert("docker.io/library/httpd:latest");
+  runtime.registry = runtime.images;
 }
 
 World::~World() {
@@ -303,6 +316,7 @@ void World::start_agent() {
   };
   options.audit_period = audit_period;
   options.sweep_period = sweep_period;
+  options.pull_silence_max = pull_silence_max;
   options.listen_wait_max = listen_wait_max;
   local.start_again();
   nfs.start_again();

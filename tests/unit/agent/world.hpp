@@ -46,6 +46,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Reply<drivers::ImageInfo> image_pull(std::string reference,
                                        std::optional<drivers::RegistryAuth> auth,
                                        std::function<void(drivers::PullProgress)> p) override;
+  Reply<drivers::ImageInfo> image_inspect(std::string reference) override;
   Reply<std::vector<drivers::ImageInfo>> image_list() override;
   Reply<void> exec_create(drivers::ExecRequest request) override;
   Reply<int64_t> exec_start(std::string id, std::string exec_id) override;
@@ -62,7 +63,10 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   std::set<std::string> registry;  // to be pulled
   bool away = false;
   bool registry_away = false;
-  std::string start_error;  // empty: starts work
+  bool registry_hangs = false;
+  std::string image_config = "{}";  // of every image
+  std::string pull_user;            // of the last pull
+  std::string start_error;          // empty: starts work
   std::string exec_output;
   int exec_file = -1;  // what the process writes to, when `exec_keeps_running`; the test closes it
   bool exec_keeps_running = false;
@@ -145,6 +149,7 @@ class World {
   FakeRuntime runtime{loop};
   FakeNetwork network;
   NetworkDrivers network_drivers{network};
+  std::chrono::milliseconds pull_silence_max{60'000};
   std::chrono::milliseconds listen_wait_max{60'000};
   FakeVolumeDriver local{loop, "/volumes/local"};
   FakeVolumeDriver nfs{loop, "/volumes/nfs"};

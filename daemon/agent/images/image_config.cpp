@@ -1,0 +1,69 @@
+// Reads the members, and adds the volumes as Docker does.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/images/image_config.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "core/model/mounts.hpp"
+
+namespace skep::agent {
+namespace {
+
+nlohmann::json object_member(const nlohmann::json& config, const char* name) {
+  const auto found = config.find(name);
+  return found != config.end() && found->is_object() ? *found : nlohmann::json::object();
+}
+
+}  // namespace
+
+ImageConfig parse_image_config(const std::string& json) {
+  const nlohmann::json config = nlohmann::json::parse(json, nullptr, /*allow_exceptions=*/false);
+  ImageConfig image;
+  const nlohmann::json volumes = object_member(config, "Volumes");
+  std::set<std::string> paths;
+  for (const auto& volume : volumes.items()) paths.insert(model::clean_path("/" + volume.key()));
+  image.volumes.assign(paths.begin(), paths.end());
+  const nlohmann::json ports = object_member(config, "ExposedPorts");
+  for (const auto& port : ports.items()) {
+    const bool has_protocol = port.key().find('/') != std::string::npos;
+    image.exposed_ports.push_back(port.key() + (has_protocol ? "" : "/tcp"));
+  }
+  const nlohmann::json labels = object_member(config, "Labels");
+  for (const auto& label : labels.items()) {
+    if (label.value().is_string()) image.labels[label.key()] = label.value();
+  }
+  if (const auto signal = config.find("StopSignal");
+      signal != config.end() && signal->is_string()) {
+    image.stop_signal = *signal;
+  }
+  const nlohmann::json test = object_member(config, "Healthcheck").value("Test", nlohmann::json());
+  image.has_health_check = test.is_array() && !test.empty() && test[0] != "NONE";
+  return image;
+}
+
+Status validate_image_config(const ImageConfig& image) {
+  if (image.volumes.size() > model::kMountsMax) {
+    return fail(ErrorKind::invalid, "the image has more than 256 volumes");
+  }
+  if (std::ranges::count(image.volumes, "/") > 0) {
+    return fail(ErrorKind::invalid, "the image has a volume at '/', which can't be mounted");
+  }
+  return {};
+}
+
+std::vector<model::Mount> with_image_volumes(std::vector<model::Mount> mounts,
+                                             const ImageConfig& image) {
+  std::set<std::string> taken;
+  for (const model::Mount& mount : mounts) taken.insert(model::clean_path(mount.target));
+  for (const std::string& path : image.volumes) {
+    if (taken.contains(path)) continue;
+    model::Mount& volume = mounts.emplace_back();
+    volume.type = model::MountType::volume;
+    volume.target = path;
+  }
+  return mounts;
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,35 @@
+// The part of an image's configuration that the agent acts on.
+//
+// The runtime reads the rest itself: user, environment, entrypoint, command, working directory and
+// stop signal. docs/registries.md lists every field. The image's author wrote this text, so a
+// member of the wrong type counts as absent. Pure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::agent {
+
+struct ImageConfig {
+  std::vector<std::string> volumes;        // clean absolute paths, sorted and unique
+  std::vector<std::string> exposed_ports;  // "80/tcp"
+  model::Labels labels;
+  std::string stop_signal;  // empty: none
+  bool has_health_check = false;
+};
+
+// `json` is Image::config_json. Anything else gives an empty configuration.
+ImageConfig parse_image_config(const std::string& json);
+
+// Errors: invalid, if no container can have the image's volumes.
+Status validate_image_config(const ImageConfig& image);
+
+// `mounts`, and an anonymous volume for each of the image's volumes whose path has no mount.
+std::vector<model::Mount> with_image_volumes(std::vector<model::Mount> mounts,
+                                             const ImageConfig& image);
+
+}  // namespace skep::agent

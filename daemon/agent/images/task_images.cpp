@@ -1,0 +1,127 @@
+// The rule, the sharing of pulls, and the watch for a pull that stalls.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/images/task_images.hpp"
+
+#include <strings.h>
+
+#include <algorithm>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <nlohmann/json.hpp>
+#include <variant>
+
+#include "core/model/base64.hpp"
+#include "core/model/image_reference.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::agent {
+namespace {
+
+// Once layers arrive there is a new build, which is worth this many times the wait.
+constexpr int kDownloadPatienceFactor = 6;
+
+// As in Docker, the name is case-insensitive and the last duplicate wins.
+std::string text_member(const nlohmann::json& object, const char* name) {
+  std::string text;
+  for (const auto& item : object.items()) {
+    if (item.value().is_string() && strcasecmp(item.key().c_str(), name) == 0) text = item.value();
+  }
+  return text;
+}
+
+struct Downloads {
+  std::map<std::string, PullProgress> layers;
+  base::MonoTime advanced_at = base::mono_time();
+
+  void note(const PullProgress& progress) {
+    PullProgress& known = layers[progress.layer];
+    if (known.current != progress.current) advanced_at = base::mono_time();
+    known = progress;
+  }
+  // Unpacking shows no progress, but needs no registry either.
+  bool only_unpacks() const {
+    return !layers.empty() && std::ranges::all_of(layers, [](const auto& layer) {
+      return layer.second.status == "Download complete";
+    });
+  }
+};
+
+asio::awaitable<void> until_stalled(const Downloads* downloads, std::chrono::milliseconds limit) {
+  do {
+    co_await async::sleep_for(limit);
+  } while (!downloads->layers.empty() &&
+           (downloads->only_unpacks() ||
+            base::mono_time() < downloads->advanced_at + limit * kDownloadPatienceFactor));
+}
+
+}  // namespace
+
+std::optional<RegistryAuth> registry_auth(const std::string& text) {
+  const nlohmann::json object =
+      nlohmann::json::parse(model::from_base64(text).value_or(""), nullptr, false);
+  if (!object.is_object()) return std::nullopt;
+  RegistryAuth auth{text_member(object, "username"), text_member(object, "password"),
+                    text_member(object, "serveraddress"), text_member(object, "identitytoken")};
+  if (auth.username.empty() && auth.identity_token.empty()) return std::nullopt;
+  return auth;
+}
+
+asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
+  TaskImage here;
+  here.reference = model::full_image_name(need.image);
+  Result<Image> image = co_await images_.find(need.image);
+  // A runtime may keep no images. Its create then finds the image by its own means.
+  if (!image && image.error().kind == ErrorKind::unimplemented) co_return here;
+  const bool is_id = model::is_image_id(need.image);
+  const bool is_one_build = is_id || need.image.find('@') != std::string::npos;
+  if (!image && image.error().kind == ErrorKind::not_found && !is_id) {
+    image = co_await shared_pull(need, Patience::unlimited);
+  } else if (image && !is_one_build && !need.is_restart) {
+    Result<Image> newest = co_await shared_pull(need, Patience::while_it_progresses);
+    if (newest) {
+      image = std::move(newest);
+    } else {
+      here.warning = "runs the node's own " + need.image + ": " + newest.error().message;
+    }
+  }
+  if (!image && image.error().kind == ErrorKind::not_found) {
+    co_return fail(ErrorKind::not_found, "No such image: " + need.image);
+  }
+  if (!image) co_return fail(std::move(image).error());
+  if (is_id) here.reference = image->id;
+  here.config_json = std::move(image->config_json);
+  co_return here;
+}
+
+asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Patience patience) {
+  std::erase_if(pulls_, [](const auto& pull) { return pull.second.expired(); });
+  std::shared_ptr<Outcome> outcome = pulls_[need.deploy].lock();
+  if (!outcome) pulls_[need.deploy] = outcome = std::make_shared<Outcome>();
+  const async::NameLocks::Held turn = co_await locks_.hold(need.deploy);
+  if (*outcome) co_return **outcome;
+  Result<Image> pulled;
+  if (patience == Patience::unlimited) {
+    const std::function<void(const PullProgress&)> no_progress;
+    pulled = co_await images_.pull(need.image, need.auth, no_progress);
+  } else {
+    pulled = co_await pull_unless_stalled(need);
+  }
+  // If this task gave up, the next one pulls.
+  if (pulled || pulled.error().kind != ErrorKind::cancelled) *outcome = pulled;
+  co_return pulled;
+}
+
+asio::awaitable<Result<Image>> TaskImages::pull_unless_stalled(ImageNeed need) {
+  using namespace asio::experimental::awaitable_operators;
+  Downloads downloads;
+  const std::function<void(const PullProgress&)> note = [&downloads](const PullProgress& progress) {
+    downloads.note(progress);
+  };
+  std::variant<Result<Image>, std::monostate> first =
+      co_await (images_.pull(need.image, need.auth, note) ||
+                until_stalled(&downloads, options_.pull_silence_max));
+  if (first.index() == 1) co_return fail(ErrorKind::deadline, "the registry is silent");
+  co_return std::get<0>(std::move(first));
+}
+
+}  // namespace skep::agent
