@@ -1,14 +1,21 @@
-// Finds the image's entry in "auths" and builds the header.
+// Asks the registry's credential helper, or finds its entry in "auths", and builds the header.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/registry_login.hpp"
 
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli {
 namespace {
@@ -37,6 +44,46 @@ Json login_of(const std::string& server, const Json& entry) {
   return login;
 }
 
+// Runs `docker-credential-HELPER get` with the server as its input. There is no deadline: a helper
+// may ask the user for a passphrase.
+Result<Json> login_from_helper(const std::string& helper, const std::string& server) {
+  constexpr size_t kAnswerBytesMax = 1 << 20;
+  const std::string program = "docker-credential-" + helper;
+  const Descriptor input(memfd_create("server", MFD_CLOEXEC));
+  const Descriptor output(memfd_create("login", MFD_CLOEXEC));
+  if (!output || pwrite(input.get(), server.data(), server.size(), 0) < 0) {
+    return fail(ErrorKind::internal, program + ": " + std::strerror(errno));
+  }
+  const char* const arguments[] = {program.c_str(), "get", nullptr};
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  posix_spawn_file_actions_adddup2(&files, input.get(), STDIN_FILENO);
+  posix_spawn_file_actions_adddup2(&files, output.get(), STDOUT_FILENO);
+  pid_t child = 0;
+  const int error =
+      posix_spawnp(&child, arguments[0], &files, nullptr, const_cast<char**>(arguments), environ);
+  posix_spawn_file_actions_destroy(&files);
+  int status = 0;
+  if (error != 0 || TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) != child) {
+    return fail(ErrorKind::precondition,
+                "can't run " + program + ": " + std::strerror(error != 0 ? error : errno));
+  }
+  std::string text(kAnswerBytesMax, '\0');
+  text.resize(
+      static_cast<size_t>(std::max<ssize_t>(pread(output.get(), text.data(), text.size(), 0), 0)));
+  if (status != 0) {
+    if (text.starts_with("credentials not found")) return Json::object();
+    return fail(ErrorKind::precondition, program + " failed: " + text.substr(0, text.find('\n')));
+  }
+  const Json answer = Json::parse(text, nullptr, /*allow_exceptions=*/false);
+  if (!answer.is_object())
+    return fail(ErrorKind::precondition, program + " did not answer in JSON");
+  const std::string user = text_at(answer, "/Username");
+  const std::string secret = text_at(answer, "/Secret");
+  if (user == "<token>") return Json{{"serveraddress", server}, {"identitytoken", secret}};
+  return Json{{"username", user}, {"password", secret}, {"serveraddress", server}};
+}
+
 }  // namespace
 
 Result<Json> read_docker_config() {
@@ -58,10 +105,12 @@ Result<std::string> registry_login(const Json& config, const std::string& image)
       model::parse_image_reference(image).value_or(model::ImageReference()).registry;
   const std::string registry = host == "docker.io" ? kDockerHub : host;
   const Json& helpers = value_at(config, "/credHelpers");
-  if (!text_at(config, "/credsStore").empty() ||
-      (helpers.is_object() && helpers.contains(registry))) {
-    return fail(ErrorKind::unimplemented,
-                "not implemented yet: logins kept by a credential helper");
+  // An empty name in credHelpers exempts its registry from credsStore.
+  const Json& helper =
+      helpers.contains(registry) ? helpers[registry] : value_at(config, "/credsStore");
+  if (helper.is_string() && helper != "") {
+    SKEP_TRY_ASSIGN(const Json login, login_from_helper(helper.get<std::string>(), registry));
+    return base64url(compact(login));
   }
   const Json& logins = value_at(config, "/auths");
   if (logins.is_object()) {

@@ -1,9 +1,9 @@
 // Registry credentials for pull and --with-registry-auth. We use docker's, since users enter them
 // with `docker login`.
 //
-// They are read from config.json in $DOCKER_CONFIG or ~/.docker and sent to the daemon in the
-// X-Registry-Auth header. If there are none, empty credentials are sent. Credential helpers aren't
-// supported yet; we report an error instead of starting an update that can't pull its image.
+// They are read from config.json in $DOCKER_CONFIG or ~/.docker, or from the credential helper that
+// it names, and sent to the daemon in the X-Registry-Auth header. If there are none, empty
+// credentials are sent.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,8 @@ namespace skep::cli {
 // Returns docker's configuration, or an empty object if the file is missing or empty.
 Result<Json> read_docker_config();
 
-// The header's value for `image`, from docker's configuration. Pure.
+// The header's value for `image`, from docker's configuration. Blocks while a helper runs. Errors:
+// precondition if the helper is missing or fails.
 Result<std::string> registry_login(const Json& config, const std::string& image);
 
 }  // namespace skep::cli

@@ -3,7 +3,11 @@
 #include "cli/client/registry_login.hpp"
 
 #include <catch2/catch.hpp>
+#include <fstream>
 #include <nlohmann/json.hpp>
+
+#include "core/model/base64.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 using namespace skep::cli;
 
@@ -25,9 +29,31 @@ TEST_CASE("an image is sent with its registry's login, as by the docker CLI") {
   CHECK(registry_login(Json::object(), "httpd") == "e30=");
 }
 
-TEST_CASE("a login stored in a credential helper is an error, not omitted") {
-  CHECK_FALSE(registry_login(Json::parse(R"({"credsStore":"x"})"), "httpd"));
-  const Json config = Json::parse(R"({"credHelpers":{"reg.example":"x"}})");
-  CHECK_FALSE(registry_login(config, "reg.example/a"));
-  CHECK(registry_login(config, "httpd") == "e30=");
+TEST_CASE("a login comes from the registry's credential helper, or else from the store") {
+  const skep::testing::TemporaryFolder folder;
+  std::ofstream(folder.file("docker-credential-test")) << R"sh(#!/bin/sh
+read -r server
+case $1:$server in
+  get:https://index.docker.io/v1/) echo '{"Username":"u","Secret":"p"}' ;;
+  get:token.test) echo '{"Username":"<token>","Secret":"t"}' ;;
+  get:locked.test) echo 'the keychain is locked'; exit 1 ;;
+  *) echo 'credentials not found in native keychain'; exit 1 ;;
+esac
+)sh";
+  std::filesystem::permissions(folder.file("docker-credential-test"),
+                               std::filesystem::perms::owner_all);
+  setenv("PATH", (folder.path() + ":" + std::getenv("PATH")).c_str(), 1);
+  const Json config = Json::parse(R"({"credsStore":"test","auths":{"file.test":{"auth":"dTpw"}},
+    "credHelpers":{"gone.test":"gone","file.test":""}})");
+  const auto login = [&](const std::string& image) {
+    const skep::Result<std::string> header = registry_login(config, image);
+    return header ? skep::model::from_base64(*header).value() : header.error().message;
+  };
+  CHECK(login("httpd") ==
+        R"({"username":"u","password":"p","serveraddress":"https://index.docker.io/v1/"})");
+  CHECK(login("token.test/a") == R"({"serveraddress":"token.test","identitytoken":"t"})");
+  CHECK(login("other.test/a") == "{}");
+  CHECK(login("file.test/a") == R"({"username":"u","password":"p","serveraddress":"file.test"})");
+  CHECK(login("locked.test/a") == "docker-credential-test failed: the keychain is locked");
+  CHECK(login("gone.test/a") == "can't run docker-credential-gone: No such file or directory");
 }
