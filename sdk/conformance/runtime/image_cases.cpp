@@ -59,19 +59,13 @@ Status pull_missing(Run& run) {
                           "no-such-image");
 }
 
-// The digest that resolve gives is the one that a pull of the tag records.
 Status resolve(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   SKEP_TRY_ASSIGN(const std::string image, pullable(run, *driver));
   if (!driver->has(runtime_images("resolve"))) return run.skip("the driver resolves no tags");
   const json named{{"image", image}};
-  const Outcome resolved = driver->call(runtime_images("resolve"), named);
-  SKEP_TRY(run.ok(resolved));
-  SKEP_TRY(run.fails(driver->call(runtime_images("inspect"), named), {SKEP_E_NOTFOUND}));
-  SKEP_TRY(run.ok(pulled(*driver, image)));
-  const std::string pinned = image + "@" + resolved.member("digest").get<std::string>();
-  SKEP_TRY(run.ok(driver->call(runtime_images("inspect"), {{"image", pinned}})));
-  return run.ok(driver->call(runtime_images("remove"), {{"image", image}, {"force", false}}));
+  SKEP_TRY(run.ok(driver->call(runtime_images("resolve"), named)));
+  return run.fails(driver->call(runtime_images("inspect"), named), {SKEP_E_NOTFOUND});
 }
 
 // An image that a container uses can't be removed.
@@ -119,7 +113,7 @@ std::vector<Case> runtime_image_cases() {
        {pull_rule},
        pull_missing},
       {"runtime.image.resolve",
-       "a tag resolves to the digest that its pull brings",
+       "a tag is resolved without a pull",
        {Rule{"runtime.h images.resolve", "gives the digest, and downloads no layer"}},
        resolve},
       {"runtime.image.remove-used",

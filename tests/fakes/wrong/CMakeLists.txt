@@ -132,7 +132,7 @@ foreach(mistake
     # images
     pull-tells-another-image pull-of-a-missing-image-is-internal removes-an-image-in-use
     lists-images-without-their-size pull-stumbles-over-what-a-crash-left
-    image-remove-is-finished-by-the-next-call
+    image-remove-is-finished-by-the-next-call resolve-pulls-the-image
     # restarts
     restore-of-an-unknown-one-is-done what-the-host-forgot-cannot-be-made-again nobody-reads-the-output
     create-is-finished-by-the-next-call remove-is-finished-by-the-next-call

@@ -449,6 +449,16 @@ json Containers::image_remove(const json& request) {
   return images_->remove(members.text("image"), members.boolean("force", false));
 }
 
+json Containers::image_resolve(const json& request) {
+  begin();
+  const std::string image = Members(request).text("image");
+  if (wrong("resolve-pulls-the-image")) images_->pull(image, [](const json&) {});
+  return {{"digest", "sha256:" + std::string(64, '0')},
+          {"media_type", ""},
+          {"size", 0},
+          {"platforms", json::array()}};
+}
+
 std::optional<Containers::Refusal> Containers::refused(skep_op* operation,
                                                        std::string_view request) noexcept {
   if (wrong("null-is-a-value") && request.find(":null") != std::string_view::npos) {
@@ -532,9 +542,10 @@ const skep_runtime_exec_1& Containers::exec_table() {
 
 const skep_runtime_images_1& Containers::images_table() {
   using skep::sdk::op;
-  static const skep_runtime_images_1 table = {sizeof table,        0,
-                                              op<&Me::pull>,       op<&Me::image_inspect>,
-                                              op<&Me::image_list>, op<&Me::image_remove>};
+  static const skep_runtime_images_1 table = {sizeof table,           0,
+                                              op<&Me::pull>,          op<&Me::image_inspect>,
+                                              op<&Me::image_list>,    op<&Me::image_remove>,
+                                              op<&Me::image_resolve>, nullptr};
   return table;
 }
 

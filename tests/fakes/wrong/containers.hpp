@@ -90,6 +90,7 @@ class Containers final : public skep::sdk::BaseDriver {
   json image_inspect(const json& request);
   json image_list(const json& request);
   json image_remove(const json& request);
+  json image_resolve(const json& request);
 
   // Every operation calls this first.
   void begin() {

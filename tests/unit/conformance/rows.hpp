@@ -512,6 +512,7 @@ inline Group image_group() {
       {
           {"containers-pull-tells-another-image", {"runtime.image.pull"}, {}},
           {"containers-pull-of-a-missing-image-is-internal", {"runtime.image.pull-missing"}, {}},
+          {"containers-resolve-pulls-the-image", {"runtime.image.resolve"}, {}},
           {"containers-removes-an-image-in-use", {"runtime.image.remove-used"}, {}},
           {"containers-lists-images-without-their-size", {"runtime.image.listed"}, {}},
       }};
