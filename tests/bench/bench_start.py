@@ -10,6 +10,7 @@ and logging.
 SPDX-License-Identifier: Apache-2.0
 """
 import argparse
+import functools
 import glob
 import http.client
 import json
@@ -76,9 +77,14 @@ class Engine:
         return sum(task["Status"]["State"] == "running" and task["DesiredState"] == "running"
                    for task in self.tasks(service))
 
+    @functools.cache
+    def image(self):
+        """With its digest, as clients deploy it. A bare tag would be pulled at every create."""
+        return IMAGE + "@" + self.call("GET", f"/distribution/{IMAGE}/json")["Descriptor"]["digest"]
+
     def create(self, name, replicas, **template):
         self.call("POST", "/services/create", {
-            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": IMAGE}, **template},
+            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": self.image()}, **template},
             "Mode": {"Replicated": {"Replicas": replicas}}})
 
     def scale(self, name, replicas):
@@ -143,7 +149,7 @@ def ctr_start(count, seccomp=True):
 def start_one(engine, options, seccomp):
     """(a) create to Running, one replica, image local."""
     skep_s, ctr_s = [], []
-    container = {"Image": IMAGE} if seccomp else {"Image": IMAGE, "Privileges": {"Seccomp": {"Mode": "unconfined"}}}
+    container = {"Image": engine.image()} | ({} if seccomp else {"Privileges": {"Seccomp": {"Mode": "unconfined"}}})
     for run in range(options.runs):
         name = f"one{run}"
         skep_s.append(timed(lambda: engine.create(name, 1, ContainerSpec=container), "one replica",

@@ -75,8 +75,11 @@ def row(name, seconds, peer):
 
 def measure(options):
     engine = Engine(1)
-    for image in IMAGES:  # on every node, before anything is timed
-        name = image.replace(":", "-").replace(".", "-")
+    # With digests, as clients deploy them. A bare tag would be pulled at every update.
+    images = [tag + "@" + engine.call("GET", f"/distribution/{tag}/json")["Descriptor"]["digest"] for tag in IMAGES]
+    for tag, image in zip(IMAGES, images):  # on every node, before anything is timed
+        inside(1, f"skep pull -q {tag}")  # ctr needs the tag
+        name = tag.replace(":", "-").replace(".", "-")
         engine.call("POST", "/services/create", {
             "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": image}},
             "Mode": {"Replicated": {"Replicas": options.nodes}}})
@@ -86,17 +89,17 @@ def measure(options):
             time.sleep(POLL_S)
         engine.call("DELETE", f"/services/{name}")
     engine.call("POST", "/services/create", {
-        "Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": IMAGES[0]}},
+        "Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": images[0]}},
         "Mode": {"Replicated": {"Replicas": options.replicas}}})
-    wait_for(engine, IMAGES[0], options.replicas)
+    wait_for(engine, images[0], options.replicas)
     one, five, peer = [], [], []
     for _ in range(options.rounds):
         wait_until_idle()
-        one.append(update(engine, IMAGES[1], 1, options.replicas))
+        one.append(update(engine, images[1], 1, options.replicas))
         wait_until_idle()
         peer.append(ctr_replace(options.replicas))
         wait_until_idle()
-        five.append(update(engine, IMAGES[0], 5, options.replicas))
+        five.append(update(engine, images[0], 5, options.replicas))
     print(f"\n{machine()}, {options.nodes} nodes, {options.replicas} replicas, until the last new task runs")
     row("update, parallelism 1", one, peer)
     row("update, parallelism 5", five, peer)

@@ -124,7 +124,7 @@ look_at_it() {
   expect root type "$node" exec "$id" id -un
   expect 7 exit_code type "$node" exec "$id" sh -c 'exit 7'
   expect typed type "$node" exec -i "$id" cat < <(echo typed)
-  says '^httpd +latest +[0-9a-f]{12} ' type "$node" images
+  says '^httpd +<none> +[0-9a-f]{12} ' type "$node" images  # pulled by its digest
   type "$node" pull busybox:1.28.3 >"$scratch/pull"
   says '^1\.28\.3: Pulling from library/busybox$' cat "$scratch/pull"
   says '^Digest: sha256:[0-9a-f]{64}$' cat "$scratch/pull"
