@@ -14,7 +14,7 @@ using namespace skep::cli;
 namespace {
 
 std::string words_of(const std::string& service) {
-  return pretty_service(Json::parse(service), model::time_or_unset("2026-01-01T00:01:40Z"));
+  return pretty_service(Json::parse(service), skep::model::time_or_unset("2026-01-01T00:01:40Z"));
 }
 
 }  // namespace

@@ -14,7 +14,7 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
-target_link_libraries(containerd_test PRIVATE skep_test_main skep::sdk skep_containerd_messages
+target_link_libraries(containerd_test PRIVATE skep_test_main skep_model skep::sdk skep_containerd_messages
   PkgConfig::SKEP_GRPC Threads::Threads)
 skep_warnings(containerd_test)
 if(CMAKE_CXX_FLAGS MATCHES "fsanitize=thread")
