@@ -26,7 +26,9 @@ constexpr const char* kDirectorMac = "02:42:f0:00:00:02";
 
 // Clients of 127.0.0.1 leave the node by the veth.
 net::Sysctls veth_sysctls() {
-  return {{std::string("ipv4/conf/") + kVethName + "/route_localnet", 1}};
+  net::Sysctls settings = net::without_ipv6(kVethName);
+  settings[std::string("ipv4/conf/") + kVethName + "/route_localnet"] = 1;
+  return settings;
 }
 
 struct NodeRoute {
@@ -115,6 +117,7 @@ int link_index(net::Netlink& netlink, const std::string& name) {
 
 int bring_up(net::Netlink& netlink, const std::string& name, const std::string& address) {
   const int link = link_index(netlink, name);
+  netlink.disable_ipv6(name);
   netlink.set_up(link);
   netlink.add_address(link, address + "/30");
   return link;

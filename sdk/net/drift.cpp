@@ -1,8 +1,9 @@
-// A snapshot costs four netlink dumps, whatever the number of links.
+// A snapshot costs five netlink dumps, whatever the number of links.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/drift.hpp"
 
 #include <arpa/inet.h>
+#include <linux/ipv6.h>
 #include <netlink/msg.h>
 #include <netlink/route/rtnl.h>
 
@@ -104,6 +105,7 @@ int correct_link(Netlink& netlink, const LinkSpec& spec) {
   const LinkInfo link = existing_link(netlink, spec.name);
   if (link.mtu != spec.mtu || has_wrong_mac(link, spec))
     netlink.request([&](nl_sock* socket) { set_mtu_and_mac(socket, link, spec); });
+  if (!link.adopted) netlink.disable_ipv6(spec.name);
   if (!spec.bridge.empty()) {
     const int bridge = existing_link(netlink, spec.bridge).index;
     if (link.master != bridge) netlink.make_port(link.index, bridge);
@@ -128,6 +130,7 @@ LinkSnapshot::LinkSnapshot(Netlink& netlink) {
   netlink.request([&](nl_sock* socket) {
     read_addresses(socket);
     read_routes(socket);
+    read_ipv6(socket);
     if (has_ports) read_switches(socket);
   });
 }
@@ -174,6 +177,20 @@ void LinkSnapshot::read_switches(nl_sock* socket) {
   }
 }
 
+// A link's IPv6 settings are an array of 32-bit numbers, which libnl 3.7 doesn't expose.
+void LinkSnapshot::read_ipv6(nl_sock* socket) {
+  for (const auto& message : dump(socket, RTM_GETLINK, AF_INET6, "the list of IPv6 links")) {
+    nlmsghdr* const header = nlmsg_hdr(message.get());
+    const auto* link = static_cast<const ifinfomsg*>(nlmsg_data(header));
+    const nlattr* const ipv6 = nlmsg_find_attr(header, sizeof *link, IFLA_PROTINFO);
+    if (ipv6 == nullptr) continue;
+    const nlattr* const settings =
+        nla_find(static_cast<nlattr*>(nla_data(ipv6)), nla_len(ipv6), IFLA_INET6_CONF);
+    if (settings && static_cast<const int32_t*>(nla_data(settings))[DEVCONF_DISABLE_IPV6] == 0)
+      ipv6_on_.insert(link->ifi_index);
+  }
+}
+
 int LinkSnapshot::index_of(const std::string& name) const {
   return links_.contains(name) ? links_.at(name).index : 0;
 }
@@ -191,6 +208,7 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
   if (link.mtu != spec.mtu)
     report("has MTU " + std::to_string(link.mtu) + " instead of " + std::to_string(spec.mtu));
   if (has_wrong_mac(link, spec)) report("has MAC " + link.mac + " instead of " + spec.mac);
+  if (!link.adopted && ipv6_on_.contains(link.index)) report("has IPv6 on");
   for (const auto& [attribute, on] : spec.switches) {
     if (switches_on_.contains({link.index, attribute}) != on)
       report("has " + switch_name(attribute) + (on ? " off" : " on"));

@@ -20,7 +20,8 @@ using Drift = std::vector<std::string>;
 // kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
 Drift confirmed(const std::function<void(Drift&)>& read);
 
-// A link that is up. Empty members match anything.
+// A link that is up and has no IPv6. An adopted bridge may have it: it could be the node's uplink.
+// Empty members match anything.
 struct LinkSpec {
   std::string name;
   uint32_t mtu = 0;
@@ -50,6 +51,7 @@ class LinkSnapshot {
   void read_addresses(nl_sock* socket);
   void read_routes(nl_sock* socket);
   void read_switches(nl_sock* socket);
+  void read_ipv6(nl_sock* socket);
 
   std::map<std::string, LinkInfo> links_;
   // These begin with a link's index.
@@ -57,6 +59,7 @@ class LinkSnapshot {
   std::set<std::pair<int, std::string>> subnets_;
   std::set<std::pair<int, std::string>> gateways_;
   std::set<std::pair<int, int>> switches_on_;
+  std::set<int> ipv6_on_;
 };
 
 }  // namespace skep::net

@@ -3,6 +3,7 @@
 #include "sdk/net/netlink.hpp"
 
 #include <linux/rtnetlink.h>
+#include <linux/sockios.h>
 #include <net/if.h>
 #include <netlink/errno.h>
 #include <netlink/msg.h>
@@ -13,9 +14,12 @@
 #include <netlink/route/link/veth.h>
 #include <netlink/route/nexthop.h>
 #include <netlink/route/route.h>
+#include <sys/ioctl.h>
 
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
+#include "sdk/net/sysctl.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::net {
 namespace {
@@ -51,6 +55,7 @@ LinkInfo Netlink::describe(rtnl_link* link) const {
   const uint32_t group = rtnl_link_get_group(link);
   info.ours = own_.number != 0 && group == own_.number;
   info.others = !info.ours && (group & kGroupFamilyMask) == kGroupFamily;
+  info.adopted = info.kind == "bridge" && own_.number != 0 && !info.ours;
   if (const char* alias = rtnl_link_get_ifalias(link)) info.alias = alias;
   return info;
 }
@@ -130,6 +135,7 @@ int Netlink::make_bridge(const std::string& name, const std::string& mac,
     rtnl_link_set_ifalias(change.get(), alias.c_str());
     require(rtnl_link_change(socket_.get(), bridge.get(), change.get(), 0), "the alias of ", name);
   }
+  if (!existing->adopted) disable_ipv6(name);
   set_up(existing->index);
   return existing->index;
 }
@@ -169,6 +175,13 @@ void Netlink::set_up(int index) {
   rtnl_link_set_ifindex(link.get(), index);
   rtnl_link_set_flags(change.get(), IFF_UP);
   require(rtnl_link_change(socket_.get(), link.get(), change.get(), 0), "setting a link up");
+}
+
+// Netlink can read this setting but not change it.
+void Netlink::disable_ipv6(const std::string& name) {
+  const Descriptor netns(ioctl(nl_socket_get_fd(socket_.get()), SIOCGSKNS));
+  if (!netns) throw Failure(SKEP_E_UNAVAILABLE, "can't open the network namespace of " + name);
+  in_namespace(netns.get(), [&] { write_sysctls(without_ipv6(name)); });
 }
 
 void Netlink::make_port(int link, int bridge) {

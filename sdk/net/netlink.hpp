@@ -28,9 +28,10 @@ struct LinkInfo {
   int master = 0;    // index of the bridge it is a port of, 0: none
   bool up = false;
   uint32_t mtu = 0;
-  bool ours = false;    // in this Netlink's LinkGroup
-  bool others = false;  // has another owner
-  std::string alias;    // set by its owner
+  bool ours = false;     // in this Netlink's LinkGroup
+  bool others = false;   // has another owner
+  std::string alias;     // set by its owner
+  bool adopted = false;  // a bridge of the node that no driver made
 };
 
 // Marks a link with its owner. The kernel sets the group when it creates the link, so a crash can't
@@ -71,8 +72,8 @@ class Netlink {
   std::vector<LinkInfo> own_bridges();
 
   // Creates a bridge that is up and has a fixed MAC, or adopts an existing one. Fails for another
-  // kind of link (EXISTS) or another owner's bridge (PRECONDITION). A new bridge is marked as ours
-  // and gets the alias. Set its MTU afterwards: an MTU given at creation would be lost with the
+  // kind of link (EXISTS) or another owner's bridge (PRECONDITION). A new bridge is marked as ours,
+  // gets the alias and has no IPv6. Set its MTU afterwards: an MTU given at creation would be lost with the
   // last port.
   int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
   // The near end is created up and marked as ours; the far end is neither. EXISTS when `name` or
@@ -81,6 +82,9 @@ class Netlink {
   // Succeeds if it is already gone.
   void remove_link(const std::string& name);
   void set_up(int index);
+  // A task that sends a router advertisement would otherwise become the IPv6 router of the link's
+  // namespace. Call it before the link gets a carrier, and after raising its MTU from below 1280.
+  void disable_ipv6(const std::string& name);
   // Attaches a link to a bridge, even if it is attached to another.
   void make_port(int link, int bridge);
   // `attribute` is one of the kernel's IFLA_BRPORT_*.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/sysctl.hpp"
 
+#include <unistd.h>
+
 #include <fstream>
 
 #include "skep/cpp/driver.hpp"
@@ -25,6 +27,13 @@ void write_sysctls(const Sysctls& settings) {
     if (!(std::ofstream(sysctl_path(name)) << value << std::flush))
       throw sdk::Failure(SKEP_E_UNAVAILABLE, "can't write " + sysctl_path(name));
   }
+}
+
+// Writing 0 to all/disable_ipv6 switches every link on again, but leaves accept_ra as it is.
+Sysctls without_ipv6(const std::string& link) {
+  const std::string folder = "ipv6/conf/" + link;
+  if (access(sysctl_path(folder).c_str(), F_OK) != 0) return {};
+  return {{folder + "/accept_ra", 0}, {folder + "/disable_ipv6", 1}};
 }
 
 std::vector<std::string> sysctl_drift(const Sysctls& settings) {

@@ -19,6 +19,9 @@ std::optional<int> read_sysctl(const std::string& name);
 // Throws sdk::Failure for the first one that can't be written.
 void write_sysctls(const Sysctls& settings);
 
+// The settings that switch IPv6 off on a link. None if the kernel has no IPv6 there.
+Sysctls without_ipv6(const std::string& link);
+
 // One message for each setting that has another value.
 std::vector<std::string> sysctl_drift(const Sysctls& settings);
 
