@@ -90,7 +90,9 @@ json peer_document(const Peer& peer) {
           {"node_address", peer.node_address}};
 }
 json node_document(const NamedAddress& node) {
-  return {{"node", node.id}, {"address", node.address}};
+  json document = {{"node", node.id}, {"address", node.address}};
+  for (const uint16_t port : node.tunnel_ports) document["tunnels"].push_back({{"port", port}});
+  return document;
 }
 json vip_document(const NamedAddress& vip) {
   return {{"service", vip.id}, {"address", vip.address}};
@@ -178,7 +180,7 @@ asio::awaitable<Result<int64_t>> NetworkDriver::peers_apply(std::string network,
 }
 
 asio::awaitable<Result<int64_t>> NetworkDriver::nodes_apply(NumberedChange<NamedAddress> change) {
-  return apply_documents(*plugin_, NETWORK_CALL(nodes_apply), {"", "nodes"},
+  return apply_documents(*plugin_, NETWORK_CALL(nodes_apply), {"", kNodesSet},
                          as_documents(std::move(change), &node_document));
 }
 

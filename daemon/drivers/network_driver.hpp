@@ -83,7 +83,11 @@ struct Peer {
 struct NamedAddress {
   std::string id;
   std::string address;
+  std::vector<uint16_t> tunnel_ports = {};  // of a node; UDP
 };
+
+// In place of a network's id: the set of nodes and the rules that guard their tunnels.
+inline constexpr const char* kNodesSet = "nodes";
 
 struct NetworkListing {
   struct Network {

@@ -124,7 +124,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
     if (!id.empty()) endpoint(network_id, id);
     return net::confirmed([&](net::Drift& drift) {
-      compare(known_network(network_id), id, drift);
+      if (network_id != kNodesSet) compare(known_network(network_id), id, drift);
       const std::scoped_lock lock(shape_);
       guard_->compare(drift);
     });
@@ -153,7 +153,9 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   int64_t nodes_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
     const std::scoped_lock lock(shape_);
-    return guard_->apply(change);
+    const int64_t generation = guard_->apply(change);
+    if (names_in_kernel().empty()) guard_->remove_unless_member();
+    return generation;
   }
 
   sdk::Fabric fabric(const std::string& id) override {
@@ -198,11 +200,12 @@ class VxlanDriver final : public sdk::NetworkDriver {
         Sandbox(folder_ / name).keep_only(ids);
       }
     }
-    if (names_in_kernel().empty()) guard_->remove();
+    if (names_in_kernel().empty()) guard_->remove_unless_member();
   }
 
  private:
   static constexpr uint32_t kEthernetMtu = 1500;
+  static constexpr const char* kNodesSet = "nodes";  // see nodes_apply in skep/network.h
 
   struct Network {
     NetworkSettings settings;
@@ -265,7 +268,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   void remove_from_kernel(const std::string& id) {
     remove_by_name(NetworkSettings{id}.device());
-    if (names_in_kernel().empty()) guard_->remove();
+    if (names_in_kernel().empty()) guard_->remove_unless_member();
   }
 
   std::optional<Network> find(const std::string& id) {

@@ -3,6 +3,12 @@
 #include "tunnel_guard.hpp"
 
 namespace skep::net_vxlan {
+namespace {
+
+// An empty chain. It tells the next process that the table is needed without a tunnel.
+constexpr const char* kMemberMark = "chain member";
+
+}  // namespace
 
 TunnelGuard::TunnelGuard(net::LinkGroup owner)
     : table_("inet skep_vxlan_" + std::to_string(owner.number)) {}
@@ -10,6 +16,13 @@ TunnelGuard::TunnelGuard(net::LinkGroup owner)
 void TunnelGuard::protect(int64_t port) {
   ports_.insert(port);
   write();
+}
+
+std::set<int64_t> TunnelGuard::cluster_ports() const {
+  std::set<int64_t> ports;
+  for (const auto& [id, node] : nodes_.entries())
+    ports.insert(node.tunnel_ports.begin(), node.tunnel_ports.end());
+  return ports;
 }
 
 void TunnelGuard::write() {
@@ -37,9 +50,16 @@ void TunnelGuard::write() {
       type filter hook output priority raw
       udp dport @ports notrack
     }
+    chain postrouting {
+      type filter hook postrouting priority srcnat + 1
+      udp sport @ports udp dport != @ports ip saddr @nodes ip daddr @nodes drop
+    }
   }
   )";
-  for (const int64_t port : ports_)
+  std::set<int64_t> ports = cluster_ports();
+  if (!ports.empty()) commands += "table " + table_ + " { " + kMemberMark + " {\n}\n}\n";
+  ports.insert(ports_.begin(), ports_.end());
+  for (const int64_t port : ports)
     commands += "add element " + table_ + " ports { " + std::to_string(port) + " }\n";
   if (nodes_.known()) commands += node_commands();
   nftables_.run(commands);
@@ -57,7 +77,7 @@ int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
   const int64_t generation = nodes_.apply(nodes, none, later, later);
-  if (!ports_.empty() || exists()) write();
+  if (!ports_.empty() || !cluster_ports().empty() || exists()) write();
   return generation;
 }
 
@@ -69,9 +89,11 @@ std::string TunnelGuard::node_commands() const {
                           : flush + "add element " + table_ + " nodes { " + elements + " }\n";
 }
 
-void TunnelGuard::remove() {
-  if (exists()) nftables_.run("delete table " + table_);
+void TunnelGuard::remove_unless_member() {
   ports_.clear();
+  if (nodes_.known() ? !cluster_ports().empty() : listing().find(kMemberMark) != std::string::npos)
+    return;
+  if (exists()) nftables_.run("delete table " + table_);
   written_.clear();
 }
 

@@ -2,8 +2,11 @@
 //
 // A packet into a tunnel reaches any container, so it must come from a node's address and not from
 // a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel packets skip
-// connection tracking. The table exists while this node has a tunnel; after a restart it keeps its
-// nodes until a full set comes. Throws sdk::Failure. Not thread-safe.
+// connection tracking. No other packet between nodes may come from a tunnel's port, because its reply
+// would go into the tunnel: masquerading keeps the source port that a container chose.
+//
+// The table exists while this node has a tunnel, or is a member: the nodes name tunnels. After a
+// restart it stays as it is until a full set comes. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,22 +25,23 @@ class TunnelGuard {
   void protect(int64_t port);
   // Returns the generation in force.
   int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
-  // Call it after the last tunnel has gone. The nodes are remembered.
-  void remove();
+  // Call it when this node has no tunnel. Removes the table unless the node is a member.
+  void remove_unless_member();
   // Reports drift if the table changed since it was written. protect() and apply() repair it.
   void compare(net::Drift& drift);
 
  private:
   std::string listing() { return nftables_.list("table " + table_); }
   bool exists() { return !listing().empty(); }
+  std::set<int64_t> cluster_ports() const;
   void write();
   std::string node_commands() const;
 
   const std::string table_;
   net::Nftables nftables_;
   Claims<sdk::NamedAddress> nodes_;
-  std::set<int64_t> ports_;
-  std::string written_;  // as the kernel listed it; empty before this process has written it
+  std::set<int64_t> ports_;  // of this node's tunnels
+  std::string written_;      // as the kernel listed it; empty before this process has written it
 };
 
 }  // namespace skep::net_vxlan

@@ -292,7 +292,7 @@ class Load(threading.Thread):
 
 # ---- the kernel ----
 
-# One line for each object that networks may have made on a node. The objects of the node's own bridge always remain.
+# One line for each object that networks may have made on a node. The node's bridge and the tunnels' guard remain.
 # BPF maps are not pinned: they live as long as a filter or a descriptor holds them.
 OBJECTS = r"""
 for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do
@@ -301,7 +301,7 @@ for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do
 done
 ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'
 ip -4 route show table all | grep -vE 'dev (lo|eth0|skep0) (table local )?proto kernel' | sed 's/^/route /'
-nft list tables | grep -v bridge
+nft list tables | grep -vE 'skep_(bridge|vxlan)'
 find /proc/[0-9]*/fd -lname 'anon_inode:bpf-*' -printf 'bpf %p %l\n' 2>/dev/null
 namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/")  # a node also sees the machine's mounts
 for namespace in $namespaces; do echo "namespace $namespace"; done

@@ -27,6 +27,7 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
       callbacks_(std::move(callbacks)),
       plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
       context_{loop, options, db, plane_, bridge, in_use_.ports()},
+      guard_woken_(loop),
       removed_(loop) {}
 
 asio::awaitable<Status> ClusterNetworks::start() {
@@ -41,6 +42,7 @@ asio::awaitable<Status> ClusterNetworks::start() {
   started_ = true;
   for (const auto& [id, network] : networks_) background_.start(run(id));
   background_.start(watch_ports());
+  background_.start(keep_tunnels_guarded());
   co_return Status();
 }
 
@@ -81,8 +83,29 @@ asio::awaitable<void> ClusterNetworks::end_restore() {
   resend();  // objects created since weren't listed
 }
 
-void ClusterNetworks::resend() {
+void ClusterNetworks::resend_nodes() {
   plane_.resend_nodes();
+  wake_guard();
+}
+
+void ClusterNetworks::wake_guard() {
+  guard_due_ = true;
+  guard_woken_.notify();
+}
+
+asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
+  while (true) {
+    while (!std::exchange(guard_due_, false)) co_await guard_woken_.changed();
+    const Status guarded = co_await plane_.guard_tunnels();
+    if (guarded) continue;
+    base::log_warning("agent", "the tunnels aren't guarded: " + guarded.error().message);
+    if (!guard_due_) co_await guard_woken_.changed_within(context_.options.retry_max);
+    guard_due_ = true;
+  }
+}
+
+void ClusterNetworks::resend() {
+  resend_nodes();
   for (auto& [id, network] : networks_) network.resend();
   callbacks_.driver_started();
 }
@@ -93,6 +116,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     if (change.topic != endpoints::kDirectory) continue;
     const model::Ipv4 before = plane_.own_address();
     plane_.take(change, news.self);
+    wake_guard();
     if (plane_.own_address() != before) resend();
     for (auto& [id, network] : networks_) network.wake();
   }
@@ -177,6 +201,7 @@ asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds li
     }
     co_await removed_.changed_within(left);
   }
+  co_await plane_.end_guard();
   co_return Status();
 }
 

@@ -42,6 +42,9 @@ class ClusterNetworks {
   // Errors: unavailable, with the reason.
   boost::asio::awaitable<Status> send_all_again();
 
+  // Has the overlay driver write its rules for the tunnels again. Doesn't wait.
+  void resend_nodes();
+
   void take(const NetworkChanges& news);
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
@@ -66,9 +69,11 @@ class ClusterNetworks {
  private:
   boost::asio::awaitable<void> run(model::NetworkId id);
   boost::asio::awaitable<void> watch_ports();
+  boost::asio::awaitable<void> keep_tunnels_guarded();
   drivers::RestorePlan overlay_plan();
   drivers::RestorePlan balancer_plan();
   void resend();
+  void wake_guard();
 
   async::CoroutineGroup& background_;
   Callbacks callbacks_;
@@ -79,6 +84,8 @@ class ClusterNetworks {
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
   bool started_ = false;
   bool informed_ = false;
+  bool guard_due_ = true;
+  async::Signal guard_woken_;
   async::Signal removed_;
 };
 

@@ -30,6 +30,16 @@ class DataPlane {
   // Errors: those of usable(), and the overlay driver's.
   boost::asio::awaitable<Status> prepare();
 
+  // Sends the nodes and their tunnels' ports to the overlay driver, if they have changed. It needs
+  // them even without a network, to keep containers out of other nodes' tunnels. Does nothing while
+  // the directory is empty. Requires: configured(). Errors: the driver's.
+  boost::asio::awaitable<Status> guard_tunnels();
+  // Whether guard_tunnels() has sent the nodes since startup.
+  bool guarded() const { return guarded_; }
+  // Ends that, if the node is known to be in no cluster. Call it when no task is left. A failure is
+  // logged.
+  boost::asio::awaitable<void> end_guard();
+
   // Require: configured().
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
   dns::Resolver& resolver() const { return *drivers_.resolver; }
@@ -49,6 +59,9 @@ class DataPlane {
   NetworkDrivers drivers_;
   Balancers balancers_;
   endpoints::Table directory_;
+  bool informed_ = false;  // take() was called
+  bool guarded_ = false;
+  std::vector<uint16_t> tunnel_ports_;  // of all networks, sorted
   model::NodeId self_;
   NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
   async::NameLocks locks_;

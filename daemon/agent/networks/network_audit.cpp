@@ -111,9 +111,12 @@ ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {
   return network.wanted() ? &network : nullptr;
 }
 
+bool NetworkAudit::has_wanted_network() const {
+  return std::ranges::any_of(cluster_.all(), [](const auto& one) { return one.second.wanted(); });
+}
+
 bool NetworkAudit::idle() {
-  return tasks_.empty() &&
-         std::ranges::none_of(cluster_.all(), [](const auto& one) { return one.second.wanted(); });
+  return tasks_.empty() && !has_wanted_network();
 }
 
 asio::awaitable<void> NetworkAudit::audit() {
@@ -137,6 +140,12 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
   for (const model::NetworkId id : ids) co_await check_network(id, found);
+  if (cluster_.plane().guarded() && !has_wanted_network()) {
+    const auto guard = co_await cluster_.plane().overlay().check(drivers::kNodesSet, "");
+    // A driver from before 0.5 takes the word for an unknown network.
+    if (guard || guard.error().kind != ErrorKind::not_found)
+      add_drift(drivers::kIngressScope, guard, found);
+  }
   const auto names = co_await cluster_.plane().resolver().check();
   add_drift("", names, found);
   co_return found;
@@ -174,7 +183,7 @@ asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {
   std::set<std::string> resent;
   for (const auto& [id, network] : cluster_.all()) {
     if (!names.contains(cluster_.name_of(id))) continue;
-    cluster_.plane().resend_nodes();
+    cluster_.resend_nodes();
     cluster_.network(id).resend();
     resent.insert(id.str());
   }

@@ -38,6 +38,7 @@ class NetworkAudit {
   boost::asio::awaitable<void> repair(std::set<std::string> names);
   // Null unless the network should exist here. Valid until the next suspension.
   ClusterNetwork* wanted(model::NetworkId id);
+  bool has_wanted_network() const;
   bool idle();
 
   const AgentOptions& options_;

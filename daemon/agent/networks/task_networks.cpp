@@ -119,6 +119,11 @@ drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   Reservation& task = tasks_.at(id);
+  if (cluster_.plane().configured() && !cluster_.plane().guarded()) {
+    const Status guarded = co_await cluster_.plane().guard_tunnels();
+    if (!guarded)
+      co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
+  }
   const drivers::JoinRequest join = bridge_join(task);
   SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
   SKEP_CO_TRY(co_await attach_overlays(task));
@@ -248,6 +253,7 @@ asio::awaitable<void> TaskNetworks::sweep() {
     return ids;
   };
   co_await bridge_.sweep(std::move(wanted));
+  if (tasks_.empty()) co_await cluster_.plane().end_guard();  // after an interrupted leave
 }
 
 LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {

@@ -63,7 +63,9 @@ typedef struct skep_network_1 {
    * "node_address": IP}. An address may pass from a removed entry to an upserted one. 5 s for 1 000 entries. */
   skep_call peers_apply;
   /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
-   * the whole driver. ENTRY = {"node": ID (the key), "address": IP}. */
+   * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}]}.
+   * Containers must not reach the tunnels that an entry names, even while this node has no network.
+   * check covers those rules if it is given the word nodes as the network's id. */
   skep_call nodes_apply;
   /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses connections that no
    * balancer handled. ENTRY = {"service": ID (the key), "address": IP}. */

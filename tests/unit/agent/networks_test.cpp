@@ -37,8 +37,9 @@ struct NetworkedNode {
 
   // Simulates the start of a session.
   void connect() {
-    const endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}};
-    const endpoints::NetworkEntry ports{{.id = ingress, .spec = {"ingress"}, .ingress = true}};
+    const endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}, 4789};
+    const endpoints::NetworkEntry ports{{.id = ingress, .spec = {"ingress"}, .ingress = true},
+                                        4790};
     tell({endpoints::kDirectory, true, {self, remote.node, mine, ports}});
     tell({ingress, true, published});
     tell({net, true, {service, remote}});
@@ -250,6 +251,20 @@ TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the d
   CHECK(std::chrono::steady_clock::now() - begun >= std::chrono::milliseconds(400));
 }
 
+TEST_CASE_METHOD(NetworkedNode,
+                 "a node without networks guards the tunnels before its first task") {
+  if (!can_run()) return;
+  task.task.addresses.clear();
+  start();
+  CHECK(overlay.networks.empty());
+  CHECK(overlay.nodes.entries.at(remote.node.id.str()).tunnel_ports ==
+        std::vector<uint16_t>{4789, 4790});
+  overlay.nodes.entries.clear();
+  overlay.drift = [&] { return std::vector<std::string>(overlay.nodes.entries.empty(), "gone"); };
+  CHECK(world.run(world.agent->check_networks()).findings.size() == 1);
+  CHECK(world.until([&] { return overlay.nodes.entries.size() == 2; }));
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
   if (!can_run()) return;
   world.listen_wait_max = std::chrono::milliseconds(1);
@@ -259,6 +274,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
   CHECK(world.run(world.agent->remove_all(std::chrono::seconds(5))));
   CHECK(balancer.scopes.empty());
   CHECK(overlay.networks.empty());
+  CHECK(overlay.nodes.entries.empty());
   CHECK(world.agent->resources().networks.cluster_networks().empty());
 }
 

@@ -212,7 +212,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   join.default_route = false;
   join.isolated = true;
   driver.ok(network.join(join));
-  driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1"}}}));
+  driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1", {4789}}}}));
   driver.ok(
       network.peers_apply("n1", {1, 2, {{"e2", "10.1.0.3", endpoint.mac, "192.0.2.2"}}, {"e3"}}));
   driver.ok(network.vips_apply("n1", {0, 1, {{"s1", "10.1.0.4"}}}));

@@ -49,6 +49,7 @@ struct Peer {
 struct NamedAddress {
   std::string id = {};
   std::string address = {};
+  std::vector<int64_t> tunnel_ports = {};  // of a node; UDP
 };
 
 // How a balancer sends packets to other nodes.
@@ -261,7 +262,8 @@ class NetworkDriver : public BaseDriver {
             ipv4(peer, "node_address")};
   }
   static NamedAddress read_node(const Members& node) {
-    return {node.id("node"), ipv4(node, "address")};
+    const auto port = [](const Members& tunnel) { return tunnel.integer_within("port", 1, 65535); };
+    return {node.id("node"), ipv4(node, "address"), node.objects("tunnels", port)};
   }
   static NamedAddress read_vip(const Members& vip) {
     return {vip.id("service"), ipv4(vip, "address")};
