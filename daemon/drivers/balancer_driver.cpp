@@ -15,12 +15,16 @@ namespace {
 
 namespace asio = boost::asio;
 
-json service_document(const BalancedService& service) {
-  json ports = json::array();
-  for (const BalancedService::Port& port : service.ports) {
-    ports.push_back(
+json ports_document(const std::vector<BalancedService::Port>& ports) {
+  json list = json::array();
+  for (const BalancedService::Port& port : ports) {
+    list.push_back(
         {{"protocol", port.protocol}, {"published", port.published}, {"target", port.target}});
   }
+  return list;
+}
+
+json service_document(const BalancedService& service) {
   json backends = json::array();
   for (const BalancedService::Backend& backend : service.backends) {
     backends.push_back({{"task", backend.task},
@@ -28,10 +32,11 @@ json service_document(const BalancedService& service) {
                         {"mac", backend.mac},
                         {"node_address", backend.node_address}});
     if (backend.draining) backends.back()["state"] = "draining";
+    if (!backend.targets.empty()) backends.back()["targets"] = ports_document(backend.targets);
   }
   return {{"service", service.service},
           {"vips", service.vips},
-          {"ports", std::move(ports)},
+          {"ports", ports_document(service.ports)},
           {"backends", std::move(backends)}};
 }
 

@@ -36,6 +36,7 @@ struct BalancedService {
     std::string protocol;
     int64_t published = 0;
     int64_t target = 0;
+    bool operator==(const Port&) const = default;
   };
   struct Backend {
     std::string task;
@@ -43,6 +44,7 @@ struct BalancedService {
     std::string mac;
     std::string node_address;
     bool draining = false;
+    std::vector<Port> targets = {};  // where they differ from the service's; 0: draining for it
   };
   std::string service;
   std::vector<std::string> vips;

@@ -34,7 +34,8 @@ backend backend_value(const sdk::LbBackend& listed) {
   backend value = {.address = ipv4_address(listed.address),
                    .node = listed.node_address.empty() ? 0 : ipv4_address(listed.node_address),
                    .port = network_port(listed.port.value_or(0)),
-                   .mac = {0x02, 0x42}};
+                   .mac = {0x02, 0x42},
+                   .id = backend_id(listed)};
   if (listed.mac.empty()) {
     std::memcpy(value.mac + 2, &value.address, sizeof value.address);
   } else if (ether_addr mac = {}; ether_aton_r(listed.mac.c_str(), &mac) != nullptr) {
@@ -71,6 +72,50 @@ uint32_t scope_number(const std::string& scope) {
   return static_cast<uint32_t>(stable_hash(scope));
 }
 
+frontend Services::add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends) {
+  const std::vector<uint32_t> slots = maglev_table(std::move(backends));
+  for (size_t at = 0; at < slots.size(); at += page_slots) {
+    std::copy_n(&slots[at], std::min<size_t>(page_slots, slots.size() - at),
+                entries.pages[{table, at / page_slots}].backends);
+  }
+  return {.service = entries.id, .table = table, .slots = static_cast<uint32_t>(slots.size())};
+}
+
+std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
+    Entries& entries, const std::vector<uint32_t>& active, const frontend& shared) {
+  std::vector<const sdk::LbBackend*> different;
+  for (const sdk::LbBackend& listed : entries.applied.backends) {
+    if (!listed.targets.empty()) different.push_back(&listed);
+  }
+  std::map<std::set<uint32_t>, frontend> tables = {{{}, shared}};  // by the backends left out
+  std::vector<std::pair<frontend_key, frontend>> ports;
+  for (const sdk::LbPort& port : entries.applied.ports) {
+    const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+    const frontend_key key = {.port = network_port(port.published), .protocol = protocol};
+    std::set<uint32_t> left_out;
+    bool own_targets = false;
+    for (const sdk::LbBackend* listed : different) {
+      const int64_t target = listed->target_of(port);
+      const uint32_t id = backend_id(*listed);
+      if (target == 0) left_out.insert(id);
+      if (target == 0 || target == listed->port.value_or(port.target)) continue;
+      own_targets = true;
+      entries.backends[own_target_id(id, key.port, protocol)] = {listed->task,
+                                                                 {.port = network_port(target)}};
+    }
+    if (!tables.contains(left_out)) {
+      std::vector<uint32_t> rest = active;
+      std::erase_if(rest, [&](uint32_t id) { return left_out.contains(id); });
+      tables[left_out] =
+          add_table(entries, entries.id ^ own_target_id(0, key.port, protocol), std::move(rest));
+    }
+    frontend& value = ports.emplace_back(key, tables.at(left_out)).second;
+    value.own_targets = own_targets;
+    value.target = network_port(port.target);
+  }
+  return ports;
+}
+
 Services::Entries Services::entries_of(const sdk::LbService& service, int64_t port_max) const {
   check_supported(service, port_max);
   Entries entries = {service, stable_hash(scope_ + " " + service.service)};
@@ -81,30 +126,22 @@ Services::Entries Services::entries_of(const sdk::LbService& service, int64_t po
         entries.backends.emplace(id, Member{listed.task, backend_value(listed)}).second;
     if (added && !listed.draining) active.push_back(id);
   }
-  const std::vector<uint32_t> table = maglev_table(std::move(active));
-  const auto slots = static_cast<uint32_t>(table.size());
-  for (uint32_t at = 0; at < slots; at += page_slots) {
-    std::copy_n(&table[at], std::min<uint32_t>(page_slots, slots - at),
-                entries.pages.emplace_back().backends);
-  }
+  frontend shared = add_table(entries, entries.id, active);
+  const auto ports = add_ports(entries, active, shared);
   const uint32_t scope = scope_number(scope_);
-  const auto add_ports = [&](uint32_t address) {
-    for (const sdk::LbPort& port : service.ports) {
-      const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
-      entries.frontends.push_back({{scope, address, network_port(port.published), protocol},
-                                   {entries.id, slots, network_port(port.target)}});
-    }
+  const auto add_address = [&](uint32_t address) {
+    for (const auto& [key, value] : ports)
+      entries.frontends.push_back({{scope, address, key.port, key.protocol}, value});
   };
   if (scope_ == kIngressScope) {
-    add_ports(INADDR_ANY);
+    add_address(INADDR_ANY);
     return entries;
   }
+  shared.by_port = !ports.empty();
   for (const std::string& vip : service.vips) {
     const uint32_t address = ipv4_address(vip);
-    add_ports(address);
-    entries.frontends.push_back(
-        {{scope, address},
-         {.service = entries.id, .slots = slots, .by_port = !service.ports.empty()}});
+    add_address(address);
+    entries.frontends.push_back({{scope, address}, shared});
   }
   return entries;
 }
@@ -158,8 +195,7 @@ void Services::write(const Entries& entries, const Entries& before) {
       value.connections = kConnectionsUnknown;
     maps_.backends.put({entries.id, id}, value);
   }
-  for (size_t i = 0; i < entries.pages.size(); ++i)
-    maps_.pages.put({entries.id, i}, entries.pages[i]);
+  for (const auto& [key, page] : entries.pages) maps_.pages.put({key.first, key.second}, page);
   for (const auto& [key, value] : entries.frontends) maps_.frontends.put(key, value);
 }
 
@@ -172,7 +208,9 @@ void Services::erase(const Entries& stale, const Entries& kept) {
     if (!stays && maps_.frontends.holds(entry.first, entry.second))
       maps_.frontends.erase(entry.first);
   }
-  for (size_t i = kept.pages.size(); i < stale.pages.size(); ++i) maps_.pages.erase({stale.id, i});
+  for (const auto& [key, page] : stale.pages) {
+    if (!kept.pages.contains(key)) maps_.pages.erase({key.first, key.second});
+  }
   for (const auto& [id, member] : stale.backends) {
     if (kept.backends.contains(id)) continue;
     const backend_key key = {stale.id, id};
@@ -210,8 +248,8 @@ std::optional<std::string> Services::damaged_map(const Entries& entries) const {
   for (const auto& [id, member] : entries.backends) {
     if (!same_backend(maps_.backends.find({entries.id, id}), member.value)) return "skep_backends";
   }
-  for (size_t i = 0; i < entries.pages.size(); ++i) {
-    if (!maps_.pages.holds({entries.id, i}, entries.pages[i])) return "skep_pages";
+  for (const auto& [key, page] : entries.pages) {
+    if (!maps_.pages.holds({key.first, key.second}, page)) return "skep_pages";
   }
   for (const auto& [key, value] : entries.frontends) {
     if (!maps_.frontends.holds(key, value)) return "skep_frontends";

@@ -3,7 +3,8 @@
 // A packet goes from a frontend (a published port or a virtual IP) through a page of the service's
 // Maglev table to a backend. Entries are written in the opposite order, and stale ones are erased
 // last, so a packet never follows a reference to something that isn't there yet. A draining backend
-// has its entry, which keeps its flows alive, but no slot.
+// has its entry, which keeps its flows alive, but no slot. The ports of a service share one table,
+// except those for which some backend is draining.
 //
 // Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
@@ -51,12 +52,17 @@ class Services {
   struct Entries {
     sdk::LbService applied;
     uint64_t id = 0;
-    std::map<uint32_t, Member> backends;
-    std::vector<slot_page> pages;
+    std::map<uint64_t, Member> backends;
+    std::map<std::pair<uint64_t, uint64_t>, slot_page> pages;  // by table and number
     std::vector<std::pair<frontend_key, frontend>> frontends;
   };
 
   Entries entries_of(const sdk::LbService& service, int64_t port_max) const;
+  // Adds the pages of a table for these backends, and returns a frontend that uses it.
+  static frontend add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends);
+  // Adds the tables and own targets that the service's ports need. The keys lack scope and address.
+  static std::vector<std::pair<frontend_key, frontend>> add_ports(
+      Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
   void upsert(Entries next);
   void write(const Entries& entries, const Entries& before);
   void erase(const Entries& stale, const Entries& kept);

@@ -54,29 +54,32 @@ Entries Translator::entries_of(const sdk::LbService& service) {
   Entries entries;
   if (options_.ingress) {
     for (const sdk::LbPort& port : service.ports) {
-      add_frontend(entries, service, frontend_of(kDirectorAddress, port), port.target);
+      add_frontend(entries, service, frontend_of(kDirectorAddress, port), port);
       entries.frontends.insert({port.protocol + "_ports", std::to_string(port.published)});
     }
     return entries;
   }
   for (const std::string& vip : service.vips) {
     for (const sdk::LbPort& port : service.ports)
-      add_frontend(entries, service, frontend_of(vip, port), port.target);
-    if (service.ports.empty()) add_frontend(entries, service, {.mark = ipv4(vip)}, 0);
+      add_frontend(entries, service, frontend_of(vip, port), port);
+    if (service.ports.empty()) add_frontend(entries, service, {.mark = ipv4(vip)}, {});
     entries.frontends.insert({"marks", vip + " : 0x" + hex(ipv4(vip), 8)});
   }
   return entries;
 }
 
 void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
-                              const Frontend& frontend, int64_t target) {
+                              const Frontend& frontend, const sdk::LbPort& port) {
   VirtualService& made = entries.table[frontend];
   made.scheduler = service.policy == "maglev" ? options_.scheduler : service.policy;
   made.affinity_s = static_cast<uint32_t>(service.affinity_s);
   for (const sdk::LbBackend& backend : service.backends) {
     refuse_if(backend.weight > kWeightMax, "weights above 65535");
+    const int64_t target = backend.target_of(port);
+    // A frontend for all ports has no target at all.
+    const bool draining = backend.draining || (target == 0 && port.target != 0);
     RealServer server = {ipv4(backend.address),
-                         static_cast<uint16_t>(backend.port.value_or(target))};
+                         static_cast<uint16_t>(target != 0 ? target : port.target)};
     const std::string& node = backend.node_address;
     if (options_.ingress && !node.empty() && node != options_.node_address) {
       const std::string envelope = envelope_of(server);
@@ -87,7 +90,7 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
       const std::string key = sdk::Ipv4Subnet::text_of(server.address) + " : ";
       entries.backends.insert({{"nodes", key + node}, {"envelopes", key + envelope}});
     }
-    made.weights[server] += backend.draining ? 0 : static_cast<uint32_t>(backend.weight);
+    made.weights[server] += draining ? 0 : static_cast<uint32_t>(backend.weight);
     entries.servers_by_task[backend.task].insert(server);
   }
 }

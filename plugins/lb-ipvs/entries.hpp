@@ -44,7 +44,7 @@ class Translator {
 
  private:
   void add_frontend(Entries& entries, const sdk::LbService& service, const Frontend& frontend,
-                    int64_t target);
+                    const sdk::LbPort& port);
   uint32_t alias_of(const std::string& identity);
 
   Options options_;

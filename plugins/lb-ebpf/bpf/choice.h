@@ -42,10 +42,11 @@ static __always_inline struct backend* draw(const struct packet* packet,
 #pragma unroll
   for (__u32 i = 0; i < draws_max; ++i) {
     const __u32 slot = hash_of(&packet->tuple, choice->retries * draws_max + i) % frontend->slots;
-    const struct page_key key = {frontend->service, slot / page_slots};
+    const struct page_key key = {frontend->table, slot / page_slots};
     const struct slot_page* page = bpf_map_lookup_elem(&pages, &key);
     __u64 index = slot % page_slots;
-    barrier_var(index); /* The verifier needs this check, although the compiler can prove it redundant. */
+    barrier_var(
+        index); /* The verifier needs this check, although the compiler can prove it redundant. */
     if (!page || index >= page_slots) continue;
     choice->key = (struct backend_key){frontend->service, page->backends[index]};
     struct backend* backend = bpf_map_lookup_elem(&backends, &choice->key);
@@ -91,6 +92,13 @@ static __always_inline const struct backend* choose(const struct packet* packet,
 
 static __always_inline __be16 port_of(const struct packet* packet, const struct frontend* frontend,
                                       const struct backend* backend) {
+  if (frontend->own_targets) {
+    const struct backend_key key = {
+        frontend->service,
+        own_target_id(backend->id, packet->tuple.destination_port, packet->protocol)};
+    const struct backend* own = bpf_map_lookup_elem(&backends, &key);
+    if (own) return own->port;
+  }
   if (backend->port) return backend->port;
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }

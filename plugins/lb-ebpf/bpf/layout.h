@@ -34,8 +34,14 @@ struct flow_key {
 
 struct backend_key {
   __u64 service;
-  __u64 backend; /* 32 bits are used; 0 is no backend */
+  __u64 backend; /* 32 bits, or own_target_id(); 0 is no backend */
 };
+
+/* Identifies an extra entry whose `port` is a backend's own target for one frontend. The backend's
+ * main entry is the same for all frontends, so its flows survive when the targets change. */
+static inline __u64 own_target_id(__u32 backend, __be16 port, __u16 protocol) {
+  return (__u64)protocol << 48 | (__u64)port << 32 | backend;
+}
 
 struct choice {
   struct backend_key key;
@@ -74,16 +80,18 @@ struct frontend_key {
 
 struct frontend {
   __u64 service;
-  __u32 slots;   /* size of the Maglev table; 0 without active backends */
-  __be16 target; /* 0: the port that the client asked for */
-  __u16 by_port; /* this entry only marks a virtual IP, whose ports have their own entries */
+  __u64 table;      /* of its pages: `service`, unless a backend is draining for this port only */
+  __u32 slots;      /* size of the Maglev table; 0 without active backends */
+  __be16 target;    /* 0: the port that the client asked for */
+  __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
+  __u8 own_targets; /* some backend has its own target for this port */
 };
 
 /* A Maglev table is stored in pages. With the kernel's own header a page fits into 4 KiB. */
 enum { page_slots = 997 };
 
 struct page_key {
-  __u64 service;
+  __u64 table;
   __u64 number;
 };
 
@@ -96,6 +104,7 @@ struct backend {
   __be32 node; /* 0: this node, or not known */
   __be16 port; /* 0: the frontend's target */
   __u8 mac[6];
+  __u64 id;          /* as in its key */
   __s64 connections; /* counted by the programs; too high when flows were evicted */
 };
 

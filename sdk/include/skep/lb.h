@@ -55,7 +55,9 @@ typedef struct skep_lb_1 {
    *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
    *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
    *  "weight"?: N (1), "state"?: "active" (default) | "draining", "node_address"?: IP,
-   *  "mac"?: MAC}]}.
+   *  "mac"?: MAC, "targets"?: [{"protocol", "published": N, "target": N}]}]}.
+   * A backend's targets replace those of the service's ports, for it alone; with target 0 it is
+   * draining for that port. Its flows survive a change that leaves its target as it was.
    * A service with vips and no ports covers every port. In "ingress", a backend's address is on
    * the bridge of the node at node_address, and is meaningful only on that node.
    * If some entries fail: SKEP_E_INTERNAL with detail {"failed": [{"service", "reason"}]}. The

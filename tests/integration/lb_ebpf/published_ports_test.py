@@ -47,13 +47,44 @@ class PublishedPorts(Balancing, unittest.TestCase):
     def connect(self, kind):
         return self.client.connect(self.node.address, 8080, kind)
 
+    def test_old_backends_keep_their_target_and_their_connections_while_the_port_gets_another(self):
+        old, new = self.cluster.tasks[1], Task(self.nodes[2])
+        serve(new, 81)
+
+        def apply(target, targets):
+            ports = [{
+  "protocol" : protocol, "published" : 8080, "target" : target} for protocol in ("tcp", "udp")]
+            listed = [{"task": task.name, **task.place("bridge"),
+                       "targets": [{
+    **port, "target" : own} for port, own in zip(ports, targets[task])]}
+                      for task in targets]
+            self.node.balancer.replace("apply", [{"service": "web", "ports": ports, "backends": listed}],
+                                       scope="ingress")
+
+        def answering(kind):
+            return {who(self.connect(kind))[0] for _ in range(40)
+}
+
+        apply(80, {old: ()})
+        established = self.connect(TCP)
+        apply(81, {old: (80, 0), new: ()})
+        self.assertEqual(answering(TCP), {old.name, new.name})
+        self.assertEqual(answering(UDP), {new.name})
+        self.assertEqual(who(established)[0], old.name)
+        apply(80, {old: (), new: (81, 81)})  # a rollback
+        self.assertEqual(answering(UDP), {old.name, new.name})
+        self.assertEqual(who(established)[0], old.name)
+
     def test_a_repeated_syn_leaves_a_draining_backend_also_on_the_same_node(self):
         successor = Task(self.far.node)
         serve(successor)
         client = self.cluster.client.new_socket()
         client.setblocking(False)
         self.far.run("""nft 'table ip deaf {
-            chain in { type filter hook input priority 0; tcp flags == syn counter drop; }; }'""")
+            chain in {
+  type filter hook input priority 0;
+  tcp flags == syn counter drop; };
+        }'""")
         self.addCleanup(self.far.run, "nft delete table ip deaf")
         client.connect_ex((self.node.address, 8080))
         eventually(lambda: "packets 0" not in self.far.run("nft list table ip deaf"))
@@ -71,7 +102,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
             with self.client.connect(node.address, 8080, own_port=port) as connection:
                 connection.send(b"bye")
                 self.assertEqual(connection.recv(1), b"")
-                # The port is free once our FIN is acknowledged, which may take a retransmission.
+#The port is free once our FIN is acknowledged, which may take a retransmission.
                 connection.shutdown(socket.SHUT_WR)
                 eventually(lambda: connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_CLOSE)
 

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "plugins/lb-ipvs/entries.hpp"
 
+#include <netinet/in.h>
+
 #include <catch2/catch.hpp>
 
 namespace skep::lb_ipvs {
@@ -37,6 +39,31 @@ TEST_CASE("a service that IPVS can't serve is refused with the reason") {
   refuses("the address fd00::1");
   service.affinity_s = 86'401;
   refuses("an affinity of more than a day");
+}
+
+TEST_CASE("a backend keeps its real server when the port's target changes for the others") {
+  sdk::LbService service = with_remote_backends(1);
+  if (GENERATE(false, true)) service.backends[0].node_address = "192.0.2.1";
+  Translator translator = ingress();
+  const Entries before = translator.entries_of(service);
+  const RealServer old = *before.servers_by_task.at("0").begin();
+
+  service.ports = {{"tcp", 8080, 81}, {"udp", 8080, 53}};
+  service.backends[0].targets = {{{"tcp", 8080}, 80}, {{"udp", 8080}, 0}};
+  service.backends.push_back({.task = "new", .address = "172.30.0.3"});
+  const Entries after = translator.entries_of(service);
+  REQUIRE(after.table.size() == 2);
+  for (const auto& [frontend, virtual_service] : after.table) {
+    std::map<uint16_t, uint32_t> by_port;
+    for (const auto& [server, weight] : virtual_service.weights) by_port[server.port] += weight;
+    if (frontend.protocol == IPPROTO_TCP) {
+      CHECK(by_port == std::map<uint16_t, uint32_t>{{80, 1}, {81, 1}});
+      CHECK(virtual_service.weights.contains(old));
+    } else {
+      CHECK(by_port == std::map<uint16_t, uint32_t>{{53, 1}});
+    }
+  }
+  CHECK(std::ranges::includes(after.backends, before.backends, std::less<Element>()));
 }
 
 TEST_CASE("backends whose hashes collide get different aliases, and keep them") {

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <initializer_list>
 #include <limits>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -70,7 +71,14 @@ struct LbBackend {
   bool draining = false;
   std::string node_address = {};  // empty if absent, like mac
   std::string mac = {};
+  // Its own targets, by protocol and published port. 0: it is draining for that port.
+  std::map<std::pair<std::string, int64_t>, int64_t> targets = {};
 
+  // Where it listens for a port of its service; 0 if it gets no new flows of that port.
+  int64_t target_of(const LbPort& asked) const {
+    const auto own = targets.find({asked.protocol, asked.published});
+    return own != targets.end() ? own->second : port.value_or(asked.target);
+  }
   bool operator==(const LbBackend&) const = default;
 };
 
@@ -247,6 +255,11 @@ class BalancerDriver : public BaseDriver {
             members.integer_within("target", 1, 65535),
             one_of(members, "mode", {"ingress", "host"}, "ingress")};
   }
+  static LbPort read_target(const Members& members) {
+    return {one_of(members, "protocol", {"tcp", "udp", "sctp"}, ""),
+            members.integer_within("published", 1, 65535),
+            members.integer_within("target", 0, 65535)};
+  }
   static LbBackend read_backend(const Members& members) {
     LbBackend backend = {
         members.id("task"),
@@ -260,6 +273,8 @@ class BalancerDriver : public BaseDriver {
           checked_address(members.text("node_address"), members.path_to("node_address"), false);
     }
     backend.mac = members.text("mac", "");
+    for (const LbPort& own : members.objects("targets", read_target))
+      backend.targets[{own.protocol, own.published}] = own.target;
     return backend;
   }
   static LbService read_service(const Members& members) {
@@ -291,6 +306,10 @@ class BalancerDriver : public BaseDriver {
       if (!backend.node.empty()) entry["node"] = backend.node;
       if (!backend.node_address.empty()) entry["node_address"] = backend.node_address;
       if (!backend.mac.empty()) entry["mac"] = backend.mac;
+      for (const auto& [port, target] : backend.targets) {
+        entry["targets"].push_back(
+            {{"protocol", port.first}, {"published", port.second}, {"target", target}});
+      }
       backends.push_back(std::move(entry));
     }
     return {{"service", service.service},       {"vips", service.vips},
