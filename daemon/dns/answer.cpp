@@ -152,11 +152,13 @@ Decision decide(std::string_view query, Transport transport, const NameTable& na
   std::vector<model::Ipv4> addresses = names.addresses(client, name);
   const std::optional<model::Ipv4> reverse = reverse_address(name);
   const std::optional<std::string> host = reverse ? names.name_of(client, *reverse) : std::nullopt;
-  if (addresses.empty() && !host) {
+  const bool absent = addresses.empty() && !host;
+  if (absent && !names.knows(client, name)) {
     return {Decision::Action::forward, reply_with(reply, LDNS_RCODE_SERVFAIL).reply};
   }
 
   ldns_pkt_set_aa(reply.get(), true);
+  if (absent) return reply_with(reply, LDNS_RCODE_NXDOMAIN);
   if (host && asks_for(question, LDNS_RR_TYPE_PTR)) {
     // A name that is too long for DNS leaves the answer empty.
     if (ldns_rdf* target = ldns_dname_new_frm_str(host->c_str())) {

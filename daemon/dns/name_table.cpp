@@ -3,6 +3,7 @@
 #include "daemon/dns/name_table.hpp"
 
 #include <algorithm>
+#include <tuple>
 
 namespace skep::dns {
 namespace {
@@ -15,15 +16,11 @@ std::string lower_case(std::string text) {
   return text;
 }
 
-std::vector<model::Ipv4> addresses_of(const std::vector<const Record*>& records) {
-  std::set<model::Ipv4> distinct;
-  for (const Record* record : records) distinct.insert(record->address);
-  return {distinct.begin(), distinct.end()};
-}
-
 uint64_t hash_of(const Record& record) {
   std::string text = record.key + " " + record.address.str() + " " + record.stack;
   for (const std::string& name : record.names) text += " " + name;
+  for (const std::string& name : record.reserved) text += "," + name;
+  if (record.idle) text += ";";
   return std::hash<std::string>()(text);
 }
 
@@ -34,6 +31,7 @@ void NameTable::Zone::insert(const Record& record) {
   digest += hash_of(record);
   records.emplace(record.key, record);
   for (const std::string& one : record.names) by_name.emplace(lower_case(one), record.key);
+  for (const std::string& one : record.reserved) reserved.emplace(lower_case(one), record.key);
   if (!record.names.empty()) by_address.emplace(record.address, record.key);
 }
 
@@ -41,17 +39,18 @@ void NameTable::Zone::erase(const std::string& key) {
   const auto found = records.find(key);
   if (found == records.end()) return;
   for (const std::string& one : found->second.names) by_name.erase({lower_case(one), key});
+  for (const std::string& one : found->second.reserved) reserved.erase({lower_case(one), key});
   by_address.erase({found->second.address, key});
   digest -= hash_of(found->second);
   records.erase(found);
 }
 
-std::vector<const Record*> NameTable::Zone::find(const std::string& lower_name) const {
+std::vector<const Record*> NameTable::Zone::find(const NameIndex& index,
+                                                 const std::string& lower_name) const {
   std::vector<const Record*> found;
   const auto collect = [&](const std::string& wanted) {
-    auto at = by_name.lower_bound({wanted, ""});
-    for (; at != by_name.end() && at->first == wanted; ++at)
-      found.push_back(&records.at(at->second));
+    auto at = index.lower_bound({wanted, ""});
+    for (; at != index.end() && at->first == wanted; ++at) found.push_back(&records.at(at->second));
   };
   collect(lower_name);
   const std::string suffix = "." + lower_case(name);
@@ -88,19 +87,38 @@ uint64_t NameTable::digest() const {
   return sum;
 }
 
-std::vector<model::Ipv4> NameTable::addresses(const Client& client, const std::string& name) const {
+std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
+                                                        const std::string& name) const {
   const std::string wanted = lower_case(name);
-  std::vector<const Record*> first;
-  for (const std::string& id : client.zones) {
-    const auto zone = zones_.find(id);
-    if (zone == zones_.end()) continue;
-    std::vector<const Record*> found = zone->second.find(wanted);
-    if (first.empty()) first = found;
-    if (client.stack.empty()) continue;
-    std::erase_if(found, [&](const Record* record) { return record->stack != client.stack; });
-    if (!found.empty()) return addresses_of(found);
+  std::optional<std::set<model::Ipv4>> found;
+  // The lowest wins: of another stack, only reserved, idle, the zone's place.
+  std::tuple<bool, bool, bool, size_t> best;
+  for (size_t place = 0; place < client.zones.size(); ++place) {
+    const auto known = zones_.find(client.zones[place]);
+    if (known == zones_.end()) continue;
+    const Zone& zone = known->second;
+    for (const bool reserved : {false, true}) {
+      for (const Record* record : zone.find(reserved ? zone.reserved : zone.by_name, wanted)) {
+        const bool foreign = !client.stack.empty() && record->stack != client.stack;
+        const auto rank = std::tuple(foreign, reserved, record->idle, place);
+        if (!found || rank < best) {
+          found.emplace();
+          best = rank;
+        }
+        if (rank == best && !reserved) found->insert(record->address);
+      }
+    }
   }
-  return addresses_of(first);
+  return found;
+}
+
+std::vector<model::Ipv4> NameTable::addresses(const Client& client, const std::string& name) const {
+  const std::set<model::Ipv4> found = look_up(client, name).value_or(std::set<model::Ipv4>());
+  return {found.begin(), found.end()};
+}
+
+bool NameTable::knows(const Client& client, const std::string& name) const {
+  return look_up(client, name).has_value();
 }
 
 std::optional<std::string> NameTable::name_of(const Client& client, model::Ipv4 address) const {

@@ -1,9 +1,10 @@
 // The names of a node's overlay networks, and which of them a task may see. No I/O.
 //
-// A task sees the zones of its own networks only. Only the first zone that has the name answers, so
-// one answer never mixes two networks. There is one exception to that order: records of the task's
-// own stack win wherever they are. Two stacks that both have an `app` and share a proxy's network
-// would otherwise reach each other's (moby 40129).
+// A task sees the zones of its own networks only. Of the records that have a name, it gets:
+//   1. those of its own stack, if there are any. Two stacks that both have an `app` and share a
+//      proxy's network would otherwise reach each other's (moby 40129);
+//   2. of these, the ones that serve, if there are any;
+//   3. of these, the ones in its first network, so that one answer never mixes two networks.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,22 +34,29 @@ class NameTable {
   // The sorted, unique addresses of "NAME" or "NAME.NETWORK" (case-insensitive, without the final
   // dot). Empty if the client sees no such name.
   std::vector<model::Ipv4> addresses(const Client& client, const std::string& name) const;
+  // Whether the name is the cluster's, with or without an address.
+  bool knows(const Client& client, const std::string& name) const;
   // "NAME.NETWORK" of an address on one of the client's networks.
   std::optional<std::string> name_of(const Client& client, model::Ipv4 address) const;
 
  private:
+  using NameIndex = std::set<std::pair<std::string, std::string>>;  // lower-case name, key
   struct Zone {
     void insert(const Record& record);
     void erase(const std::string& key);
-    std::vector<const Record*> find(const std::string& lower_name) const;
+    std::vector<const Record*> find(const NameIndex& index, const std::string& lower_name) const;
 
     std::string name;
     bool complete = false;
-    uint64_t digest = 0;                                       // the sum of its records' hashes
-    std::map<std::string, Record> records;                     // by key
-    std::set<std::pair<std::string, std::string>> by_name;     // lower-case name, key
+    uint64_t digest = 0;                    // the sum of its records' hashes
+    std::map<std::string, Record> records;  // by key
+    NameIndex by_name;
+    NameIndex reserved;
     std::set<std::pair<model::Ipv4, std::string>> by_address;  // address, key
   };
+
+  // nullopt: the client sees no such name.
+  std::optional<std::set<model::Ipv4>> look_up(const Client& client, const std::string& name) const;
 
   std::map<std::string, Zone> zones_;
 };

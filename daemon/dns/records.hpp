@@ -18,6 +18,9 @@ struct Record {
   model::Ipv4 address;
   std::vector<std::string> names;  // case-insensitive; reverse lookups return the first
   std::string stack;               // of its service; may be empty
+  bool idle = false;  // no task serves at the address, so other records of a name come first
+  // Names that belong to the cluster even while no record has an address for them.
+  std::vector<std::string> reserved = {};
 };
 
 // A change of one network's names.

@@ -1,8 +1,8 @@
 // The DNS server of one task: a UDP and a TCP socket in its namespace.
 //
 // The socket that a query arrives on identifies the client, so a container can't pose as another.
-// Every limit is per task, and each socket yields to the loop after one message, so a container
-// that floods its resolver exhausts only its own share.
+// Every limit is per task, and each socket yields to the loop after one message. Processor time is
+// not shared out by task, so costly queries on many sockets can still slow the others down.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -73,6 +73,21 @@ TEST_CASE_METHOD(TwoNetworks,
   CHECK(ask("app").answers == Texts{"10.0.2.5"});
 }
 
+TEST_CASE_METHOD(TwoNetworks,
+                 "a reserved name without an address gets NXDOMAIN, and stays inside") {
+  Record service = record("10.0.1.3", {"a_app"}, "a");
+  service.reserved = {"tasks.app"};
+  add("front", service);
+  CHECK_FALSE(forwards("tasks.app"));
+  CHECK(ask("Tasks.app.front_net", LDNS_RR_TYPE_AAAA).code == LDNS_RCODE_NXDOMAIN);
+  add("front", record("10.0.1.4", {"tasks.app"}, "b"));
+  CHECK(ask("tasks.app").answers == Texts{"10.0.1.4"});
+  client.stack = "a";
+  CHECK(ask("tasks.app").code == LDNS_RCODE_NXDOMAIN);
+  names.apply({.zone = "front", .remove = {"10.0.1.3", "10.0.1.4"}});
+  CHECK(forwards("tasks.app"));
+}
+
 TEST_CASE_METHOD(TwoNetworks, "a record that is replaced or removed leaves no name behind") {
   SECTION("replaced") {
     add("front", record("10.0.1.2", {}));
