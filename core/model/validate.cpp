@@ -128,6 +128,33 @@ Status validate_privileges(const Privileges& privileges) {
   return {};
 }
 
+// Only the form of an IPv6 address is checked; it may have a zone.
+bool is_ip_address(std::string_view text) {
+  const std::string_view address = text.substr(0, text.find('%'));
+  return Ipv4::parse(text) || (std::ranges::count(address, ':') >= 2 &&
+                               address.find_first_not_of("0123456789abcdefABCDEF:.") == text.npos);
+}
+
+// What goes into /etc/hostname, /etc/hosts and /etc/resolv.conf.
+Status validate_names(const ContainerSpec& container) {
+  constexpr size_t kHostnameBytesMax = 64;  // the kernel's limit
+  const std::string field = "TaskTemplate.ContainerSpec.";
+  if (container.hostname.size() > kHostnameBytesMax) {
+    return refuse(field + "Hostname", "must be at most 64 bytes");
+  }
+  for (const std::string& host : container.hosts) {
+    const std::string address = host.substr(0, host.find(' '));
+    if (host.size() <= address.size() + 1 || !(is_ip_address(address) || address == "host-gateway"))
+      return refuse(field + "Hosts", "'" + host + "' is not \"ADDRESS NAME\"");
+  }
+  if (!container.dns) return {};
+  for (const std::string& server : container.dns->nameservers) {
+    if (!is_ip_address(server))
+      return refuse(field + "DNSConfig.Nameservers", "'" + server + "' is not an IP address");
+  }
+  return {};
+}
+
 Status validate_container(const ContainerSpec& container) {
   constexpr std::string_view kField = "TaskTemplate.ContainerSpec";
   SKEP_TRY(validate_image_reference(std::string(kField) + ".Image", container.image));
@@ -142,11 +169,7 @@ Status validate_container(const ContainerSpec& container) {
     SKEP_TRY(
         validate_duration(std::string(kField) + ".StopGracePeriod", *container.stop_grace_period));
   }
-  for (const std::string& host : container.hosts) {
-    if (host.find(' ') == std::string::npos) {
-      return refuse(std::string(kField) + ".Hosts", "'" + host + "' is not \"ADDRESS NAME\"");
-    }
-  }
+  SKEP_TRY(validate_names(container));
   if (!container.isolation.empty() && container.isolation != "default") {
     return refuse(std::string(kField) + ".Isolation", "only \"default\" exists on Linux");
   }
