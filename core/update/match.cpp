@@ -47,7 +47,7 @@ Match::Difference Match::difference(uint64_t spec_version) {
   const store::Row<model::ServiceSpec> spec = view_.spec({service_.id, spec_version});
   if (!spec) return known->second;
   if (spec->task == present_->task) {
-    known->second = Difference::none;
+    known->second = spec->endpoint == present_->endpoint ? Difference::none : Difference::ports;
   } else if (!replaces_tasks(spec->task, present_->task)) {
     known->second = Difference::constraints_or_credentials;
   }
@@ -58,6 +58,8 @@ Match::Verdict Match::judge(const model::Task& task) {
   switch (difference(task.spec_version)) {
     case Difference::none:
       return Verdict::current;
+    case Difference::ports:
+      return task.ended() ? Verdict::current : Verdict::takes_over;
     case Difference::constraints_or_credentials: {
       // A failed task should be retried, because the new credentials may fix it.
       const bool has_image =

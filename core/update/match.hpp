@@ -3,7 +3,8 @@
 // Only the task template matters: changing the replica count, service labels or update settings
 // replaces nothing. Two parts of the template can change under a running task: placement
 // constraints that its node still meets, and registry credentials once the image is pulled. Such a
-// task adopts the new spec in place.
+// task adopts the new spec in place. So does a task whose service changed only its published ports:
+// after a later update, its spec says on which ports it serves (core/endpoints/entries.hpp).
 //
 // Compares each version of the spec once, however many tasks have it.
 //
@@ -34,7 +35,7 @@ class Match {
   bool outdated(const model::Task& task) { return judge(task) == Verdict::outdated; }
 
  private:
-  enum class Difference : uint8_t { none, constraints_or_credentials, template_ };
+  enum class Difference : uint8_t { none, ports, constraints_or_credentials, template_ };
   Difference difference(uint64_t spec_version);
 
   const store::View& view_;
