@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -42,7 +43,8 @@ struct ServiceEntry {
   bool operator==(const ServiceEntry&) const = default;
 };
 
-// Exists from a task's placement until it terminates, unless its node is down.
+// Exists from a task's placement until it has ended and its node has removed its interfaces, unless
+// that node is down.
 struct TaskEntry {
   model::TaskId id;
   model::ServiceId service;  // its entry may be gone
@@ -50,6 +52,15 @@ struct TaskEntry {
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
+  // It was started, but isn't known to listen yet. It stands in while no task of its service serves.
+  bool starting = false;
+  std::string hostname = {};  // from its spec, if any; not in `ingress`
+  // An update has changed the service, and this task is from before it. These are the service's
+  // names on this network in the task's spec, if the present spec lacks them.
+  std::vector<std::string> former_names = {};
+  // The ports in the spec of such a task, if they differ from the service's. In `ingress` only. A
+  // port whose number the allocator chose has `published` 0.
+  std::optional<std::vector<model::PortConfig>> own_ports = {};
   bool operator==(const TaskEntry&) const = default;
 };
 

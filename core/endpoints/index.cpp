@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include "core/update/match.hpp"
+
 namespace skep::endpoints {
 namespace {
 
@@ -28,8 +30,42 @@ model::Ipv4 live_address(const store::Row<model::Node>& node) {
   return tunnel_address(*node);
 }
 
-bool publishes(const store::Row<model::Service>& service) {
-  return service && !service->ports.empty();
+// Whether the task gets new connections, and its service's names lead to it.
+bool is_backend(const model::Task& task) {
+  return task.status.state == model::TaskState::running && task.wanted();
+}
+
+const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {
+  static const std::vector<model::PortConfig> none;
+  return spec.endpoint ? spec.endpoint->ports : none;
+}
+
+// A change of ports alone applies to the running tasks. One that comes with a new template doesn't.
+std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec& own,
+                                                        const model::ServiceSpec& present) {
+  if (ports_of(own) == ports_of(present) || !update::replaces_tasks(own.task, present.task))
+    return std::nullopt;
+  return ports_of(own);
+}
+
+// The service's name and aliases on a network; none if the spec doesn't have that network.
+std::vector<std::string> names_on(const model::ServiceSpec& spec, Topic network) {
+  std::vector<std::string> names;
+  for (const model::NetworkAttachment& attachment : spec.task.networks) {
+    if (Topic::parse(attachment.target) != network) continue;
+    names.push_back(spec.name);
+    names.insert(names.end(), attachment.aliases.begin(), attachment.aliases.end());
+  }
+  return names;
+}
+
+std::vector<std::string> former_names(const model::ServiceSpec& own,
+                                      const model::ServiceSpec& present, Topic network) {
+  if (own.task.networks == present.task.networks) return {};
+  const std::vector<std::string> kept = names_on(present, network);
+  std::vector<std::string> names = names_on(own, network);
+  std::erase_if(names, [&](const auto& name) { return std::ranges::count(kept, name) > 0; });
+  return names;
 }
 
 template <class T>
@@ -45,6 +81,22 @@ void Index::refresh(Id id) {
   replace(id.bits, row ? entries_of(*row) : Entries());
 }
 
+void Index::refresh_task(const model::Task& task) {
+  const store::Row<model::Task> row = view_.task(task.id);
+  Entries entries = row ? entries_of(*row) : Entries();
+  const auto published = entries.find(ingress_);
+  std::set<model::TaskId>& tasks = with_own_ports_[task.service];
+  const bool had_any = !tasks.empty();
+  if (published != entries.end() && std::get<TaskEntry>(published->second).own_ports) {
+    tasks.insert(task.id);
+  } else {
+    tasks.erase(task.id);
+  }
+  if (had_any == tasks.empty()) due_services_.insert(task.service);
+  if (tasks.empty()) with_own_ports_.erase(task.service);
+  replace(task.id.bits, std::move(entries));
+}
+
 Index::Index(const store::View& view) : view_(view) {
   const auto add = [this](const auto& row) { replace(row->id.bits, entries_of(*row)); };
   view.each_network([&](const store::Row<model::Network>& network) {
@@ -52,32 +104,38 @@ Index::Index(const store::View& view) : view_(view) {
     add(network);
   });
   view.each_node(add);
+  view.each_task([this](const store::Row<model::Task>& task) { refresh_task(*task); });
   view.each_service(add);
-  view.each_task(add);
+  due_services_.clear();
   changes_.clear();
 }
 
 std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) {
-  const auto refresh_task = [this](const store::Row<model::Task>& task) { refresh(task->id); };
+  const auto visit = [this](const store::Row<model::Task>& task) { refresh_task(*task); };
   for (const store::RowChange& change : changes) {
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-      refresh(changed_id(*task));
+      visit(task->after ? task->after : task->before);
     } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-      refresh(changed_id(*service));
-      if (publishes(service->before) == publishes(service->after)) continue;
-      view_.each_task_of_service(changed_id(*service), refresh_task);
+      due_services_.insert(changed_id(*service));
+      const auto& [before, after] = *service;
+      if (before && after && before->spec_version == after->spec_version &&
+          before->ports == after->ports) {
+        continue;
+      }
+      view_.each_task_of_service(changed_id(*service), visit);
     } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       refresh(changed_id(*node));
       if (live_address(node->before) == live_address(node->after) &&
           has_balancer(node->before) == has_balancer(node->after)) {
         continue;
       }
-      view_.each_task_of_node(changed_id(*node), refresh_task);
+      view_.each_task_of_node(changed_id(*node), visit);
     } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
       if (network->after && network->after->ingress) ingress_ = network->after->id;
       refresh(changed_id(*network));
     }
   }
+  for (const model::ServiceId id : std::exchange(due_services_, {})) refresh(id);
   std::vector<Change> differences;
   for (auto& [topic, change] : std::exchange(changes_, {})) {
     change.topic = topic;
@@ -129,27 +187,38 @@ Index::Entries Index::entries_of(const model::Service& service) const {
   for (const model::NetworkAddress& vip : service.virtual_ips) {
     on(vip.network).virtual_ip = vip.address.address;
   }
-  if (!service.ports.empty()) on(ingress_).ports = service.ports;
+  if (!service.ports.empty() || with_own_ports_.contains(service.id))
+    on(ingress_).ports = service.ports;
   return entries;
 }
 
 Index::Entries Index::entries_of(const model::Task& task) const {
-  if (!task.node || task.ended()) return {};
-  const bool published = task.status.local_address && publishes(view_.service(task.service));
-  if (!published && task.addresses.empty()) return {};
+  // The sockets of a task that has ended may still be sending.
+  if (!task.node || (task.ended() && !task.status.holds_addresses)) return {};
+  if (!task.status.local_address && task.addresses.empty()) return {};
   const NodeEntry node{task.node, live_address(view_.node(task.node))};
   if (!node.address) return {};
-  const bool serves = task.status.state == model::TaskState::running && task.wanted();
+  const store::Row<model::Service> service = view_.service(task.service);
+  const store::Row<model::ServiceSpec> own = view_.spec_of(task);
+  const store::Row<model::ServiceSpec> present = service ? view_.spec_of(*service) : own;
   Entries entries;
-  const auto add = [&](Topic topic, model::Ipv4 address, bool active) {
-    entries[topic] = TaskEntry{task.id, task.service, task_name(task), node, address, active};
+  const auto add = [&](Topic topic, model::Ipv4 address, bool reachable) -> TaskEntry& {
+    TaskEntry entry{task.id, task.service, task_name(task), node, address};
+    entry.serves = reachable && is_backend(task);
+    entry.starting = reachable && task.status.state == model::TaskState::starting && task.wanted();
+    return std::get<TaskEntry>(entries[topic] = std::move(entry));
   };
-  for (const model::NetworkAddress& one : task.addresses)
-    add(one.network, one.address.address, serves);
-  // The balancer on the backend's own node handles the last hop for a published port.
-  if (published) {
-    add(ingress_, task.status.local_address, serves && has_balancer(view_.node(task.node)));
+  for (const model::NetworkAddress& one : task.addresses) {
+    TaskEntry& entry = add(one.network, one.address.address, /*reachable=*/true);
+    entry.hostname = own->task.container.hostname;
+    entry.former_names = former_names(*own, *present, one.network);
   }
+  if (!service || !task.status.local_address) return entries;
+  auto ports = own_ports(*own, *present);
+  if (service->ports.empty() && !ports) return entries;
+  // The balancer on the backend's own node handles the last hop for a published port.
+  add(ingress_, task.status.local_address, has_balancer(view_.node(task.node))).own_ports =
+      std::move(ports);
   return entries;
 }
 

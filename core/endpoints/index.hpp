@@ -2,12 +2,12 @@
 //
 // Invariant: after follow() the index equals one built from the same rows. It has no state of its
 // own, so a new leader sends the nodes the same entries. A transaction's cost is linear in the rows
-// it touched. When a node goes down or a service publishes its first port, its tasks are visited
-// too.
+// it touched. When a node goes down or a service's spec changes, its tasks are visited too.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "core/endpoints/entries.hpp"
@@ -39,13 +39,18 @@ class Index {
   Entries entries_of(const model::Task& task) const;
   template <class Id>
   void refresh(Id id);
+  void refresh_task(const model::Task& task);
   void replace(model::IdBits key, Entries entries);
 
   const store::View& view_;
   Topic ingress_;
   std::map<Topic, std::map<model::IdBits, Entry>> topics_;
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
-  std::map<Topic, Change> changes_;  // gathered during one follow()
+  // The tasks with `own_ports`. They keep a service in `ingress` that publishes nothing any more.
+  std::map<model::ServiceId, std::set<model::TaskId>> with_own_ports_;
+  // Gathered during one follow(). Services come last, because their entries depend on their tasks'.
+  std::set<model::ServiceId> due_services_;
+  std::map<Topic, Change> changes_;
 };
 
 }  // namespace skep::endpoints

@@ -100,8 +100,7 @@ bool presumed_stopped(const store::View& view, const Task& task) {
 }
 
 bool may_erase(const store::View& view, const Task& task) {
-  const bool held = task.status.holds_addresses && !task.addresses.empty();
-  return held ? node_gone(view, task) : presumed_stopped(view, task);
+  return task.status.holds_addresses ? node_gone(view, task) : presumed_stopped(view, task);
 }
 
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {

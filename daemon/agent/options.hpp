@@ -34,6 +34,8 @@ struct AgentOptions {
   std::chrono::milliseconds listen_wait_max{10'000};
   // How long a task waits for a registry to send layers, if the node has an image of that tag.
   std::chrono::milliseconds pull_silence_max{10'000};
+  // How long a task that has ended keeps its network, while its sockets still have data to send.
+  std::chrono::milliseconds linger_max{30'000};
   // Log limits for a container whose spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;

@@ -13,6 +13,7 @@
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/containers/resolv_conf.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
@@ -28,7 +29,7 @@ namespace {
 
 // How long to wait for the exit notification after stop() returns.
 constexpr std::chrono::seconds kExitEventWaitMax{2};
-// Interval for polling whether a task is listening. Doubles each time.
+// Interval for polling whether a task is listening, or still sending. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
 
@@ -177,7 +178,11 @@ asio::awaitable<Status> TaskController::prepare() {
   stored_.container_intended = true;
   SKEP_CO_TRY(context_.db.put(stored_));
   const ContainerFiles files{container_files_folder(context_.options, container_id_)};
-  SKEP_CO_TRY(write_container_files(files, *assigned.spec, container_hostname(assigned)));
+  const ResolvConf resolv =
+      task_resolv_conf(*assigned.spec, read_node_resolver(context_.networks.has_resolver()));
+  SKEP_CO_TRY(
+      write_container_files(files, *assigned.spec, container_hostname(assigned), resolv.text));
+  if (resolv.uses_resolver) SKEP_CO_TRY(context_.networks.use_resolver(id()));
   SKEP_CO_TRY(co_await context_.networks.open(id()));
   // Attach the network while the runtime unpacks and sets up. The two are independent.
   std::tuple<Status, Status> both = co_await (attach() && make_container());
@@ -347,8 +352,7 @@ asio::awaitable<void> TaskController::await_listening() {
   const auto limit = base::mono_time() + context_.options.listen_wait_max;
   std::chrono::milliseconds pause = kListenPauseFirst;
   while (!exit_ && !unwanted() && base::mono_time() < limit) {
-    const Result<bool> listens =
-        co_await context_.networks.listens(id(), stored_.assigned.task.service);
+    const Result<bool> listens = co_await context_.networks.listens(stored_.assigned.task);
     if (!listens) base::log_warning("agent", "task " + name_ + ": " + listens.error().message);
     if (listens.value_or(true)) co_return;
     co_await changed_.changed_within(pause);
@@ -552,7 +556,21 @@ asio::awaitable<Status> TaskController::drop_container() {
   co_return context_.db.put(stored_);
 }
 
+// The task has been reported as ended, so neither its replacement nor an update waits for this.
+asio::awaitable<void> TaskController::await_sent() {
+  const auto limit = base::mono_time() + context_.options.linger_max;
+  std::chrono::milliseconds pause = kListenPauseFirst;
+  while (listed_ && base::mono_time() < limit) {
+    const Result<bool> sending = co_await context_.networks.is_sending(id());
+    if (!sending) base::log_warning("agent", "task " + name_ + ": " + sending.error().message);
+    if (!sending.value_or(false)) co_return;
+    co_await changed_.changed_within(pause);
+    pause = std::min(pause * 2, kListenPauseMax);
+  }
+}
+
 asio::awaitable<Status> TaskController::release_network() {
+  co_await await_sent();
   SKEP_CO_TRY(co_await context_.networks.release(id()));
   stored_.endpoints.clear();
   // The managers may now reuse its addresses.
@@ -602,6 +620,9 @@ asio::awaitable<Status> TaskController::erase_once() {
 
 void TaskController::advance(TaskState state, std::string_view message, std::string error) {
   if (state <= stored_.status.state) return;
+  // This keeps the task's connections on all nodes until release_network().
+  if (state > TaskState::running && exit_ && context_.networks.is_backend(stored_.assigned.task))
+    stored_.status.holds_addresses = !stored_.endpoints.empty();
   stored_.status.state = state;
   stored_.status.message = message;
   stored_.status.error = std::move(error);

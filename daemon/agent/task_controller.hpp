@@ -15,7 +15,7 @@
 //
 // It deliberately never restarts anything. A finished task is kept until the managers unassign it
 // or request its removal. Its container is stopped but can be inspected, and its network is
-// released.
+// released once its sockets have sent what the process wrote.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -117,6 +117,7 @@ class TaskController {
   boost::asio::awaitable<void> await_listening();
   boost::asio::awaitable<void> drain();
   boost::asio::awaitable<Status> stop_container();
+  boost::asio::awaitable<void> await_sent();
   boost::asio::awaitable<Status> release_network();
   // Whether a finished task has a container that was never fully prepared. Users can't see such a
   // container, so they couldn't tell what holds its volumes.

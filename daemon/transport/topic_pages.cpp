@@ -48,6 +48,13 @@ size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
   write_node(task.node, out->mutable_node());
   out->set_address(task.address.bits);
   out->set_serves(task.serves);
+  out->set_starting(task.starting);
+  out->set_hostname(task.hostname);
+  codec::encode(task.former_names, out->mutable_former_names());
+  out->set_has_own_ports(task.own_ports.has_value());
+  if (task.own_ports) {
+    for (const model::PortConfig& port : *task.own_ports) codec::encode(port, out->add_own_ports());
+  }
   return out->ByteSizeLong();
 }
 
@@ -76,7 +83,16 @@ Result<endpoints::TaskEntry> read_entry(const rpc::TaskEntry& from) {
   SKEP_TRY_ASSIGN(const auto service,
                   codec::decode_id<model::ServiceId>(from.service(), "task: service"));
   SKEP_TRY_ASSIGN(const endpoints::NodeEntry node, read_entry(from.node()));
-  return endpoints::TaskEntry{id, service, from.name(), node, {from.address()}, from.serves()};
+  endpoints::TaskEntry task{id, service, from.name(), node, {from.address()}, from.serves()};
+  task.starting = from.starting();
+  task.hostname = from.hostname();
+  task.former_names = codec::decode_texts(from.former_names());
+  if (!from.has_own_ports()) return task;
+  task.own_ports.emplace();
+  for (const proto::PortConfig& port : from.own_ports()) {
+    SKEP_TRY_ASSIGN(task.own_ports->emplace_back(), codec::decode(port));
+  }
+  return task;
 }
 
 template <class Messages>

@@ -20,18 +20,6 @@ namespace skep::agent {
 std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostname,
                        std::string_view address, std::string_view gateway);
 
-// Contents of /etc/resolv.conf: the spec's settings, or else `node_text` (the node's file) without
-// the name servers that only the node can reach (127.0.0.0/8 and ::1). Pure.
-std::string resolv_text(const model::ContainerSpec& spec, std::string_view node_text);
-
-// The same for a task on an overlay: `text` with the node's resolver as its only name server, and
-// with ndots:0 unless the spec sets ndots, so that a service's name is tried first. Pure.
-std::string with_own_resolver(const model::ContainerSpec& spec, std::string_view text);
-
-// The node's resolv.conf. If it lists only a local stub resolver, returns the stub's upstream
-// resolv.conf instead.
-std::string node_resolv_text();
-
 struct ContainerFiles {
   std::string folder;  // DATA_DIR/containers/ID
   std::string hosts() const { return folder + "/hosts"; }
@@ -41,7 +29,7 @@ struct ContainerFiles {
 
 // Errors: internal, with path and reason.
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
-                             std::string_view hostname);
+                             std::string_view hostname, std::string_view resolv);
 // Call once the container has an address.
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,
                      std::string_view hostname, std::string_view address, std::string_view gateway);

@@ -64,6 +64,7 @@ void ClusterNetwork::take(const endpoints::Change& change) {
   const bool was_empty = table_.empty();
   const std::vector<endpoints::Entry> touched = table_.apply(change);
   for (const endpoints::Entry& one : touched) mark(one);
+  if (is_ingress()) mark_former_owners(touched);
   if (!is_ingress()) {
     dns::ZoneChange names = zone_change(table_, touched);
     names.zone = stored_.id;
@@ -88,6 +89,18 @@ void ClusterNetwork::mark(const endpoints::Entry& entry) {
     gone_.erase(task->id);
   } else if (present_) {
     gone_.insert(task->id);
+  }
+}
+
+// A port that only old tasks serve is lost to a service that publishes it, and returns afterwards.
+void ClusterNetwork::mark_former_owners(const std::vector<endpoints::Entry>& touched) {
+  const auto has_ports = [](const endpoints::Entry& entry) {
+    const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
+    return !task || task->own_ports;
+  };
+  if (std::ranges::none_of(touched, has_ports)) return;
+  for (const auto* task : table_.all<endpoints::TaskEntry>()) {
+    if (task->own_ports) services_.mark(task->service.bits);
   }
 }
 

@@ -85,6 +85,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
   void mark(const endpoints::Entry& entry);
+  void mark_former_owners(const std::vector<endpoints::Entry>& touched);
 
   const NetworkContext& context_;
   StoredNetwork stored_;

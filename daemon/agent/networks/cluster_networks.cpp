@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -155,8 +156,10 @@ asio::awaitable<void> ClusterNetworks::watch_ports() {
     co_await never.changed_within(PortsInUse::kScanPeriod);
     std::set<model::Port> published;
     if (ingress_) {
-      for (const auto* service : networks_.at(ingress_).table().all<endpoints::ServiceEntry>()) {
-        for (const auto& port : service->ports) published.insert({port.published, port.protocol});
+      const endpoints::Table& table = networks_.at(ingress_).table();
+      for (const auto* service : table.all<endpoints::ServiceEntry>()) {
+        for (const auto& port : published_ports(*service, table))
+          published.insert({port.published, port.protocol});
       }
     }
     const Result<bool> changed = co_await in_use_.scan(std::move(published));
@@ -180,9 +183,12 @@ std::string ClusterNetworks::name_of(model::NetworkId id) const {
   return named ? found->second.stored().name : id.str();
 }
 
-std::vector<model::PortConfig> ClusterNetworks::ports_of(model::ServiceId service) const {
+std::vector<model::PortConfig> ClusterNetworks::ports_of(const model::Task& task) const {
   if (!ingress_) return {};
-  const auto* entry = networks_.at(ingress_).table().find<endpoints::ServiceEntry>(service.bits);
+  const endpoints::Table& table = networks_.at(ingress_).table();
+  const auto* own = table.find<endpoints::TaskEntry>(task.id.bits);
+  if (own && own->own_ports && !own->own_ports->empty()) return *own->own_ports;
+  const auto* entry = table.find<endpoints::ServiceEntry>(task.service.bits);
   return entry ? entry->ports : std::vector<model::PortConfig>();
 }
 

@@ -59,7 +59,8 @@ class ClusterNetworks {
   std::vector<model::Network> list() const;
   // A network's name, or its id while that isn't known.
   std::string name_of(model::NetworkId id) const;
-  std::vector<model::PortConfig> ports_of(model::ServiceId service) const;
+  // The published ports that lead to this task.
+  std::vector<model::PortConfig> ports_of(const model::Task& task) const;
   // True if ports were published before this start and the managers haven't sent them yet.
   bool awaits_ports() const;
   const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }

@@ -16,6 +16,8 @@ namespace {
 
 // Routes are part of the node's row. A router's full table would be too large for it.
 constexpr size_t kRoutesMax = 256;
+// Retransmissions or window probes in a row without an answer. The fourth comes after 3 s or later.
+constexpr unsigned kUnansweredMax = 3;
 
 bool is_loopback(const char* hex) {
   in6_addr address{};
@@ -41,7 +43,32 @@ void add_listeners(std::istream& table, model::PortProtocol protocol,
   }
 }
 
+bool has_sender(std::istream& table) {
+  for (std::string line; std::getline(table, line);) {
+    char peer[33];
+    unsigned state = 0;
+    unsigned unsent = 0;
+    unsigned retransmissions = 0;
+    unsigned probes = 0;
+    if (std::sscanf(line.c_str(), "%*u: %*s %32[0-9A-F]:%*x %x %x:%*x %*s %x %*u %u", peer, &state,
+                    &unsent, &retransmissions, &probes) != 5) {
+      continue;  // header line
+    }
+    const bool closed = state == TCP_FIN_WAIT1 || state == TCP_CLOSING || state == TCP_LAST_ACK;
+    const bool answers = std::max(retransmissions, probes) <= kUnansweredMax;
+    if (closed && unsent > 0 && answers && !is_loopback(peer)) return true;
+  }
+  return false;
+}
+
 }  // namespace
+
+Result<bool> has_unsent_data() {
+  std::ifstream ipv4("/proc/thread-self/net/tcp");
+  if (!ipv4) return fail(ErrorKind::internal, "can't read /proc/thread-self/net/tcp");
+  std::ifstream ipv6("/proc/thread-self/net/tcp6");  // IPv4 clients of a socket for both families
+  return has_sender(ipv4) || has_sender(ipv6);
+}
 
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports) {
   std::set<model::Port> found;

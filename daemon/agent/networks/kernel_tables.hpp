@@ -1,4 +1,4 @@
-// The listening sockets and the routes of the calling thread's network namespace, read from /proc.
+// The sockets and the routes of the calling thread's network namespace, read from /proc.
 //
 // /proc is used because every kernel has it; sock_diag needs modules that may be missing.
 // SPDX-License-Identifier: Apache-2.0
@@ -15,6 +15,11 @@ namespace skep::agent {
 // The subset of `ports` on which a socket accepts remote clients; loopback sockets don't count.
 // Blocks for milliseconds. Errors: internal if /proc can't be read.
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
+
+// Whether a closed TCP socket has data or a FIN that its peer hasn't acknowledged. Sockets on loopback don't
+// count, nor those whose peer has been silent for some seconds. Blocks for milliseconds. Errors:
+// internal if /proc can't be read.
+Result<bool> has_unsent_data();
 
 // The first 256 IPv4 routes of the main table, sorted, without the default route. None when /proc
 // can't be read. Doesn't block.

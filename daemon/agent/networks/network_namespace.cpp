@@ -196,6 +196,18 @@ boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listeni
   co_return *found;
 }
 
+boost::asio::awaitable<Result<bool>> NetworkNamespaces::is_sending(std::string name) {
+  auto sending = std::make_shared<bool>();
+  std::function<Status()> work = [file = path(name), sending] {
+    return run_inside(file, [&]() -> Status {
+      SKEP_TRY_ASSIGN(*sending, has_unsent_data());
+      return {};
+    });
+  };
+  SKEP_CO_TRY(co_await work_.run(std::move(work)));
+  co_return *sending;
+}
+
 std::vector<std::string> NetworkNamespaces::list() const {
   std::vector<std::string> names;
   std::error_code error;

@@ -43,6 +43,8 @@ class NetworkNamespaces {
   // The subset of `ports` that have a listener in the namespace. Errors: as above.
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
                                                                   std::set<model::Port> ports);
+  // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
+  boost::asio::awaitable<Result<bool>> is_sending(std::string name);
   // The names of all namespaces, including files that are no longer mounted (after a reboot).
   std::vector<std::string> list() const;
 

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/task_networks.hpp"
 
+#include <fstream>
+
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/log.hpp"
@@ -131,9 +133,32 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   co_return task.endpoints;
 }
 
+// The next skepd can't decide this again, because the node's name servers may have changed.
+std::filesystem::path TaskNetworks::resolver_mark(const std::string& task) const {
+  return options_.run_dir + "/uses-resolver/" + task;
+}
+
+Status TaskNetworks::use_resolver(model::TaskId task) {
+  if (tasks_.at(task).endpoints.size() > 1) return {};
+  const std::filesystem::path mark = resolver_mark(task.str());
+  std::error_code ignored;  // the next line fails too
+  std::filesystem::create_directories(mark.parent_path(), ignored);
+  if (!std::ofstream(mark)) return fail(ErrorKind::internal, "can't write " + mark.string());
+  return {};
+}
+
+bool TaskNetworks::uses_resolver(const Reservation& task) const {
+  std::error_code missing;
+  return has_resolver() && (task.endpoints.size() > 1 ||
+                            std::filesystem::exists(resolver_mark(task.client.task), missing));
+}
+
 asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
-  if (task.endpoints.size() == 1) co_return Status();
   DataPlane& plane = cluster_.plane();
+  if (task.endpoints.size() == 1) {
+    if (!uses_resolver(task)) co_return Status();
+    co_return co_await plane.resolver().attach(task.client);
+  }
   SKEP_CO_TRY(co_await plane.prepare());
   for (size_t number = 1; number < task.endpoints.size(); ++number) {
     StoredEndpoint& endpoint = task.endpoints[number];
@@ -157,7 +182,7 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
   if (!knows(id)) co_return Status();
   Reservation& task = tasks_.at(id);
   task.attached = false;
-  if (!task.client.zones.empty()) cluster_.plane().resolver().detach(task.client.task);
+  if (uses_resolver(task)) cluster_.plane().resolver().detach(task.client.task);
   while (task.endpoints.size() > 1) {
     if (cluster_.plane().configured()) {
       SKEP_CO_TRY(co_await detach_overlay(task.endpoints.back(), task.client.netns));
@@ -167,6 +192,8 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
   }
   SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
   SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
+  std::error_code missing;
+  std::filesystem::remove(resolver_mark(id.str()), missing);
   tasks_.erase(id);
   co_return Status();
 }
@@ -270,19 +297,25 @@ LocalNetwork::KnownEndpoints TaskNetworks::overlay_endpoints() const {
   return {std::move(all), all_known_};
 }
 
-asio::awaitable<Result<bool>> TaskNetworks::listens(model::TaskId task, model::ServiceId service) {
+asio::awaitable<Result<bool>> TaskNetworks::listens(model::Task task) {
   std::set<model::Port> targets;
-  for (const model::PortConfig& port : cluster_.ports_of(service)) {
+  for (const model::PortConfig& port : cluster_.ports_of(task)) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
   // Right after a restart the ports are unknown, and no manager would receive the result anyway.
   if (targets.empty()) co_return !cluster_.awaits_ports();
-  SKEP_CO_TRY_ASSIGN(const auto open, co_await namespaces_.listening(task.str(), targets));
-  co_return open == targets;
+  SKEP_CO_TRY_ASSIGN(const auto open, co_await namespaces_.listening(task.id.str(), targets));
+  co_return targets.size() > kAwaitedTargetsMax ? !open.empty() : open == targets;
+}
+
+asio::awaitable<Result<bool>> TaskNetworks::is_sending(model::TaskId task) {
+  const Result<bool> sending = co_await namespaces_.is_sending(task.str());
+  if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
+  co_return sending;
 }
 
 bool TaskNetworks::is_backend(const model::Task& task) const {
-  return !task.addresses.empty() || !cluster_.ports_of(task.service).empty();
+  return !task.addresses.empty() || !cluster_.ports_of(task).empty();
 }
 
 model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {

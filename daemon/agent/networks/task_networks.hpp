@@ -9,6 +9,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <filesystem>
 #include <map>
 #include <string>
 #include <vector>
@@ -46,6 +47,9 @@ class TaskNetworks final : public Networks {
   Endpoints reserve(const AssignedTask& task);
   // Whether the task has a reservation.
   bool knows(model::TaskId task) const { return tasks_.contains(task); }
+  // Makes attach() serve 127.0.0.11 even if the task has no overlay. Requires: reserve(), and
+  // has_resolver() for such a task. Errors: internal.
+  Status use_resolver(model::TaskId task);
   // Creates the task's namespace, at namespace_path().
   boost::asio::awaitable<Status> open(model::TaskId task);
   std::string namespace_path(model::TaskId task) const { return namespaces_.path(task.str()); }
@@ -55,14 +59,21 @@ class TaskNetworks final : public Networks {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
+  // Whether this node can answer at 127.0.0.11.
+  bool has_resolver() const { return cluster_.plane().configured(); }
   bool empty() const { return tasks_.empty(); }
   // Repairs drift by recreating the bridge and rejoining all tasks. Errors: the last driver error.
   boost::asio::awaitable<Status> repair_bridge();
   // Repairs drift by reattaching the tasks of these overlays (ids). Errors: the last driver error.
   boost::asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
-  // Whether the task listens on the targets of all TCP ports that its service publishes.
-  boost::asio::awaitable<Result<bool>> listens(model::TaskId task, model::ServiceId service);
+  // Whether the task listens on the targets of all its published TCP ports. One is enough if there
+  // are more than kAwaitedTargetsMax: such a program, an FTP server say, opens them on demand.
+  static constexpr size_t kAwaitedTargetsMax = 16;
+  boost::asio::awaitable<Result<bool>> listens(model::Task task);
+  // Whether a TCP socket of the task has data left for a peer that answers. The kernel goes on
+  // sending it after the process has exited. Errors: internal.
+  boost::asio::awaitable<Result<bool>> is_sending(model::TaskId task);
   // Whether balancers or DNS names point to this task.
   bool is_backend(const model::Task& task) const;
   // For TaskStatus::local_address.
@@ -84,6 +95,8 @@ class TaskNetworks final : public Networks {
     bool attached = false;  // all interfaces were added, by this skepd or an earlier one
   };
 
+  std::filesystem::path resolver_mark(const std::string& task) const;
+  bool uses_resolver(const Reservation& task) const;
   Reservation& add_reservation(const AssignedTask& task, Endpoints endpoints);
   boost::asio::awaitable<Status> attach_overlays(Reservation& task);
   boost::asio::awaitable<Status> detach_overlay(StoredEndpoint endpoint, std::string netns);

@@ -2,6 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/translate.hpp"
 
+#include <algorithm>
+#include <map>
+
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {
@@ -9,23 +12,101 @@ namespace {
 
 constexpr size_t kShortIdLength = 12;  // a container's default hostname
 
-std::optional<dns::Record> record_of(const endpoints::Table& table, model::IdBits key) {
-  if (const auto* service = table.find<endpoints::ServiceEntry>(key)) {
-    if (!service->virtual_ip) return std::nullopt;
-    return dns::Record{service->id.str(), service->virtual_ip, service->names, service->stack};
+using endpoints::ServiceEntry;
+using endpoints::TaskEntry;
+
+dns::Record service_record(const ServiceEntry& service, const endpoints::Table& table) {
+  std::vector<std::string> names = service.names;
+  bool served = false;
+  for (const TaskEntry* task : table.tasks_of(service.id)) {
+    if (!task->serves) continue;
+    served = true;
+    for (const std::string& name : task->former_names) {
+      if (std::ranges::count(names, name) == 0) names.push_back(name);
+    }
   }
-  const auto* task = table.find<endpoints::TaskEntry>(key);
-  if (!task) return std::nullopt;
-  dns::Record record{task->id.str(), task->address};
-  record.names = {task->name, container_id_of(task->id).substr(0, kShortIdLength)};
-  const auto* service = table.find<endpoints::ServiceEntry>(task->service.bits);
-  if (!service || !task->serves) return record;
-  record.stack = service->stack;
-  for (const std::string& name : service->names) {
-    record.names.push_back("tasks." + name);
-    if (!service->virtual_ip) record.names.push_back(name);
+  dns::Record record{service.id.str(), service.virtual_ip, {}, service.stack, !served};
+  for (const std::string& name : names) {
+    record.reserved.push_back("tasks." + name);
+    (service.virtual_ip ? record.names : record.reserved).push_back(name);
   }
   return record;
+}
+
+// `service` is null if it was removed, or has left the network and has no virtual IP.
+dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
+  dns::Record record{task.id.str(), task.address, {}, service ? service->stack : "", !task.serves};
+  record.names = {task.name, container_id_of(task.id).substr(0, kShortIdLength)};
+  std::vector<std::string> names = task.former_names;
+  if (service) names.insert(names.end(), service->names.begin(), service->names.end());
+  // A name of the service must keep leading to its virtual IP alone.
+  if (!task.hostname.empty() && std::ranges::count(names, task.hostname) == 0)
+    record.names.push_back(task.hostname);
+  if (!task.serves && !task.starting) return record;
+  for (const std::string& name : names) {
+    record.names.push_back("tasks." + name);
+    if (!service || !service->virtual_ip) record.names.push_back(name);
+  }
+  return record;
+}
+
+std::optional<dns::Record> record_of(const endpoints::Table& table, model::IdBits key) {
+  if (const auto* service = table.find<ServiceEntry>(key)) return service_record(*service, table);
+  const auto* task = table.find<TaskEntry>(key);
+  if (!task) return std::nullopt;
+  return task_record(*task, table.find<ServiceEntry>(task->service.bits));
+}
+
+model::Port published_as(const model::PortConfig& port) {
+  return {port.published, port.protocol};
+}
+
+// Where the tasks of one spec listen for published ports.
+class Targets {
+ public:
+  explicit Targets(const std::vector<model::PortConfig>& ports) {
+    for (const model::PortConfig& port : ports) {
+      by_published_[published_as(port)] = port.target;
+      all_.insert({port.target, port.protocol});
+    }
+  }
+
+  // 0 if the spec has neither this port nor another one with its target.
+  uint16_t of(const model::PortConfig& port) const {
+    const auto same = by_published_.find(published_as(port));
+    if (same != by_published_.end()) return same->second;
+    return all_.contains({port.target, port.protocol}) ? port.target : 0;
+  }
+
+ private:
+  std::map<model::Port, uint16_t> by_published_;
+  std::set<model::Port> all_;
+};
+
+drivers::BalancedService::Port balanced_port(const model::PortConfig& port, uint16_t target) {
+  return {std::string(protocol_name(port.protocol)), port.published, target};
+}
+
+// `backends` are those of `tasks`, in the same order. A port that no active task knows goes to all
+// of them: it may have been published for the tasks that run while an update was paused.
+void add_own_targets(const ServiceEntry& service, const std::vector<model::PortConfig>& ports,
+                     const std::vector<const TaskEntry*>& tasks,
+                     std::vector<drivers::BalancedService::Backend>& backends) {
+  if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
+    return;
+  std::vector<Targets> targets;
+  for (const TaskEntry* task : tasks) targets.emplace_back(task->own_ports.value_or(service.ports));
+  const Targets present(service.ports);
+  for (const model::PortConfig& port : ports) {
+    bool known = false;
+    for (size_t at = 0; at < tasks.size(); ++at)
+      known = known || (!backends[at].draining && targets[at].of(port) != 0);
+    for (size_t at = 0; at < tasks.size(); ++at) {
+      uint16_t target = targets[at].of(port);
+      if (target == 0 && !known) target = present.of(port);
+      if (target != port.target) backends[at].targets.push_back(balanced_port(port, target));
+    }
+  }
 }
 
 }  // namespace
@@ -51,21 +132,47 @@ std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry
   return drivers::NamedAddress{service.id.str(), service.virtual_ip.str()};
 }
 
+std::vector<model::PortConfig> published_ports(const ServiceEntry& service,
+                                               const endpoints::Table& table) {
+  std::map<model::Port, model::PortConfig> removed;
+  for (const TaskEntry* task : table.tasks_of(service.id)) {
+    if (!task->own_ports) continue;
+    for (const model::PortConfig& port : *task->own_ports) {
+      if (port.published != 0) removed.emplace(published_as(port), port);
+    }
+  }
+  if (removed.empty()) return service.ports;
+  const auto taken = [&](const std::vector<model::PortConfig>& ports) {
+    for (const model::PortConfig& port : ports) removed.erase(published_as(port));
+  };
+  for (const ServiceEntry* any : table.all<ServiceEntry>()) taken(any->ports);
+  // Old tasks of two services may have had the same port. The lower id keeps it.
+  for (const TaskEntry* task : table.all<TaskEntry>()) {
+    if (task->own_ports && task->service < service.id) taken(*task->own_ports);
+  }
+  std::vector<model::PortConfig> ports = service.ports;
+  for (const auto& [number, port] : removed) ports.push_back(port);
+  return ports;
+}
+
 std::optional<drivers::BalancedService> balanced_service(
     const endpoints::ServiceEntry& service, const endpoints::Table& table,
     const std::set<model::Port>& ports_in_use) {
   drivers::BalancedService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
-  for (const model::PortConfig& port : service.ports) {
-    if (ports_in_use.contains({port.published, port.protocol})) continue;
-    balanced.ports.push_back(
-        {std::string(protocol_name(port.protocol)), port.published, port.target});
-  }
+  std::vector<model::PortConfig> ports = published_ports(service, table);
+  std::erase_if(ports, [&](const auto& port) { return ports_in_use.contains(published_as(port)); });
+  for (const model::PortConfig& port : ports)
+    balanced.ports.push_back(balanced_port(port, port.target));
   if (balanced.vips.empty() && balanced.ports.empty()) return std::nullopt;
-  for (const endpoints::TaskEntry* task : table.tasks_of(service.id)) {
+  const std::vector<const TaskEntry*> tasks = table.tasks_of(service.id);
+  const bool served = std::ranges::any_of(tasks, [](const auto* task) { return task->serves; });
+  for (const TaskEntry* task : tasks) {
     balanced.backends.push_back({task->id.str(), task->address.str(), mac_of(task->address),
-                                 task->node.address.str(), !task->serves});
+                                 task->node.address.str(),
+                                 served ? !task->serves : !task->starting});
   }
+  add_own_targets(service, ports, tasks, balanced.backends);
   return balanced;
 }
 
@@ -77,6 +184,8 @@ dns::ZoneChange zone_change(const endpoints::Table& table,
     if (const auto* service = std::get_if<endpoints::ServiceEntry>(&entry)) {
       for (const endpoints::TaskEntry* task : table.tasks_of(service->id))
         keys.insert(task->id.bits);
+    } else if (const auto* task = std::get_if<TaskEntry>(&entry)) {
+      keys.insert(task->service.bits);
     }
   }
   dns::ZoneChange change;

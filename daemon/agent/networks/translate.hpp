@@ -23,16 +23,20 @@ std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::No
 
 std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry& service);
 
+// The service's ports, and those that an update has removed but its old tasks still serve. Another
+// service that publishes such a port takes it at once.
+std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& service,
+                                               const endpoints::Table& table);
+
 // Omits `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
-// draining backend: it keeps its connections and gets no new ones.
+// draining backend: it keeps its connections and gets no new ones. While no task serves, those that
+// are starting stand in. Each task gets a port's connections at the target in its own spec.
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use);
 
-// The records affected by the entries that Table::apply() returned. Naming follows Docker. A
-// service and its aliases resolve to its virtual IP, or to its serving tasks if it has none. With a
-// "tasks." prefix they resolve to those tasks. A container's name and short id resolve to that
-// container.
+// The records affected by the entries that Table::apply() returned.
+// The rules: docs/networks.md#names
 dns::ZoneChange zone_change(const endpoints::Table& table,
                             const std::vector<endpoints::Entry>& touched);
 

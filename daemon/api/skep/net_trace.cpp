@@ -244,7 +244,7 @@ class Tracer {
     for (const auto* task : table.all<endpoints::TaskEntry>()) {
       if (task->address != address) continue;
       trace_.nodes.insert(task->node.id);
-      say("Network {} leads to {}.", network.spec.name, way_to(network, *task));
+      say("Network {} leads to {}.", network.spec.name, way_to(network, *task, to_.port));
       if (store_.task(task->id)->status.state == model::TaskState::running) return Outcome::arrives;
       say("That task isn't running yet.");
       return Outcome::fails;
@@ -263,9 +263,10 @@ class Tracer {
     }
     for (const Network* network : directory().all<Network>()) {
       for (const auto* service : topics_.at(network->id).all<endpoints::ServiceEntry>()) {
-        for (const model::PortConfig& port : service->ports) {
+        for (const model::PortConfig& port :
+             agent::published_ports(*service, topics_.at(network->id))) {
           if (to_.port != model::Port{port.published, port.protocol}) continue;
-          return to_published_port(*network, *service, port.target);
+          return to_published_port(*network, *service);
         }
       }
     }
@@ -274,15 +275,13 @@ class Tracer {
     return Outcome::leaves;
   }
 
-  Outcome to_published_port(const Network& ingress, const endpoints::ServiceEntry& service,
-                            uint16_t target) {
+  Outcome to_published_port(const Network& ingress, const endpoints::ServiceEntry& service) {
     say("Port {} is published by service {}.", port_text(*to_.port), service.names.front());
     if (std::ranges::count(store_.node(here_)->description.ports_in_use, *to_.port) > 0) {
       say("A process of {} holds that port and gets the connection instead.", hostname(here_));
       return Outcome::fails;
     }
     trace_.networks.insert({ingress.spec.name, "bridge"});
-    to_.port->number = target;
     return balance(ingress, service);
   }
 
@@ -295,14 +294,25 @@ class Tracer {
       say("Node {} has no balancer; `skep plugin ls` there says why.", hostname(here_));
       return Outcome::fails;
     }
-    std::vector<const endpoints::TaskEntry*> backends = topics_.at(network.id).tasks_of(service.id);
-    const size_t idle = std::erase_if(backends, [](const auto* task) { return !task->serves; });
+    const endpoints::Table& table = topics_.at(network.id);
+    const drivers::BalancedService balanced = agent::balanced_service(service, table, {}).value();
+    const std::vector<const endpoints::TaskEntry*> tasks = table.tasks_of(service.id);
+    std::vector<const endpoints::TaskEntry*> backends;
+    std::map<model::TaskId, std::optional<model::Port>> targets;
+    for (size_t at = 0; at < tasks.size(); ++at) {
+      const std::optional<model::Port> target = target_of(balanced, balanced.backends[at]);
+      if (balanced.backends[at].draining || (network.ingress && target->number == 0)) continue;
+      backends.push_back(tasks[at]);
+      targets[tasks[at]->id] = target;
+    }
+    const size_t idle = tasks.size() - backends.size();
     if (backends.empty()) return no_replica(service);
     std::ranges::sort(backends, {}, [&](const auto* task) { return store_.task(task->id)->slot; });
     say("The balancer of {} ({}) picks a backend:", hostname(here_), balancer->name);
     for (size_t at = 0; at < backends.size(); ++at) {
       trace_.nodes.insert(backends[at]->node.id);
-      if (at < kBackendsShownMax) say("  {}", way_to(network, *backends[at]));
+      if (at < kBackendsShownMax)
+        say("  {}", way_to(network, *backends[at], targets[backends[at]->id]));
     }
     if (backends.size() > kBackendsShownMax)
       say("  and {} more", backends.size() - kBackendsShownMax);
@@ -310,10 +320,23 @@ class Tracer {
     return Outcome::arrives;
   }
 
-  std::string way_to(const Network& network, const endpoints::TaskEntry& task) const {
-    const std::string end =
-        fmt::format("{} at {}{}", label(*store_.task(task.id)), task.address.str(),
-                    to_.port ? ":" + port_text(*to_.port) : "");
+  // The port at which this backend gets the connection; its number is 0 if it gets none.
+  std::optional<model::Port> target_of(const drivers::BalancedService& service,
+                                       const drivers::BalancedService::Backend& backend) const {
+    for (const auto* ports : {&backend.targets, &service.ports}) {
+      for (const drivers::BalancedService::Port& port : *ports) {
+        if (port.published == to_.port->number &&
+            port.protocol == protocol_name(to_.port->protocol))
+          return model::Port{static_cast<uint16_t>(port.target), to_.port->protocol};
+      }
+    }
+    return to_.port;
+  }
+
+  std::string way_to(const Network& network, const endpoints::TaskEntry& task,
+                     std::optional<model::Port> port) const {
+    const std::string end = fmt::format("{} at {}{}", label(*store_.task(task.id)),
+                                        task.address.str(), port ? ":" + port_text(*port) : "");
     if (task.node.id == here_) return end + " on the same node";
     return fmt::format("{} on {}, through the tunnel to {}:{}/udp", end, hostname(task.node.id),
                        task.node.address.str(), network.tunnel_port);

@@ -11,7 +11,6 @@
 #include <thread>
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers/container_files.hpp"
 #include "tests/unit/agent/fake_data_plane.hpp"
 
 namespace skep::agent::test {
@@ -241,6 +240,33 @@ TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it 
   }
 }
 
+TEST_CASE_METHOD(NetworkedNode,
+                 "a peer that never reads holds an ended task's network only so long") {
+  if (!can_run()) return;
+  world.linger_max = std::chrono::milliseconds(300);
+  start();
+  tcp::socket peer(world.loop);
+  const int netns = open((world.folder + "/run/netns/" + task.task.id.str()).c_str(), O_RDONLY);
+  std::thread([&] {
+    if (setns(netns, CLONE_NEWNET) != 0 || std::system("ip address add 192.0.2.9 dev lo") != 0)
+      return;
+    tcp::acceptor server(world.loop, {boost::asio::ip::make_address("192.0.2.9"), 80});
+    peer.connect(server.local_endpoint());
+    tcp::socket writer = server.accept();
+    const std::string block(1 << 16, 'x');
+    while (send(writer.native_handle(), block.data(), block.size(), MSG_DONTWAIT) > 0) {
+    }
+  }).join();
+  close(netns);
+  REQUIRE(peer.is_open());
+  const auto begun = std::chrono::steady_clock::now();
+  world.runtime.end(World::id(task), 0);
+  REQUIRE(world.is(task, TaskState::complete));
+  CHECK(world.last(task).holds_addresses);
+  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  CHECK(std::chrono::steady_clock::now() - begun >= world.linger_max);
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the drain period") {
   if (!can_run()) return;
   task.service_labels["skep.drain"] = "400ms";
@@ -364,15 +390,6 @@ TEST_CASE("generations increase across restarts") {
   const int64_t first = next(1 << 30);
   CHECK(first > 1 << 30);
   CHECK(next(0) > first);
-}
-
-TEST_CASE("a task on an overlay asks the node's resolver, and keeps its own ndots") {
-  model::ContainerSpec spec;
-  CHECK(with_own_resolver(spec, "nameserver 10.0.0.1\nsearch x\n") ==
-        "nameserver 127.0.0.11\nsearch x\noptions ndots:0\n");
-  spec.dns = {.options = {"ndots:2"}};
-  CHECK(with_own_resolver(spec, resolv_text(spec, "")) ==
-        "nameserver 127.0.0.11\noptions ndots:2\n");
 }
 
 }  // namespace

@@ -11,13 +11,11 @@
 namespace skep::agent::test {
 namespace {
 
-TEST_CASE("a container's resolv.conf has no server that only the node can reach") {
+TEST_CASE("a container's hosts has the short form of its host name, and IPv6 only if it may") {
   model::ContainerSpec spec;
-  CHECK(resolv_text(spec, "nameserver 127.0.0.53\nnameserver 10.0.0.1\nsearch x\n") ==
-        "nameserver 10.0.0.1\nsearch x\n");
-  spec.dns.emplace();
-  spec.dns->nameservers = {"9.9.9.9"};
-  CHECK(resolv_text(spec, "nameserver 10.0.0.1\n") == "nameserver 9.9.9.9\n");
+  CHECK(hosts_text(spec, "db.example", "10.0.1.3", "").ends_with("10.0.1.3\tdb.example db\n"));
+  spec.sysctls["net.ipv6.conf.all.disable_ipv6"] = "1";
+  CHECK(hosts_text(spec, "db", "", "") == "127.0.0.1\tlocalhost\n");
 }
 
 TEST_CASE("host-gateway in a container's hosts maps to the node") {

@@ -318,6 +318,7 @@ void World::start_agent() {
   options.sweep_period = sweep_period;
   options.pull_silence_max = pull_silence_max;
   options.listen_wait_max = listen_wait_max;
+  options.linger_max = linger_max;
   local.start_again();
   nfs.start_again();
   std::vector<NamedVolumeDriver> volumes = {{"local", "volume-local", &local}};

@@ -151,6 +151,7 @@ class World {
   NetworkDrivers network_drivers{network};
   std::chrono::milliseconds pull_silence_max{60'000};
   std::chrono::milliseconds listen_wait_max{60'000};
+  std::chrono::milliseconds linger_max{60'000};
   FakeVolumeDriver local{loop, "/volumes/local"};
   FakeVolumeDriver nfs{loop, "/volumes/nfs"};
   bool nfs_configured = true;

@@ -1,0 +1,255 @@
+// Tests that ports and names follow the tasks that run, whatever the newest spec says.
+//
+// The real planner makes the rows. After each step the feed's differences cross the wire format
+// into a node's tables, which must equal those built from nothing.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/endpoints/index.hpp"
+#include "daemon/agent/networks/translate.hpp"
+#include "daemon/dns/name_table.hpp"
+#include "daemon/transport/topic_pages.hpp"
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+using model::PortProtocol;
+using model::TaskState;
+using Texts = std::multiset<std::string>;
+
+// `web` has one replica on the network `app`, and publishes 8080:80.
+struct RoutedService {
+  RoutedService() {
+    spec.endpoint->ports = {{.target = 80, .published = 8080}};
+    spec.update = spec.rollback = model::UpdateConfig{.order = model::UpdateOrder::start_first};
+    spec.task.networks[0].aliases = {"www"};
+    web = world.add_service(spec).value();
+    old = newest();
+  }
+
+  model::TaskId newest() const {
+    model::TaskId id;
+    for (const auto& task : world.tasks(web)) id = std::max(id, task->id);
+    return id;
+  }
+  void report(model::TaskId id, TaskState state, bool holds = true) {
+    const model::TaskStatus status{.state = state,
+                                   .local_address = {0xac1e0000 + uint32_t(id == old ? 2 : 3)},
+                                   .holds_addresses = holds};
+    world.ask([&](store::Draft& draft) {
+      planner::report_status(draft, draft.task(id)->node, {{id, status}}, world.now());
+      return 0;
+    });
+    follow();
+  }
+  // Starts an update with a new image; `edit` changes the rest. The old task runs.
+  template <class Edit>
+  model::TaskId update_image(Edit edit) {
+    report(old, TaskState::running);
+    spec.task.container.image += "1";
+    edit();
+    update();
+    return newest();
+  }
+  void update() {
+    REQUIRE(world.update(web, spec));
+    follow();
+  }
+
+  void follow() {
+    std::vector<store::RowChange> changes;
+    note_changes(services, changes, [&](auto visit) { world.store().each_service(visit); });
+    note_changes(tasks, changes, [&](auto visit) { world.store().each_task(visit); });
+    for (const endpoints::Change& change : index.follow(changes)) {
+      endpoints::Table& table = tables[change.topic];
+      const auto page = transport::decode_page(transport::encode_pages(change, 2).at(0)).value();
+      dns::ZoneChange zone = agent::zone_change(table, table.apply(page.change));
+      zone.zone = change.topic.str();
+      names.apply(zone);
+    }
+    const endpoints::Index fresh(world.store());
+    for (auto& [topic, table] : tables) REQUIRE(table.apply(fresh.full(topic)).empty());
+  }
+  template <class Rows, class Each>
+  static void note_changes(Rows& known, std::vector<store::RowChange>& changes, Each each) {
+    using Replaced = store::Replaced<std::remove_const_t<typename Rows::mapped_type::element_type>>;
+    Rows before = std::exchange(known, {});
+    each([&](const auto& row) { known[row->id] = row; });
+    for (const auto& [id, row] : known) {
+      if (before[id] != row) changes.emplace_back(Replaced{before[id], row});
+    }
+    for (const auto& [id, row] : before) {
+      if (!known.contains(id)) changes.emplace_back(Replaced{row, nullptr});
+    }
+  }
+
+  // Where new connections go, as "8080/tcp old:80".
+  Texts routes() {
+    const endpoints::Table& table = tables[index.ingress()];
+    const auto* entry = table.find<endpoints::ServiceEntry>(web.bits);
+    const auto balanced = entry ? agent::balanced_service(*entry, table, {}) : std::nullopt;
+    Texts found;
+    if (!balanced) return found;
+    for (const auto& port : balanced->ports) {
+      for (const auto& backend : balanced->backends) {
+        int64_t target = port.target;
+        for (const auto& own : backend.targets) {
+          if (own.published == port.published && own.protocol == port.protocol) target = own.target;
+        }
+        if (backend.draining || target == 0) continue;
+        found.insert(std::to_string(port.published) + "/" + port.protocol +
+                     (backend.task == old.str() ? " old:" : " new:") + std::to_string(target));
+      }
+    }
+    return found;
+  }
+  // What a client on both networks gets, as "old", "new", or "app" and "other" for virtual IPs.
+  Texts lookup(const std::string& name) {
+    Texts found;
+    for (const model::Ipv4 address : names.addresses(client, name)) {
+      for (const model::NetworkAddress& vip : world.store().service(web)->virtual_ips) {
+        if (vip.address.address == address) found.insert(vip.network == app ? "app" : "other");
+      }
+      for (const auto& task : world.tasks(web)) {
+        for (const model::NetworkAddress& one : task->addresses) {
+          if (one.address.address == address) found.insert(task->id == old ? "old" : "new");
+        }
+      }
+    }
+    return found;
+  }
+
+  NetworkWorld world{1};
+  const model::NetworkId app = world.add_network("app").value();
+  const model::NetworkId other = world.add_network("other").value();
+  const dns::Client client{.zones = {other.str(), app.str()}};
+  model::ServiceSpec spec = NetworkWorld::attached("web", 1, {"app"});
+  model::ServiceId web;
+  model::TaskId old;
+  endpoints::Index index{world.store()};
+  std::map<model::ServiceId, store::Row<model::Service>> services;
+  std::map<model::TaskId, store::Row<model::Task>> tasks;
+  std::map<endpoints::Topic, endpoints::Table> tables;
+  dns::NameTable names;
+};
+
+TEST_CASE_METHOD(RoutedService, "an old task keeps its target when image and target change") {
+  const model::TaskId next = update_image([&] { spec.endpoint->ports[0].target = 81; });
+  report(next, TaskState::starting);
+  CHECK(routes() == Texts{"8080/tcp old:80"});
+  SECTION("the update completes") {
+    report(next, TaskState::running);
+    CHECK(routes() == Texts{"8080/tcp new:81"});
+  }
+  SECTION("it pauses, and is rolled back") {
+    report(next, TaskState::failed);
+    CHECK(routes() == Texts{"8080/tcp old:80"});
+    REQUIRE(world.roll_back(web));
+    follow();
+    CHECK(routes() == Texts{"8080/tcp old:80"});
+  }
+}
+
+TEST_CASE_METHOD(RoutedService,
+                 "a change of ports alone holds for the task through later updates") {
+  report(old, TaskState::running);
+  spec.endpoint->ports[0].target = 81;
+  update();
+  CHECK(routes() == Texts{"8080/tcp old:81"});
+  for (const uint16_t target : {82, 83}) {
+    update_image([&] { spec.endpoint->ports[0].target = target; });
+    CHECK(routes() == Texts{"8080/tcp old:81"});
+  }
+}
+
+TEST_CASE_METHOD(RoutedService, "a port that an update removes is served until the old tasks end") {
+  const bool to_udp = GENERATE(false, true);
+  const model::TaskId next = update_image([&] {
+    spec.endpoint->ports[0].protocol = PortProtocol::udp;
+    if (!to_udp) spec.endpoint->ports.clear();
+  });
+  CHECK(routes().contains("8080/tcp old:80"));
+  SECTION("the update completes") {
+    report(next, TaskState::running);
+    CHECK(routes() == (to_udp ? Texts{"8080/udp new:80"} : Texts()));
+    report(old, TaskState::shutdown, /*holds=*/false);
+    CHECK(tables[index.ingress()].empty() == !to_udp);
+  }
+  SECTION("another service takes the port") {
+    model::ServiceSpec rival = NetworkWorld::attached("rival", 0, {});
+    rival.endpoint->ports = {{.target = 1, .published = 8080}};
+    REQUIRE(world.add_service(rival));
+    follow();
+    CHECK_FALSE(routes().contains("8080/tcp old:80"));
+  }
+}
+
+TEST_CASE("a port that an update adds leads to the new tasks, once there is one") {
+  endpoints::ServiceEntry service{.id = {{1, 1}}, .ports = {{.target = 90, .published = 9090}}};
+  endpoints::TaskEntry old{.id = {{2, 1}}, .service = service.id, .serves = true};
+  endpoints::TaskEntry next{.id = {{2, 2}}, .service = service.id, .serves = GENERATE(false, true)};
+  old.own_ports.emplace();
+  endpoints::Table table;
+  table.apply({.upsert = {service, old, next}});
+  const auto backends = agent::balanced_service(service, table, {}).value().backends;
+  using Ports = std::vector<drivers::BalancedService::Port>;
+  CHECK(backends.at(0).targets == (next.serves ? Ports{{"tcp", 9090, 0}} : Ports()));
+  CHECK(backends.at(1).targets.empty());
+}
+
+TEST_CASE_METHOD(RoutedService, "an alias that an update removes lasts as long as the old tasks") {
+  const model::TaskId next = update_image([&] { spec.task.networks[0].aliases = {"site"}; });
+  CHECK(lookup("www") == Texts{"app"});
+  CHECK(lookup("tasks.www") == Texts{"old"});
+  report(next, TaskState::running);
+  CHECK(lookup("site") == Texts{"app"});
+  CHECK_FALSE(names.knows(client, "www"));
+}
+
+TEST_CASE_METHOD(RoutedService, "a name stays on the old network until a task serves on the new") {
+  const bool has_vip = GENERATE(true, false);
+  if (!has_vip) spec.endpoint = {model::EndpointMode::dnsrr};
+  update();
+  const model::TaskId next = update_image([&] { spec.task.networks = {{"other"}}; });
+  report(next, TaskState::starting);
+  CHECK(lookup("web") == Texts{has_vip ? "app" : "old"});
+  report(next, TaskState::running);
+  CHECK(lookup("web") == Texts{has_vip ? "other" : "new"});
+}
+
+TEST_CASE_METHOD(RoutedService, "a starting task has ports and names while no other serves") {
+  report(old, TaskState::ready);
+  CHECK(routes().empty());
+  CHECK(lookup("tasks.web").empty());
+  CHECK(names.knows(client, "tasks.web"));
+  report(old, TaskState::starting);
+  CHECK(routes() == Texts{"8080/tcp old:80"});
+  CHECK(lookup("tasks.web") == Texts{"old"});
+  report(update_image([] {}), TaskState::starting);
+  CHECK(routes() == Texts{"8080/tcp old:80"});
+  CHECK(lookup("tasks.web") == Texts{"old"});
+}
+
+TEST_CASE_METHOD(RoutedService, "a task's host name resolves, but doesn't join a virtual IP") {
+  report(update_image([&] { spec.task.container.hostname = "pg-one"; }), TaskState::starting);
+  CHECK(lookup("pg-one") == Texts{"new"});
+  report(update_image([&] { spec.task.container.hostname = "web"; }), TaskState::running);
+  CHECK(lookup("web") == Texts{"app"});
+}
+
+TEST_CASE_METHOD(RoutedService, "a task that has ended keeps its flows until its node lets go") {
+  spec.task.networks.clear();
+  const model::TaskId next = update_image([] {});
+  report(next, TaskState::running);
+  if (GENERATE(false, true)) REQUIRE(world.scale(web, 0));
+  const endpoints::Table& table = tables[index.ingress()];
+  report(next, TaskState::complete);
+  REQUIRE(table.find<endpoints::TaskEntry>(next.bits));
+  CHECK(routes().empty());
+  report(next, TaskState::complete, /*holds=*/false);
+  CHECK_FALSE(table.find<endpoints::TaskEntry>(next.bits));
+}
+
+}  // namespace
+}  // namespace skep::test
