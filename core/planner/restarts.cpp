@@ -30,7 +30,12 @@ void Restarts::follow(const store::View& view, const store::RowChange& change) {
 void Restarts::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   if (change.after && change.after->status.state != model::NodeState::down) return;
   const model::NodeId id = change.after ? change.after->id : change.before->id;
-  view.each_task_of_node(id, [&](const store::Row<Task>& task) { waiting_.over(task->id); });
+  view.each_task_of_node(id, [&](const store::Row<Task>& task) {
+    waiting_.over(task->id);
+    // Its node can't report any more that it has removed the task's interface.
+    if (task->ended() && task->status.holds_addresses && task->addresses.empty())
+      stopped_.insert(task->id);
+  });
 }
 
 void Restarts::follow_task(const store::Replaced<Task>& change) {
@@ -54,7 +59,9 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
     waiting_.set(after->id, after->start_at, after->start_after);
   }
   const bool newly_ended = after->ended() && !(before && before->ended());
-  const bool released = after->ended() && before && before->addresses != after->addresses;
+  const bool released = after->ended() && before &&
+                        (before->addresses != after->addresses ||
+                         before->status.holds_addresses != after->status.holds_addresses);
   if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
 }
 

@@ -242,13 +242,21 @@ TEST_CASE_METHOD(RoutedService, "a task that has ended keeps its flows until its
   spec.task.networks.clear();
   const model::TaskId next = update_image([] {});
   report(next, TaskState::running);
-  if (GENERATE(false, true)) REQUIRE(world.scale(web, 0));
+  report(old, TaskState::shutdown, /*holds=*/false);
+  const bool scaled = GENERATE(false, true);
+  if (scaled) REQUIRE(world.scale(web, 0));
   const endpoints::Table& table = tables[index.ingress()];
   report(next, TaskState::complete);
   REQUIRE(table.find<endpoints::TaskEntry>(next.bits));
   CHECK(routes().empty());
-  report(next, TaskState::complete, /*holds=*/false);
-  CHECK_FALSE(table.find<endpoints::TaskEntry>(next.bits));
+  SECTION("it reports that") {
+    report(next, TaskState::complete, /*holds=*/false);
+  }
+  SECTION("it is lost") {
+    world.lose(0);
+  }
+  CHECK(endpoints::Index(world.store()).full(index.ingress()).upsert.size() == 1);  // the service
+  CHECK(!world.store().task(next) == scaled);
 }
 
 }  // namespace
