@@ -47,7 +47,10 @@ Match::Difference Match::difference(uint64_t spec_version) {
   const store::Row<model::ServiceSpec> spec = view_.spec({service_.id, spec_version});
   if (!spec) return known->second;
   if (spec->task == present_->task) {
-    known->second = spec->endpoint == present_->endpoint ? Difference::none : Difference::ports;
+    known->second = spec->endpoint.value_or(model::EndpointSpec()).ports ==
+                            present_->endpoint.value_or(model::EndpointSpec()).ports
+                        ? Difference::none
+                        : Difference::ports;
   } else if (!replaces_tasks(spec->task, present_->task)) {
     known->second = Difference::constraints_or_credentials;
   }

@@ -176,7 +176,9 @@ TEST_CASE("a chosen port keeps its number, and a change of ports replaces no tas
   CHECK(world.store().service(web)->ports == std::vector{port(30001), port(30002)});
   REQUIRE(world.update(web, publishing("web", {port(0), port(30001)})));
   CHECK(world.store().service(web)->ports == std::vector{port(30002), port(30001)});
-  CHECK(world.tasks(web) == tasks);
+  REQUIRE(world.tasks(web).size() == 1);
+  CHECK(world.tasks(web)[0]->id == tasks[0]->id);
+  CHECK(world.tasks(web)[0]->spec_version == world.store().service(web)->spec_version);
 }
 
 TEST_CASE("a rollback to a port that is taken is refused, and an automatic one pauses") {
