@@ -1,0 +1,126 @@
+"""Real programs on three nodes, deployed and operated with the stock docker client.
+
+The scenes share one stack and run in order. Each finds it serving on three ready nodes, and leaves it so. To add one,
+write a function with @scene. Arguments choose scenes by a part of their name; the first and the last always run.
+PostgreSQL is pinned to node 2 and Redis to node 1, so node 3 holds no state.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+import sys
+import time
+
+from images import push
+from playground import NODES, PREFIX, Reality, playground, wait_until
+from stack import PORT, SERVICES, VARIABLES, Visitor, deploy, docker, run_in, show_state, tasks, wait_until_serving
+from traffic import address_of, converged, differs, expect, get, replicas, wait_for_nodes
+
+SCENES = []
+scene = SCENES.append
+
+
+def replaced_since(before):
+    """The services that have another task now."""
+    return {service for service, ids in tasks().items() if ids != before[service]}
+
+
+def wait_for_update(service, before):
+    wait_until(90, f"the update of {service}", lambda: differs(tasks()[service] & before[service], set()))
+    converged(service)
+
+
+@scene
+def the_stack_starts():
+    for app, name in (("postgres", "postgres:1"), ("redis", "redis"), ("nginx", "nginx:1"), ("notes", "notes:1")):
+        push(app, name)
+    for node in NODES:
+        docker(f"node update --label-add rack={node} {PREFIX}{node}")
+    os.mkdir(VARIABLES["BACKUPS"])
+    deploy()
+    wait_until_serving()
+    expect("the page from a bind", get(address_of(1), PORT, "/"), "<h1>Notes</h1>")
+    expect("desired states", set(docker("stack ps --format {{.DesiredState}} site").split()), {"Running"})
+
+
+@scene
+def images_and_mounts_are_honoured():
+    owner_of_first_process = ("stat", "-c", "%U", "/proc/1")
+    expect("the user that the entrypoint chose", run_in("site_db", *owner_of_first_process), "postgres")
+    expect("the image's user, by name", run_in("site_cache", *owner_of_first_process), "redis")
+    expect("the image's user, by number", run_in("site_app", *owner_of_first_process), "notes")
+    run_in("site_db", "pg_dump", "-U", "postgres", "-f", "/backups/notes.sql")
+    expect("the backup", "CREATE TABLE public.notes" in run_in("site_cache", "cat", "/backups/notes.sql"), True)
+    # nginx's workers write through a link to /dev/stdout.
+    wait_until(10, "nginx's access log", lambda: differs(True, any(
+        '"GET /add HTTP/1.0" 200' in docker("logs", one.hostname, node=one.node) for one in replicas("site_proxy"))))
+
+
+@scene
+def an_update_under_load_loses_no_request():
+    push("notes", "notes:2", files={"/app/build": "two"})
+    push("nginx", "nginx:2", config={"Labels": {"build": "two"}})
+    before = tasks()
+    # Slow requests are always in flight, and nginx finishes them only if it gets the image's stop signal.
+    with Visitor() as visitor, Visitor("/slow", rate=2) as patient:
+        deploy(APP_TAG="2", PROXY_TAG="2")
+        for service in ("site_app", "site_proxy"):
+            wait_for_update(service, before)
+        visitor.wait_for(10)
+    visitor.expect_no_failure("notes during the update")
+    patient.expect_no_failure("slow requests during the update")
+    expect("the first and the last build", (visitor.builds[0], visitor.builds[-1]), ("one", "two"))
+    expect("replaced services", replaced_since(before), {"site_app", "site_proxy"})
+    visitor.expect_notes_kept()
+
+
+@scene
+def an_update_of_the_database_keeps_its_data():
+    push("postgres", "postgres:2", config={"Labels": {"build": "two"}})
+    with Visitor() as visitor:
+        before, old = tasks(), replicas("site_db")[0]
+    deploy(DB_TAG="2")
+    wait_for_update("site_db", before)
+    wait_until_serving()
+    expect("the old server's exit code", docker("inspect -f {{.State.ExitCode}}", old.hostname, node=old.node), "0")
+    expect("replaced services", replaced_since(before), {"site_db"})
+    visitor.expect_notes_kept()
+
+
+@scene
+def the_stack_survives_the_loss_of_a_node():
+    before = tasks()
+    lost = {service for service in SERVICES if any(one.node == 3 for one in replicas(service))}
+    expect("services on node 3", lost, {"site_app", "site_proxy"})
+    with Visitor(nodes=(1, 2)) as visitor:
+        playground("crash", 3)
+        # Sooner than the 30 s that a task with data would be given.
+        wait_until(25, "new tasks", lambda: differs(replaced_since(before), lost))
+        noticed = time.monotonic()
+        wait_until_serving(nodes=(1, 2))
+        visitor.wait_for(20)
+    # Requests that were on the node, or on their way to it, are lost with it.
+    visitor.expect_no_failure("notes while a node is lost", excused=lambda failure: failure.begun < noticed)
+    expect("replaced services", replaced_since(before), lost)
+    visitor.expect_notes_kept()
+    playground("start", 3)
+    wait_for_nodes()
+    wait_until_serving()
+
+
+@scene
+def removal_leaves_only_the_named_volumes():
+    docker("stack rm site")
+    for node, volumes in zip(NODES, ("site_cache", "site_db", "")):
+        wait_until(60, f"an empty node {node}", lambda: Reality(node).complaint_if_not_empty()
+                   or differs(docker("volume ls -q", node=node), volumes))
+
+
+for one in SCENES:
+    if one in (SCENES[0], SCENES[-1]) or any(word in one.__name__ for word in sys.argv[1:] or [""]):
+        begun = time.monotonic()
+        try:
+            one()
+        except SystemExit:
+            show_state()
+            raise
+        print(f"ok: {one.__name__.replace('_', ' ')} ({time.monotonic() - begun:.0f} s)", flush=True)
