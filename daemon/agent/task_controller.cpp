@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <functional>
+#include <set>
 #include <tuple>
 #include <utility>
 #include <variant>
@@ -259,15 +260,18 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> TaskController::mo
 asio::awaitable<Status> TaskController::check_sources() {
   // Copy the shared_ptr: assign() may replace the spec meanwhile.
   const std::shared_ptr<const model::TaskSpec> spec = stored_.assigned.spec;
+  std::set<PathKind> writable;
   for (const model::Mount& mount : spec->container.mounts) {
     if (mount.type != model::MountType::bind) continue;
-    const Result<bool> there = co_await context_.paths.exists(mount.source);
+    const Result<PathKind> there = co_await context_.paths.kind_of(mount.source);
     if (!there) co_return fail(there.error().within("bind source path " + mount.source));
-    if (*there) continue;
+    if (!mount.read_only) writable.insert(*there);
+    if (*there != PathKind::missing) continue;
     co_return fail(
         ErrorKind::invalid,
         "invalid mount config for type \"bind\": bind source path does not exist: " + mount.source);
   }
+  stored_.status.binds_files_only = !writable.empty() && !writable.contains(PathKind::folder);
   co_return Status();
 }
 

@@ -1,4 +1,4 @@
-// Uses clone3 and a pidfd. The child's exit code is the errno of statx(2).
+// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, or the errno of statx(2).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"
 
@@ -30,6 +30,8 @@ namespace asio = boost::asio;
 
 namespace {
 
+constexpr int kNoFolder = 255;  // above every errno
+
 // Runs in the child. It was forked from a multithreaded process, so locks may be held forever. Only
 // raw system calls are safe, without libc or sanitizer wrappers. Closes all descriptors so that it
 // keeps none of the daemon's sockets or locks alive.
@@ -39,7 +41,8 @@ namespace {
   syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0L, 0L, 0L);
   struct statx about {};
   const long missed = syscall(SYS_statx, AT_FDCWD, path, 0, STATX_TYPE, &about);
-  for (;;) syscall(SYS_exit_group, missed == 0 ? 0 : errno);
+  const int found = S_ISDIR(about.stx_mode) ? 0 : kNoFolder;
+  for (;;) syscall(SYS_exit_group, missed == 0 ? found : errno);
 }
 
 // Returns the pidfd of a process that checks `path`, or -1 with errno. Unlike fork(), this creates
@@ -64,13 +67,15 @@ Error unavailable_error(std::string why) {
   return Error{ErrorKind::unavailable, std::move(why)};
 }
 
-Result<bool> answer_of(int number) {
+Result<PathKind> answer_of(int number) {
   switch (number) {
     case 0:
-      return true;
+      return PathKind::folder;
+    case kNoFolder:
+      return PathKind::other;
     case ENOENT:
     case ENOTDIR:
-      return false;
+      return PathKind::missing;
     case EACCES:
     case ELOOP:
     case ENAMETOOLONG:
@@ -80,11 +85,13 @@ Result<bool> answer_of(int number) {
   }
 }
 
-Result<bool> answer_of_process(int descriptor) {
+// Nothing while the process runs.
+std::optional<Result<PathKind>> answer_of_process(int descriptor) {
   siginfo_t end{};
-  const bool ended = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
-  if (ended && end.si_code == CLD_EXITED) return answer_of(end.si_status);
-  return fail(unavailable_error("the process that checked it was killed"));
+  const bool known = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
+  if (known && end.si_pid == 0) return std::nullopt;
+  if (known && end.si_code == CLD_EXITED) return answer_of(end.si_status);
+  return Result<PathKind>(fail(unavailable_error("the process that checked it was killed")));
 }
 
 }  // namespace
@@ -94,7 +101,7 @@ struct PathProbes::Probe {
   explicit Probe(const asio::any_io_executor& loop) : process(loop), ended(loop) {}
 
   asio::posix::stream_descriptor process;
-  std::optional<Result<bool>> answer;
+  std::optional<Result<PathKind>> answer;
   async::Signal ended;
 };
 
@@ -130,19 +137,26 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& 
         unavailable_error("can't wait for the process that checks it: " + refused.message()));
   }
   state_->running[path] = probe;
-  probe->process.async_wait(
-      asio::posix::stream_descriptor::wait_read,
-      [state = state_, probe, path](const boost::system::error_code& aborted) {
-        if (aborted) return;
-        probe->answer = answer_of_process(probe->process.native_handle());
-        state->running.erase(path);
-        probe->ended.notify();
-        state->freed.notify();
-      });
+  watch(state_, probe, path);
   return probe;
 }
 
-asio::awaitable<Result<bool>> PathProbes::exists(std::string path) {
+// A wake-up doesn't prove the end. Asio reuses its record of a closed descriptor, with any event
+// that is still queued for it, and reaping the previous process queues one.
+void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe,
+                       std::string path) {
+  probe->process.async_wait(asio::posix::stream_descriptor::wait_read,
+                            [state, probe, path](const boost::system::error_code& aborted) {
+                              if (aborted || !probe->process.is_open()) return;
+                              probe->answer = answer_of_process(probe->process.native_handle());
+                              if (!probe->answer) return watch(state, probe, path);
+                              state->running.erase(path);
+                              probe->ended.notify();
+                              state->freed.notify();
+                            });
+}
+
+asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path) {
   const auto limit = base::mono_time() + limit_;
   const auto left = [limit] { return limit - base::mono_time(); };
   auto& running = state_->running;

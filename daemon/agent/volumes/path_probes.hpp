@@ -1,4 +1,4 @@
-// Checks whether a user-supplied path exists.
+// Checks whether a user-supplied path exists, and whether it is a folder.
 //
 // The path may be on an unresponsive server, where a check can hang forever, immune even to SIGKILL
 // (a FUSE file system that has accepted the request). A thread stuck like that keeps its process
@@ -25,6 +25,9 @@
 
 namespace skep::agent {
 
+// `other` is a file, a socket or a device.
+enum class PathKind { missing, folder, other };
+
 class PathProbes {
  public:
   // Maximum concurrent checks. Tasks check sequentially, so more than a few means that servers are
@@ -39,16 +42,18 @@ class PathProbes {
   PathProbes(const PathProbes&) = delete;
   PathProbes& operator=(const PathProbes&) = delete;
 
-  // Whether the path exists, following symlinks. Requires: an absolute path. Runs on the loop;
+  // What is at the path, following symlinks. Requires: an absolute path. Runs on the loop;
   // cancellable. Errors (the caller adds the path): invalid for a malformed path; unavailable on
   // timeout or if the path can't be checked right now.
-  boost::asio::awaitable<Result<bool>> exists(std::string path);
+  boost::asio::awaitable<Result<PathKind>> kind_of(std::string path);
 
  private:
   struct Probe;
   struct State;
   // Errors: unavailable.
   Result<std::shared_ptr<Probe>> begin(const std::string& path);
+  // Reaps the process when it has ended, and passes its answer on.
+  static void watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, std::string path);
 
   std::chrono::milliseconds limit_;
   std::shared_ptr<State> state_;  // shared with the process waiters

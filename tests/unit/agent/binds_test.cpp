@@ -65,6 +65,25 @@ TEST_CASE("a bind on an unresponsive server blocks only its own task") {
   }
 }
 
+TEST_CASE("a task reports whether its writable binds are only files") {
+  if (!can_run()) return;
+  World world;
+  world.start_agent();
+  const model::Mount file = bind_of("/dev/null");
+  model::Mount folder = bind_of(world.folder);
+  folder.target = "/folder";
+  model::Mount read_only_folder = folder;
+  read_only_folder.read_only = true;
+  const std::vector<AssignedTask> tasks = {with_mounts(World::task(1), {file, read_only_folder}),
+                                           with_mounts(World::task(2), {folder, file}),
+                                           World::task(3)};
+  world.assign(tasks);
+  for (const AssignedTask& task : tasks) REQUIRE(world.is(task, TaskState::running));
+  CHECK(world.last(tasks[0]).binds_files_only);
+  CHECK_FALSE(world.last(tasks[1]).binds_files_only);
+  CHECK_FALSE(world.last(tasks[2]).binds_files_only);
+}
+
 TEST_CASE("a nested mount comes after its parent, however the path is written") {
   if (!can_run()) return;
   World world;

@@ -4,6 +4,7 @@
 #include <sys/wait.h>
 
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
 #include <boost/asio/io_context.hpp>
 #include <catch2/catch.hpp>
 #include <cerrno>
@@ -60,8 +61,8 @@ class Looking {
 
   // Results are recorded in completion order.
   void ask(const std::string& path) {
-    boost::asio::co_spawn(loop, paths->exists(path),
-                          [this](const std::exception_ptr&, Result<bool> answer) {
+    boost::asio::co_spawn(loop, paths->kind_of(path),
+                          [this](const std::exception_ptr&, Result<PathKind> answer) {
                             answers.push_back(std::move(answer));
                           });
   }
@@ -74,7 +75,7 @@ class Looking {
     }
     return true;
   }
-  Result<bool> exists(const std::string& path) {
+  Result<PathKind> kind_of(const std::string& path) {
     const size_t before = answers.size();
     ask(path);
     REQUIRE(until([&] { return answers.size() > before; }));
@@ -83,7 +84,7 @@ class Looking {
 
   boost::asio::io_context loop{1};
   std::unique_ptr<PathProbes> paths;
-  std::vector<Result<bool>> answers;
+  std::vector<Result<PathKind>> answers;
   std::string folder;
 };
 
@@ -91,24 +92,41 @@ TEST_CASE("existing and missing paths are distinguished, and no process is left"
   Looking world;
   fs::create_symlink(world.folder, world.folder + "/link");
   fs::create_symlink("nowhere", world.folder + "/broken");
-  CHECK(world.exists(world.folder + "/link").value());
-  CHECK_FALSE(world.exists(world.folder + "/broken").value());
-  CHECK_FALSE(world.exists(world.folder + "/none/below").value());
-  CHECK_FALSE(world.exists("/dev/null/below").value());
+  CHECK(world.kind_of(world.folder + "/link").value() == PathKind::folder);
+  CHECK(world.kind_of(world.folder + "/broken").value() == PathKind::missing);
+  CHECK(world.kind_of(world.folder + "/none/below").value() == PathKind::missing);
+  CHECK(world.kind_of("/dev/null/below").value() == PathKind::missing);
+  CHECK(world.kind_of("/dev/null").value() == PathKind::other);
+  CHECK(checker_processes().empty());
+}
+
+// A task with four binds never started: each check was woken by the end of the one before.
+TEST_CASE("checks that follow each other at once all get their answer") {
+  Looking world;
+  constexpr size_t kChecks = 50;
+  const auto check_in_a_row = [&]() -> boost::asio::awaitable<void> {
+    while (world.answers.size() < kChecks) {
+      Result<PathKind> answer = co_await world.paths->kind_of(world.folder);
+      world.answers.push_back(std::move(answer));
+    }
+  };
+  boost::asio::co_spawn(world.loop, check_in_a_row(), boost::asio::detached);
+  REQUIRE(world.until([&] { return world.answers.size() == kChecks; }));
+  for (const Result<PathKind>& answer : world.answers) CHECK(answer.has_value());
   CHECK(checker_processes().empty());
 }
 
 TEST_CASE("a malformed path is invalid, and a broken server is a transient error") {
   Looking world;
   fs::create_symlink("round", world.folder + "/round");
-  const Result<bool> round = world.exists(world.folder + "/round");
+  const Result<PathKind> round = world.kind_of(world.folder + "/round");
   CHECK(round.error() == Error{ErrorKind::invalid, "Too many levels of symbolic links"});
-  CHECK(world.exists("/" + std::string(300, 'a')).error().kind == ErrorKind::invalid);
+  CHECK(world.kind_of("/" + std::string(300, 'a')).error().kind == ErrorKind::invalid);
   if (!SilentFolder::can_be()) return;
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");
   silent.die();
-  const Result<bool> broken = world.exists(world.folder + "/silent/x");
+  const Result<PathKind> broken = world.kind_of(world.folder + "/silent/x");
   CHECK(broken.error() == Error{ErrorKind::unavailable, "Transport endpoint is not connected"});
 }
 
@@ -122,15 +140,15 @@ TEST_CASE("a hanging path uses one process however often it is checked") {
   const std::set<std::string> first = checker_processes();
   CHECK(first.size() == 1);  // killed, but still there
   for (int count = 0; count < 3; ++count) {
-    CHECK(world.exists(world.folder + "/silent/x").error() ==
+    CHECK(world.kind_of(world.folder + "/silent/x").error() ==
           Error{ErrorKind::unavailable, "its file system does not answer"});
   }
   CHECK(checker_processes() == first);
-  CHECK(world.exists(world.folder).value());
+  CHECK(world.kind_of(world.folder).value() == PathKind::folder);
   silent.end();
   fs::create_directory(world.folder + "/silent/x");
   CHECK(world.until([] { return checker_processes().empty(); }));
-  CHECK(world.exists(world.folder + "/silent/x").value());
+  CHECK(world.kind_of(world.folder + "/silent/x").value() == PathKind::folder);
 }
 
 TEST_CASE("when hanging paths use up all checks, others fail until one finishes") {
@@ -145,10 +163,10 @@ TEST_CASE("when hanging paths use up all checks, others fail until one finishes"
   }
   REQUIRE(world.until([&] { return world.answers.size() == PathProbes::kProbesMax; }));
   CHECK(checker_processes().size() == PathProbes::kProbesMax);
-  CHECK(world.exists(world.folder).error() ==
+  CHECK(world.kind_of(world.folder).error() ==
         Error{ErrorKind::unavailable, "it can't be checked, because 16 other paths do not answer"});
   silent.end();
-  CHECK(world.until([&] { return world.exists(world.folder).has_value(); }));
+  CHECK(world.until([&] { return world.kind_of(world.folder).has_value(); }));
   CHECK(world.until([] { return checker_processes().empty(); }));
 }
 
@@ -173,11 +191,11 @@ TEST_CASE("a check that can't be started is reported, and the next one works") {
   rlimit none = before;
   none.rlim_cur = 0;
   REQUIRE(setrlimit(RLIMIT_NOFILE, &none) == 0);
-  const Result<bool> answer = world.exists(world.folder);
+  const Result<PathKind> answer = world.kind_of(world.folder);
   REQUIRE(setrlimit(RLIMIT_NOFILE, &before) == 0);
   CHECK(answer.error() ==
         Error{ErrorKind::unavailable, "can't start a process to check it: Too many open files"});
-  CHECK(world.exists(world.folder).value());
+  CHECK(world.kind_of(world.folder).value() == PathKind::folder);
   CHECK(checker_processes().empty());
 }
 
