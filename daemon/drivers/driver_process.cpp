@@ -114,11 +114,11 @@ void DriverProcess::give_up(uint64_t number) {
   const base::MonoTime deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
       loop_, std::max(deadline, base::mono_time()) + kOverdueTimer);
-  // The timer is destroyed with the entry, so if it fires the call is still in flight.
-  timer->async_wait([self = weak_from_this(), name = std::string(call.operation->name)](
+  // After a stall of the loop, the timer fires in the same turn in which the reply is read.
+  timer->async_wait([self = weak_from_this(), number, name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
     const std::shared_ptr<DriverProcess> process = self.lock();
-    if (stopped || !process || process->lost_) return;
+    if (stopped || !process || process->lost_ || !process->in_flight_.contains(number)) return;
     process->kill(fmt::format(
         "killed, because it did not finish {} within half a second of its deadline", name));
   });

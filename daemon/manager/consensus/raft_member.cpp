@@ -263,13 +263,15 @@ void RaftMember::expect_disk() {
   silence_timer_.async_wait(
       [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
         if (error || alive.expired()) return;
+        // The answer may have come in the same turn, too late to cancel this wait.
+        if (silence_timer_.expiry() > base::mono_time()) return;
         disk_silent_ = true;
         base::log_warning("manager", kSilent);
       });
 }
 
 void RaftMember::heard_disk() {
-  silence_timer_.cancel();
+  silence_timer_.expires_at(base::MonoTime::max());
   if (std::exchange(disk_silent_, false)) {
     base::log_info("manager", "the disk of this manager answers again");
   }

@@ -18,6 +18,7 @@
 #include <iostream>
 #include <memory>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "daemon/drivers/plugin.hpp"
@@ -276,6 +277,21 @@ TEST_CASE_METHOD(Supervised,
   CHECK(call(wait, "{}", within(30ms)).error().kind == ErrorKind::deadline);
   CHECK_FALSE(until(
       loop, [&] { return plugin->report().restarts > 0; }, 800ms));
+  CHECK(plugin->report().pid == first);
+}
+
+TEST_CASE_METHOD(Supervised, "a driver that answered while the daemon was stalled is not killed") {
+  open("fake-keeper");
+  const pid_t first = plugin->report().pid;
+  REQUIRE(kill(first, SIGSTOP) == 0);
+  siginfo_t stopped{};
+  REQUIRE(waitid(P_PID, static_cast<id_t>(first), &stopped, WSTOPPED) == 0);
+  CHECK(call(history, "{}", within(30ms)).error().kind == ErrorKind::deadline);
+  REQUIRE(kill(first, SIGCONT) == 0);
+  // The loop doesn't run until the half second after the deadline has passed.
+  const auto stall_end = steady_clock::now() + 1s;
+  while (steady_clock::now() < stall_end) std::this_thread::sleep_until(stall_end);
+  CHECK(call(history));
   CHECK(plugin->report().pid == first);
 }
 
