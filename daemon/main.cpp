@@ -26,6 +26,7 @@
 #include "daemon/api/http/server.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/config.hpp"
+#include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/membership/node.hpp"
 #include "daemon/version.hpp"
@@ -41,16 +42,6 @@ struct Arguments {
   std::string run_dir;
   std::string log_level;
 };
-
-Status make_folder(const std::string& path, mode_t mode) {
-  std::error_code error;
-  std::filesystem::create_directories(path, error);
-  if (error) return fail(ErrorKind::internal, path + ": " + error.message());
-  if (chmod(path.c_str(), mode) != 0) {
-    return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
-  }
-  return {};
-}
 
 // Held until the process exits, because a daemon assumes exclusive use of its data directory.
 Status lock_data(const std::string& data_dir) {
@@ -72,8 +63,14 @@ Result<base::Config> configuration(const Arguments& arguments) {
     *folder = std::filesystem::absolute(*folder).lexically_normal().string();
   }
   if (config.api_socket.empty()) config.api_socket = config.run_dir + "/skep.sock";
-  SKEP_TRY(make_folder(config.data_dir, 0711));
-  SKEP_TRY(make_folder(config.run_dir, 0711));
+  // The modes of files, which containers must be able to read, don't depend on who starts us.
+  umask(022);
+  // The group of the API socket has to reach it.
+  const bool holds_socket =
+      config.api_socket.starts_with((std::filesystem::path(config.data_dir) / "").string());
+  SKEP_TRY(base::make_folder(config.data_dir,
+                             holds_socket ? base::FolderMode::passable : base::FolderMode::closed));
+  SKEP_TRY(base::make_folder(config.run_dir, base::FolderMode::passable));
   SKEP_TRY(lock_data(config.data_dir));
   return config;
 }

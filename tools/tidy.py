@@ -83,6 +83,9 @@ FORBIDDEN_CODE = [
     (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples|abi)/",
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
+    # Storage has its own seam to the file system, for tests that lose unsynced writes.
+    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system)\.cpp",
+     "make folders with base::make_folder, which states their mode"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"\basio::detached\b", r"daemon/", None, "it drops exceptions: use async::spawn"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),

@@ -4,6 +4,7 @@
 #include "daemon/agent/agent.hpp"
 
 #include <algorithm>
+#include <array>
 #include <boost/asio/post.hpp>
 #include <filesystem>
 #include <map>
@@ -27,6 +28,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -147,9 +149,15 @@ class Agent::Core {
 };
 
 asio::awaitable<Status> Agent::Core::start() {
-  std::error_code error;
-  std::filesystem::create_directories(options_.data_dir, error);
-  std::filesystem::create_directories(options_.run_dir, error);
+  static constexpr std::array kDataFolders = {"/containers", "/logs"};
+  static constexpr std::array kRunFolders = {"/balancers", "/exec", "/netns"};
+  // At every start, because versions up to 0.4 left them open.
+  for (const char* name : kDataFolders) {
+    SKEP_CO_TRY(base::make_folder(options_.data_dir + name, base::FolderMode::closed));
+  }
+  for (const char* name : kRunFolders) {
+    SKEP_CO_TRY(base::make_folder(options_.run_dir + name, base::FolderMode::closed));
+  }
   SKEP_CO_TRY_ASSIGN(db_, AgentDb::open(database_path()));
   SKEP_CO_TRY_ASSIGN(std::vector<StoredTask> tasks, db_->tasks());
   networks_.emplace(loop_, options_, *db_, network_drivers_, group_);

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "daemon/base/clock.hpp"
+#include "daemon/base/folders.hpp"
 #include "daemon/drivers/typed_call.hpp"
 #include "sdk/schema/json_schema.hpp"
 #include "skep/abi.h"
@@ -18,16 +19,6 @@ namespace skep::drivers {
 namespace {
 
 namespace asio = boost::asio;
-
-Status make_folder(const std::string& path) {
-  std::error_code error;
-  std::filesystem::create_directories(path, error);
-  if (!error) {
-    std::filesystem::permissions(path, std::filesystem::perms::owner_all, error);
-  }
-  if (error) return fail(ErrorKind::internal, path + ": " + error.message());
-  return {};
-}
 
 Result<json> config_object(const PluginConfig& config) {
   json document = json::parse(config.config, nullptr, false);
@@ -98,8 +89,8 @@ asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, P
   SKEP_CO_TRY(check_config(config, schema));
   const std::string run_dir = place.run_dir + "/plugins/" + config.name;
   const std::string data_dir = place.data_dir + "/plugins/" + config.name;
-  SKEP_CO_TRY(make_folder(run_dir));
-  SKEP_CO_TRY(make_folder(data_dir));
+  SKEP_CO_TRY(base::make_folder(run_dir, base::FolderMode::closed));
+  SKEP_CO_TRY(base::make_folder(data_dir, base::FolderMode::closed));
   SKEP_CO_TRY_ASSIGN(json own, config_object(config));
   // plugin_dir: the location of programs shipped alongside the driver.
   const std::string plugin_dir = std::filesystem::path(config.path).parent_path();

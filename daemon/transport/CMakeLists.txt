@@ -4,7 +4,7 @@ find_package(Boost 1.81 REQUIRED)
 skep_proto_library(skep_rpc_proto PROTOS endpoints.proto frame.proto node_rpc.proto LINK skep_proto)
 skep_library(skep_pki SOURCES pki.cpp pki_store.cpp
   LINK skep_identity skep_model
-  PRIVATE_LINK OpenSSL::Crypto)
+  PRIVATE_LINK OpenSSL::Crypto skep_base)
 skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
 skep_library(skep_transport
   SOURCES address.cpp connection.cpp join.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp

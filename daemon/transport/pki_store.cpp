@@ -11,6 +11,7 @@
 #include <cstring>
 #include <string>
 
+#include "daemon/base/folders.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::transport {
@@ -38,11 +39,10 @@ Status sync_folder(const fs::path& folder) {
   return {};
 }
 
-Status make_folder(const fs::path& folder) {
+Status make_durable_folder(const fs::path& folder) {
   std::error_code error;
-  const bool made = fs::create_directories(folder, error);
-  if (error) return system_error("make the folder", folder, error.value());
-  if (::chmod(folder.c_str(), 0700) != 0) return system_error("protect", folder, errno);
+  const bool made = !fs::exists(folder, error);
+  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   return made && folder.has_parent_path() ? sync_folder(folder.parent_path()) : Status{};
 }
 
@@ -118,7 +118,7 @@ Status save_credentials(const fs::path& folder, const NodeCredentials& credentia
     SKEP_TRY_ASSIGN(const std::string armoured, to_pem(kSealedName, sealed));
     key += armoured;
   }
-  SKEP_TRY(make_folder(folder));
+  SKEP_TRY(make_durable_folder(folder));
   const fs::path roots = folder / kRootFile;
   SKEP_TRY_ASSIGN(const std::optional<std::string> before, read_file(roots));
   const bool others = before && *before != credentials.root_pem;

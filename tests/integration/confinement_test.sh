@@ -50,6 +50,28 @@ expect '1 1' status strict NoNewPrivs
 expect_match 'not permitted' inside strict ln -s a /b
 at 1 service inspect strict | expect true jq ".[0].Spec.TaskTemplate.ContainerSpec.Privileges == $strict"
 
+# Local users could run a container's /etc/hostname, which it had made a set-user-ID program, and so become root.
+node=$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1
+# Root lists the files, so that nobody needn't guess their names. Any right to one of them counts.
+open_to_nobody() {
+  on 1 find "$node"/{data,run} -xdev -mindepth 1 ! -type d ! -type l -print0 | on 1 setpriv --reuid 65534 --regid 65534 \
+    --clear-groups xargs -0 sh -c 'for file; do [ ! -r "$file" -a ! -w "$file" -a ! -x "$file" ] || echo "$file"; done' -
+}
+run writer 'Mounts: [{Type: "volume", Source: "data", Target: "/data"}]'
+inside writer sh -c 'touch /data/file && chmod 4777 /data/file /etc/hostname /etc/hosts /etc/resolv.conf'
+chmod 755 "$node"  # like the parent of a real data folder
+expect '' open_to_nobody
+# The modes that 0.4 left behind are corrected.
+playground kill 1
+on 1 chmod 755 "$node"/data/{,containers,containers/*,logs} "$node"/run/{,netns}
+expect_match /hostname open_to_nobody
+playground start 1 >/dev/null
+expect '' open_to_nobody
+expect '700 700' xargs < <(stat -c %a "$node"/data/{containers,logs})
+
+run frozen 'ReadOnly: true'
+for file in /etc/{hostname,hosts,resolv.conf}; do expect_match 'Read-only file system' inside frozen chmod 4777 "$file"; done
+
 expect_match 'Profile: .*defaultAction' create bad "Privileges: {$(custom {})}"
 expect_match 'Profile.* is required' create bad 'Privileges: {Seccomp: {Mode: "custom"}}'
 expect_match 'needs the mode custom' create bad "Privileges: ($strict | del(.Seccomp.Mode))"

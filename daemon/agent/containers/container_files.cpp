@@ -6,6 +6,8 @@
 #include <fstream>
 #include <system_error>
 
+#include "daemon/base/folders.hpp"
+
 namespace skep::agent {
 namespace {
 
@@ -63,10 +65,7 @@ Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& sp
 
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname, std::string_view resolv) {
-  std::error_code error;
-  std::filesystem::create_directories(files.folder, error);
-  if (error)
-    return fail(ErrorKind::internal, "can't make " + files.folder + ": " + error.message());
+  SKEP_TRY(base::make_folder(files.folder, base::FolderMode::closed));
   SKEP_TRY(write_file(files.hostname(), std::string(hostname) + "\n"));
   SKEP_TRY(write_file(files.resolv(), resolv));
   return rewrite_hosts(files, task.container, hostname, "", "");

@@ -104,6 +104,7 @@ drivers::ContainerRequest container_request(const AssignedTask& assigned,
   request.mounts = {bind_mount(files.hosts(), "/etc/hosts"),
                     bind_mount(files.hostname(), "/etc/hostname"),
                     bind_mount(files.resolv(), "/etc/resolv.conf")};
+  for (drivers::ContainerMount& file : request.mounts) file.read_only = spec.read_only;
   request.labels = task_labels(assigned);
   request.log_dir = container_log_folder(options, request.id);
   request.log_max_bytes = log_option(*assigned.spec, "max-size", options.log_max_bytes);

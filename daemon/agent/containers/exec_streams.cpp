@@ -19,6 +19,7 @@
 #include <utility>
 
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/base/folders.hpp"
 
 namespace skep::agent {
 
@@ -56,9 +57,7 @@ FifoExecStreams::FifoExecStreams(asio::any_io_executor loop, drivers::RuntimeDri
 Result<std::unique_ptr<FifoExecStreams>> FifoExecStreams::make(
     asio::any_io_executor loop, drivers::RuntimeDriver& runtime, std::string folder,
     std::string exec_id, std::shared_ptr<ExecProgress> progress) {
-  std::error_code error;
-  std::filesystem::create_directories(folder, error);
-  if (error) return fail(ErrorKind::internal, "can't make " + folder + ": " + error.message());
+  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   const ExecConfig& config = progress->state.config;
   const bool wants_in = config.attach_stdin;
   // A terminal has a single stream, which always needs a FIFO. Otherwise only attached streams get

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <fstream>
 
+#include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -44,9 +45,9 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
 }
 
 asio::awaitable<void> Balancers::activate(Member& member) {
-  std::error_code ignored;  // traffic must not depend on the disk
-  std::filesystem::create_directories(directory_, ignored);
-  if (!std::ofstream(directory_ / member.name)) {
+  // Traffic must not depend on the disk.
+  if (!base::make_folder(directory_, base::FolderMode::closed) ||
+      !std::ofstream(directory_ / member.name)) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
   }
   member.in_force = true;

@@ -28,6 +28,7 @@
 #include <utility>
 
 #include "daemon/agent/networks/kernel_tables.hpp"
+#include "daemon/base/folders.hpp"
 
 namespace skep::agent {
 namespace {
@@ -74,9 +75,7 @@ Status create_on_this_thread(const std::string& path) {
 
 Status make(const std::string& folder, const std::string& path) {
   if (is_namespace(path)) return {};
-  std::error_code error;
-  std::filesystem::create_directories(folder, error);
-  if (error) return fail(ErrorKind::internal, "can't make " + folder + ": " + error.message());
+  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   const int file = open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0444);
   if (file < 0) return fail(system_error("can't make", path));
   close(file);
