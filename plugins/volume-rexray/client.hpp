@@ -31,6 +31,9 @@ class Client {
   // Whether the last successful probe found the scope "global".
   bool is_global() const { return global_; }
 
+  // Whether the plugin is reached over TCP, and so may not be a program of this machine.
+  bool is_remote() const { return endpoint().socket.empty(); }
+
   // Sends Create, Remove, Mount or Unmount. `arguments` are the members besides "Name".
   Answer change(const std::string& verb, const std::string& volume, sdk::json arguments);
   // Whether such a change has timed out and is still open.

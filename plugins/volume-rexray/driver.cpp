@@ -62,6 +62,11 @@ class DockerVolumes final : public sdk::VolumeDriver {
     defaults_ = config.text_map("options");
     if (config.has("allowed_options")) allowed_ = config.texts("allowed_options");
     mount_id_ = "skep-" + place.node;
+    // skepd gives a driver the folders DATA_DIR/plugins/NAME and RUN_DIR/plugins/NAME.
+    for (const std::filesystem::path own : {place.data_dir, place.run_dir}) {
+      const bool of_skepd = own.parent_path().filename() == "plugins";
+      reserved_.push_back(of_skepd ? own.parent_path().parent_path() : own);
+    }
     records_.emplace(place.data_dir + "/volumes");
     // Never undone: other users of libcurl may share the process.
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
@@ -134,7 +139,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
     Record record = record_of(request.volume);
     if (!client_->awaits("Mount", record.volume)) {
       std::optional<std::string> path = client_->look_up(record.volume);
-      if (device_at(record.path) == record.device) return record.path;
+      if (device_at(record.path) == record.device && !objection(record.volume, record.path))
+        return record.path;
       unmount(record);
       if (!path) {
         warn(record.volume, "was forgotten by the plugin and is created again");
@@ -224,6 +230,18 @@ class DockerVolumes final : public sdk::VolumeDriver {
       throw Failure(if_refused, created.refusal);
   }
 
+  // Why a task must not get the directory that the plugin has named, or null. A local plugin is root
+  // anyway, but whoever answers on a TCP port must not choose among the machine's folders.
+  const char* objection(const std::string& volume, const std::string& path) const {
+    for (const std::filesystem::path& folder : reserved_) {
+      if (overlap(path, folder)) return "would expose skep's own files";
+    }
+    if (client_->is_remote() && !mount_of(volume, std::filesystem::canonical(path))) {
+      return "is not a mount named after the volume, as it must be for a plugin over TCP";
+    }
+    return nullptr;
+  }
+
   // Reports errors as transient. A waiting task that shows the reason helps the user more than a
   // series of rejected tasks, and a disk that is attached elsewhere may become free.
   std::string mount(Record& record) {
@@ -231,10 +249,12 @@ class DockerVolumes final : public sdk::VolumeDriver {
     if (!mounted.ok()) throw Failure(SKEP_E_BUSY, mounted.refusal);
     const std::string path = mounted.text("/Mountpoint");
     const std::optional<uint64_t> device = device_at(path);
-    if (!device) {
+    const char* wrong =
+        device ? objection(record.volume, path) : "is not a usable directory on this node";
+    if (wrong) {
       unmount(record);
-      throw Failure(SKEP_E_UNAVAILABLE, "VolumeDriver.Mount answered " + json(path).dump() +
-                                            ", which is not a usable directory on this node");
+      throw Failure(SKEP_E_UNAVAILABLE,
+                    "VolumeDriver.Mount answered " + json(path).dump() + ", which " + wrong);
     }
     record.path = path;
     record.device = *device;
@@ -272,6 +292,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
   sdk::TextMap defaults_;
   std::optional<std::vector<std::string>> allowed_;
   std::string mount_id_;
+  std::vector<std::filesystem::path> reserved_;
 };
 
 }  // namespace

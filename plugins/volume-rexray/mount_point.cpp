@@ -11,6 +11,23 @@
 #include <filesystem>
 
 namespace skep::volume_rexray {
+namespace {
+
+// Compares inodes and not names, so a bind mount of `outer` counts as `outer`.
+bool lies_in(const std::filesystem::path& inner, const std::filesystem::path& outer) {
+  std::error_code absent;
+  std::filesystem::path at = std::filesystem::canonical(inner, absent);
+  for (; at.has_relative_path(); at = at.parent_path()) {
+    if (std::filesystem::equivalent(at, outer, absent)) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+bool overlap(const std::filesystem::path& one, const std::filesystem::path& other) {
+  return lies_in(one, other) || lies_in(other, one);
+}
 
 std::optional<uint64_t> device_at(const std::string& path) {
   struct stat status {};

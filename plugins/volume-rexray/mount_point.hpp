@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <optional>
 #include <string>
 
@@ -20,6 +21,10 @@ std::optional<uint64_t> device_at(const std::string& path);
 // NAME/data. Only a mount point named after the volume counts, so that a wrong path never leads to
 // one of the machine's own mounts.
 std::optional<std::string> mount_of(const std::string& volume, const std::string& path);
+
+// Whether one of the two folders is, or lies in, the other. Links are followed. A folder that
+// doesn't exist overlaps with none.
+bool overlap(const std::filesystem::path& one, const std::filesystem::path& other);
 
 // Whether `path` is a FUSE mount whose server has died.
 bool is_disconnected(const std::string& path);

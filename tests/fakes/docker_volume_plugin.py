@@ -8,6 +8,7 @@ appended to FOLDER/VOLUME.calls. While the file FOLDER/VOLUME.METHOD exists, its
   refuse   answers an error           hang   waits until the file is gone, then does the work
   garbage  answers with no JSON       drop   does the work and closes the connection
   lie      names a nonexistent path   forget loses the volume first, once, and leaves its mounts
+  /PATH    names that path
 SPDX-License-Identifier: Apache-2.0
 """
 import json
@@ -63,6 +64,8 @@ class Handler(BaseHTTPRequestHandler):
             volumes.discard(name)
             switch.unlink()
         wrong = {"refuse": '{"Err": "the array says no"}', "garbage": "<html>\x1b", "lie": '{"Mountpoint": "/nowhere"}'}
+        if fault and fault.startswith("/"):
+            wrong[fault] = json.dumps({"Mountpoint": fault})
         answer = wrong.get(fault) or json.dumps(work(method, name))
         if fault != "drop":
             self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{answer}".encode())

@@ -76,6 +76,22 @@ each_fault_gets_a_sentence() {
   expect plain docker volume create plain
 }
 
+# A plugin had the manager's keys mounted into a task.
+a_plugin_does_not_choose_any_folder() {
+  ln -s "$node/data" "$double/link"
+  local -A paths=([data]=$node/data [below]=$node/run/netns [above]=$node [linked]=$double/link/containers)
+  for name in "${!paths[@]}"; do
+    fault $name.Mount "${paths[$name]}"
+    serve $name
+  done
+  fault etc.Mount /etc
+  for name in etc remote; do serve $name source=$name,volume-driver=by-spec; done
+  for name in "${!paths[@]}"; do says $name "Preparing.*would expose skep's own files"; done
+  says etc 'Preparing.*/etc.*not a mount named after the volume'
+  says remote Running
+  docker service rm "${!paths[@]}" etc remote >/dev/null
+}
+
 a_late_mount_is_used_or_undone() {
   docker service rm hang garbage lie unmade >/dev/null
   rm "$double"/{hang,slow,drop,refuse}.Mount
@@ -118,4 +134,5 @@ the_existing_volume_wins
 each_fault_gets_a_sentence
 a_late_mount_is_used_or_undone
 a_forgotten_volume_is_created_again
+a_plugin_does_not_choose_any_folder
 nothing_is_left
