@@ -1,5 +1,5 @@
 /* Encodes lines as JSON: {"time": RFC 3339 with nanoseconds, "stream": ..., "log": TEXT}. TEXT
- * keeps its newline, so that a reader can reconstruct the stream exactly. A piece of an overlong
+ * keeps its newline, so that a reader can reconstruct the stream exactly. A piece of a
  * line has no newline, nor does an unterminated last line. "partial":true marks a split. Invalid
  * UTF-8 becomes U+FFFD, since JSON can't carry it.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -79,20 +79,20 @@ static void emit(struct line* line, struct sink* sink, int partial) {
   line->length = 0;
 }
 
-/* Splits a long line at a UTF-8 character boundary. An incomplete sequence at the end of the
- * buffer starts the next piece. */
-static void emit_full(struct line* line, struct sink* sink) {
+/* An incomplete UTF-8 sequence at the end of the buffer starts the next piece. */
+void line_split(struct line* line, struct sink* sink) {
   size_t keep = 0;
-  for (size_t back = 1; back <= 3; ++back) {
-    const unsigned char c = (unsigned char)line->bytes[LINE_MAX_BYTES - back];
+  for (size_t back = 1; back <= 3 && back <= line->length; ++back) {
+    const unsigned char c = (unsigned char)line->bytes[line->length - back];
     if ((c & 0xC0u) == 0x80u) continue;
     const size_t need = c >= 0xF0 ? 4 : c >= 0xE0 ? 3 : c >= 0xC0 ? 2 : 1;
     if (need > back) keep = back;
     break;
   }
+  if (keep == line->length) return;
   char rest[4];
-  memcpy(rest, line->bytes + LINE_MAX_BYTES - keep, keep);
-  line->length = LINE_MAX_BYTES - keep;
+  memcpy(rest, line->bytes + line->length - keep, keep);
+  line->length -= keep;
   emit(line, sink, 1);
   memcpy(line->bytes, rest, keep);
   line->length = keep;
@@ -111,7 +111,7 @@ void line_feed(struct line* line, struct sink* sink, const char* bytes, size_t l
     if (newline) {
       emit(line, sink, 0);
     } else if (line->length == LINE_MAX_BYTES) {
-      emit_full(line, sink);
+      line_split(line, sink);
     }
   }
 }

@@ -35,6 +35,8 @@ struct line {
 
 /* Consumes raw bytes and writes every complete line. */
 void line_feed(struct line* line, struct sink* sink, const char* bytes, size_t length);
+/* Writes the begun line, if any, as a "partial" piece. */
+void line_split(struct line* line, struct sink* sink);
 /* Writes what is left when the stream has ended. */
 void line_end(struct line* line, struct sink* sink);
 

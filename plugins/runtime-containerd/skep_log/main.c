@@ -18,6 +18,9 @@
 #include "log.h"
 
 enum { fd_stdout = 3, fd_stderr = 4, fd_ready = 5 };
+/* A line without its newline is written after this much silence. EOF comes too late for that: the
+ * shim keeps the pipes open until the container is removed. */
+enum { silence_ms = 100 };
 
 static int read_arguments(int count, char** arguments, struct sink* sink) {
   for (int i = 1; i + 1 < count; i += 2) {
@@ -54,12 +57,16 @@ int main(int count, char** arguments) {
 
   struct pollfd polled[2] = {{.fd = fd_stdout, .events = POLLIN},
                              {.fd = fd_stderr, .events = POLLIN}};
+  int ready = 0;
   while (polled[0].fd >= 0 || polled[1].fd >= 0) {
-    if (poll(polled, 2, -1) < 0) {
+    const int begun = lines[0].length > 0 || lines[1].length > 0;
+    ready = poll(polled, 2, begun && ready != 0 ? silence_ms : -1);
+    if (ready < 0) {
       if (errno == EINTR) continue;
       return 1;
     }
     for (int i = 0; i < 2; ++i) {
+      if (ready == 0) line_split(&lines[i], &sink);
       if (polled[i].fd < 0 || polled[i].revents == 0) continue;
       const ssize_t got = read(polled[i].fd, chunk, sizeof chunk);
       if (got > 0) {

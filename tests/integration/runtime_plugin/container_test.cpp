@@ -218,7 +218,7 @@ TEST_CASE("the log has each line with its time and stream") {
     const json entry = json::parse(line);
     CHECK(entry.at("time").get<std::string>().size() == 30);
     (entry.at("stream") == "stdout" ? out : err) += entry.at("log").get<std::string>();
-    if (entry.value("partial", false)) CHECK(entry.at("log").get<std::string>().size() == 16384);
+    CHECK(entry.at("log").get<std::string>().size() <= 16384);
   }
   CHECK(out == "out \"quoted\"\ntail");
   CHECK(err == "err\n" + std::string(20000, '\0'));
