@@ -43,7 +43,7 @@ class Work {
       }
     }
     // Check even after recovery: the volume may have been recreated since.
-    if (has_data() || !view().has_source()) return;
+    if (has_data() || is_read_only() || !view().has_source()) return;
     Begun begun = records_.begin(filling_.folder);
     try {
       gather(begun);
@@ -69,6 +69,9 @@ class Work {
   bool has_data() const {
     return !std::ranges::all_of(names_in(folder_), &FillingRecords::is_filling_name);
   }
+
+  // For example a share that is mounted read-only, and has no files yet.
+  bool is_read_only() const { return faccessat(folder_, ".", W_OK, 0) != 0 && errno == EROFS; }
 
   Descriptor open_gathered(const Begun& begun) const {
     return Descriptor(
