@@ -63,6 +63,26 @@ RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
   return layers;
 }
 
+// runc before 1.1.8 gives a tmpfs the mode of the folder that it hides, whatever its options say.
+// So an empty folder of the wanted mode is mounted there first. Those are kept in `folders`.
+void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) {
+  json& all = spec.at("mounts");
+  for (const json& wanted : request.value("mounts", json::array())) {
+    const int64_t mode = wanted.value("mode", int64_t{0}) & 07777;
+    const auto tmpfs = std::find_if(all.begin(), all.end(), [&](const json& mount) {
+      return mount.at("type") == "tmpfs" && mount.at("destination") == wanted.at("target");
+    });
+    if (mode == 0 || tmpfs == all.end()) continue;
+    const fs::path folder = folders / std::to_string(mode);
+    fs::create_directories(folder);
+    fs::permissions(folder, static_cast<fs::perms>(mode));
+    all.insert(tmpfs, json{{"destination", wanted.at("target")},
+                           {"type", "bind"},
+                           {"source", folder.string()},
+                           {"options", {"bind", "ro"}}});
+  }
+}
+
 }  // namespace
 
 struct Containers::Draft {
@@ -207,6 +227,7 @@ void Containers::create_record(Draft& draft) {
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
   draft.spec = container_spec(draft.request, image, user);
+  keep_tmpfs_modes(draft.request, config_.data_dir / "modes", draft.spec);
   if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {
     draft.spec["process"]["apparmorProfile"] = profile;
   }
