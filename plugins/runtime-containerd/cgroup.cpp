@@ -83,6 +83,16 @@ bool is_unified() {
   return fs::exists(kMountPoint / "cgroup.controllers", error);
 }
 
+bool can_limit_swap() {
+  std::error_code error;
+  if (!is_unified()) return fs::exists(kMountPoint / "memory/memory.memsw.limit_in_bytes", error);
+  // The root cgroup has no limits, so look at its children.
+  for (const fs::directory_entry& entry : fs::directory_iterator(kMountPoint, error)) {
+    if (fs::exists(entry.path() / "memory.swap.max", error)) return true;
+  }
+  return false;
+}
+
 std::optional<CgroupUsage> read_usage(const std::string& path) {
   CgroupUsage usage;
   if (is_unified()) {

@@ -331,6 +331,8 @@ json resources(const json& request) {
   }
   if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
     out["memory"] = {{"limit", bytes}};
+    // As in Docker, as much swap again. The member is the sum of both.
+    if (bytes <= INT64_MAX / 2 && can_limit_swap()) out["memory"]["swap"] = 2 * bytes;
   }
   if (const int64_t pids = wanted.value("pids", int64_t{0}); pids > 0) {
     out["pids"] = {{"limit", pids}};
