@@ -56,6 +56,27 @@ def images_and_mounts_are_honoured():
 
 
 @scene
+def reports_about_docker_do_not_hold_here():
+    """Each check failed once. Numbers name the public reports."""
+    share = f"{VARIABLES['BACKUPS']}/share"
+    os.mkdir(share)
+    script = ("stat -c %a /data; ls /etc/nginx; cd /sys/fs/cgroup; cat memory.swap.max memory/memory.memsw.limit_in_bytes "
+              "2>/dev/null; printf 'no newline'")
+    docker(f"service create -d --name once --constraint node.labels.rack==1 --restart-condition none --limit-memory 64M "
+           "--mount type=tmpfs,target=/data,tmpfs-mode=1770 --mount type=volume,target=/etc/nginx,volume-opt=type=none,"
+           f'volume-opt=device={share},"volume-opt=o=bind,ro" redis sh -c', script)
+    # A read-only volume can't be filled from the image (moby 31792).
+    wait_until(60, "its end", lambda: not (state := docker("service ps --no-trunc --format {{.CurrentState}}{{.Error}} once")
+                                           ).startswith("Complete") and state)
+    mode, *swap, last = docker("logs --follow", docker("ps -aq --filter name=once")).splitlines()
+    expect("the mode of a tmpfs over a folder of the image (swarmkit 3226)", mode, "1770")
+    # Version 2 of cgroups counts swap alone, version 1 with memory. Some kernels don't count it.
+    expect("the limit on swap (moby 34654)", set(swap) - {str(64 << 20), str(128 << 20)}, set())
+    expect("the last line of the log (moby 43860)", last, "no newline")
+    docker("service rm once")
+
+
+@scene
 def an_update_under_load_loses_no_request():
     push("notes", "notes:2", files={"/app/build": "two"})
     push("nginx", "nginx:2", config={"Labels": {"build": "two"}})
