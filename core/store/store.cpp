@@ -19,14 +19,6 @@ Row<T> stamped(const Row<T>& row, const Row<T>& before, uint64_t index, model::W
   return copy;
 }
 
-template <class Id, class Map, class Entry>
-void unindex(Map& index, const Id& key, const Entry& task) {
-  const auto it = index.find(key);
-  if (it == index.end()) return;
-  it->second.erase(task);
-  if (it->second.empty()) index.erase(it);
-}
-
 }  // namespace
 
 std::string lower_case(std::string_view text) {
@@ -107,6 +99,16 @@ State Store::dump() const {
   return state;
 }
 
+std::shared_ptr<const View> Store::snapshot() const {
+  const auto copy = std::make_shared<Store>();
+  each_noun([&]<class T>() { copy->stored<T>() = this->stored<T>(); });
+  copy->specs_ = specs_;
+  copy->node_names_ = node_names_;
+  copy->tasks_by_service_ = tasks_by_service_;
+  copy->tasks_by_node_ = tasks_by_node_;
+  return copy;
+}
+
 void Store::load(uint64_t index_loaded, State state) {
   *this = Store();
   applied_index_ = index_loaded;
@@ -142,8 +144,8 @@ void Store::index(const Row<model::Node>& before, const Row<model::Node>& after)
     node_names_.erase({lower_case(before->description.hostname), before->id});
   }
   if (after) {
-    node_names_.emplace(lower_case(after->spec.name), after->id);
-    node_names_.emplace(lower_case(after->description.hostname), after->id);
+    node_names_.at({lower_case(after->spec.name), after->id});
+    node_names_.at({lower_case(after->description.hostname), after->id});
   }
 }
 
@@ -164,22 +166,21 @@ void Store::index(const Row<model::Task>& before, const Row<model::Task>& after)
     return;
   }
   if (before) {
-    unindex(tasks_by_service_, before->service, std::pair(before->slot, before->id));
-    if (before->node) unindex(tasks_by_node_, before->node, before->id);
+    tasks_by_service_.erase({before->service, before->slot, before->id});
+    if (before->node) tasks_by_node_.erase({before->node, before->id});
   }
   if (after) {
-    tasks_by_service_[after->service].emplace(after->slot, after->id);
-    if (after->node) tasks_by_node_[after->node].insert(after->id);
+    tasks_by_service_.at({after->service, after->slot, after->id});
+    if (after->node) tasks_by_node_.at({after->node, after->id});
     refer({after->service, after->spec_version}, 1);
   }
   if (before) refer({before->service, before->spec_version}, -1);
 }
 
-// Sorting first lets each task be appended to its set instead of searching a large set for its
-// position.
+// Keys that are inserted in order are appended, and fill their pages.
 void Store::index_all_tasks() {
   std::vector<std::tuple<model::ServiceId, uint64_t, model::TaskId>> by_slot;
-  std::vector<std::pair<model::NodeId, model::TaskId>> by_node;
+  std::vector<std::tuple<model::NodeId, model::TaskId>> by_node;
   by_slot.reserve(task_count());
   by_node.reserve(task_count());
   stored<model::Task>().table.each([&](model::TaskId id, const Row<model::Task>& row) {
@@ -189,15 +190,8 @@ void Store::index_all_tasks() {
   });
   std::sort(by_slot.begin(), by_slot.end());
   std::sort(by_node.begin(), by_node.end());
-  for (const auto& [service_id, slot, id] : by_slot) {
-    TasksBySlot& tasks = tasks_by_service_.try_emplace(tasks_by_service_.end(), service_id)->second;
-    tasks.emplace_hint(tasks.end(), slot, id);
-  }
-  for (const auto& [node_id, id] : by_node) {
-    std::set<model::TaskId>& tasks =
-        tasks_by_node_.try_emplace(tasks_by_node_.end(), node_id)->second;
-    tasks.emplace_hint(tasks.end(), id);
-  }
+  for (const auto& key : by_slot) tasks_by_service_.at(key);
+  for (const auto& key : by_node) tasks_by_node_.at(key);
 }
 
 void Store::refer(const model::SpecKey& key, int64_t by) {
@@ -236,10 +230,11 @@ std::vector<Row<model::Node>> Store::nodes_by_name(std::string_view name) const 
   const std::string wanted = lower_case(name);
   std::vector<Row<model::Node>> nodes;
   if (wanted.empty()) return nodes;
-  for (auto it = node_names_.lower_bound({wanted, {}});
-       it != node_names_.end() && it->first == wanted; ++it) {
-    nodes.push_back(node(it->second));
-  }
+  node_names_.walk({wanted, model::NodeId()}, [&](const auto& key, std::monostate) {
+    if (std::get<std::string>(key) != wanted) return false;
+    nodes.push_back(node(std::get<model::NodeId>(key)));
+    return true;
+  });
   return nodes;
 }
 
@@ -248,28 +243,28 @@ void Store::each_manager(const Visit<model::Node>& visit) const {
 }
 
 void Store::each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const {
-  const auto it = tasks_by_service_.find(id);
-  if (it == tasks_by_service_.end()) return;
-  const TableOf<model::Task>& tasks = stored<model::Task>().table;
-  for (const auto& [slot, task_id] : it->second) visit(*tasks.find(task_id));
+  tasks_by_service_.walk({id, 0, model::TaskId()}, [&](const auto& key, std::monostate) {
+    if (std::get<model::ServiceId>(key) != id) return false;
+    visit(*stored<model::Task>().table.find(std::get<model::TaskId>(key)));
+    return true;
+  });
 }
 
 void Store::each_task_of_slot(model::ServiceId id, uint64_t slot,
                               const Visit<model::Task>& visit) const {
-  const auto it = tasks_by_service_.find(id);
-  if (it == tasks_by_service_.end()) return;
-  const TableOf<model::Task>& tasks = stored<model::Task>().table;
-  for (auto entry = it->second.lower_bound({slot, {}});
-       entry != it->second.end() && entry->first == slot; ++entry) {
-    visit(*tasks.find(entry->second));
-  }
+  tasks_by_service_.walk({id, slot, model::TaskId()}, [&](const auto& key, std::monostate) {
+    if (std::get<model::ServiceId>(key) != id || std::get<uint64_t>(key) != slot) return false;
+    visit(*stored<model::Task>().table.find(std::get<model::TaskId>(key)));
+    return true;
+  });
 }
 
 void Store::each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const {
-  const auto it = tasks_by_node_.find(id);
-  if (it == tasks_by_node_.end()) return;
-  const TableOf<model::Task>& tasks = stored<model::Task>().table;
-  for (const model::TaskId task_id : it->second) visit(*tasks.find(task_id));
+  tasks_by_node_.walk({id, model::TaskId()}, [&](const auto& key, std::monostate) {
+    if (std::get<model::NodeId>(key) != id) return false;
+    visit(*stored<model::Task>().table.find(std::get<model::TaskId>(key)));
+    return true;
+  });
 }
 
 }  // namespace skep::store

@@ -6,14 +6,18 @@
 // The same entries produce byte-identical state everywhere; dump() and load() cover all of it
 // except the indexes.
 //
-// Not thread-safe; use it on its owning thread. Returned rows stay valid forever.
+// Not thread-safe; use it on its owning thread, and give other threads a snapshot(). Returned rows
+// stay valid forever.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
+#include <tuple>
 #include <unordered_map>
+#include <variant>
 
 #include "core/store/changes.hpp"
 #include "core/store/state.hpp"
@@ -36,6 +40,9 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   // `index` is the last applied index.
   State dump() const;
   void load(uint64_t index, State state);
+  // The present rows with their indexes, but no answered requests. It never changes, and any thread
+  // may read and release it. Costs one pointer for about a hundred rows.
+  std::shared_ptr<const View> snapshot() const;
 
   uint64_t applied_index() const { return applied_index_; }
 
@@ -50,6 +57,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
 
   // Visits the nodes that have a manager status, in id order, without walking the others.
   void each_manager(const Visit<model::Node>& visit) const;
+  size_t node_count() const { return stored<model::Node>().table.size(); }
   size_t task_count() const { return stored<model::Task>().table.size(); }
 
  private:
@@ -84,11 +92,14 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   Table<model::SpecKey, Row<model::ServiceSpec>> specs_;
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 
-  // Derived from the rows. Names are in lower case.
-  std::set<std::pair<std::string, model::NodeId>> node_names_;
+  // Derived from the rows. Names are in lower case. What a View needs is in tables, which a
+  // snapshot shares.
+  template <class... Parts>
+  using Keys = Table<std::tuple<Parts...>, std::monostate>;
+  Keys<std::string, model::NodeId> node_names_;
+  Keys<model::ServiceId, uint64_t, model::TaskId> tasks_by_service_;  // the number is the slot
+  Keys<model::NodeId, model::TaskId> tasks_by_node_;
   std::set<model::NodeId> managers_;
-  std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
-  std::map<model::NodeId, std::set<model::TaskId>> tasks_by_node_;
   std::map<model::SpecKey, uint64_t> spec_references_;
   // Request ids are random, so any of their bits serve as a hash. Never iterate over the map: its
   // order differs between managers.

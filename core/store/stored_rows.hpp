@@ -5,7 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <map>
 #include <string>
 
 #include "core/store/state.hpp"
@@ -24,8 +23,8 @@ class StoredRows : public virtual RowsOf<T> {
     table.walk(from, [&](const IdOf<T>&, const Row<T>& row) { return visit(row); });
   }
   Row<T> find_named(std::string_view name) const final {
-    const auto it = ids_.find(lower_case(name));
-    return it == ids_.end() ? nullptr : find(it->second);
+    const IdOf<T>* id = ids_.find(lower_case(name));
+    return id == nullptr ? nullptr : find(*id);
   }
 
   // Called when a row is added (before null), changed or removed (after null).
@@ -33,17 +32,18 @@ class StoredRows : public virtual RowsOf<T> {
     if constexpr (Named<T>) {
       if (before && after && Noun<T>::name(*before) == Noun<T>::name(*after)) return;
       if (before) {
-        const auto it = ids_.find(lower_case(Noun<T>::name(*before)));
-        if (it != ids_.end() && it->second == before->id) ids_.erase(it);
+        const std::string name = lower_case(Noun<T>::name(*before));
+        const IdOf<T>* id = ids_.find(name);
+        if (id != nullptr && *id == before->id) ids_.erase(name);
       }
-      if (after) ids_[lower_case(Noun<T>::name(*after))] = after->id;
+      if (after) ids_.at(lower_case(Noun<T>::name(*after))) = after->id;
     }
   }
 
   TableOf<T> table;
 
  private:
-  std::map<std::string, IdOf<T>, std::less<>> ids_;  // by name in lower case
+  Table<std::string, IdOf<T>> ids_;  // by name in lower case
 };
 
 }  // namespace skep::store
