@@ -4,7 +4,7 @@
 // Ansible and other tools compare what they sent with what they read back. A restart policy sent
 // with "Window": 0 and returned without it looks changed, and is resent on every run. Specs don't
 // distinguish 0 from absent, since nothing else needs to. So parsing records, by JSON pointer, the
-// empty members that the tables would omit ("/UpdateConfig/Delay": "0"), and printing restores
+// empty members that the tables would omit ("/UpdateConfig/Delay": "0"), and the Writer restores
 // them. A list element's pointer contains its index, so reordering a list must move its records.
 // "null" marks an omitted member for which the tables would print a default.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,20 +27,6 @@ void note_given(const Path& path, const Json& value) {
     std::string_view name = at->name;
     if (name.starts_with('[')) name = name.substr(1, name.size() - 2);
     pointer = "/" + std::string(name) + pointer;
-  }
-}
-
-void show_given(const std::map<std::string, std::string>& given, Json& json) {
-  for (const auto& [text, value] : given) {
-    const Json::json_pointer pointer(text);
-    if (!json.contains(pointer.parent_pointer())) continue;
-    Json& object = json.at(pointer.parent_pointer());
-    if (!object.is_object()) continue;
-    if (value == "null") {
-      object.erase(pointer.back());
-    } else {
-      object[pointer.back()] = Json::parse(value);
-    }
   }
 }
 

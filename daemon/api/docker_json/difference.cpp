@@ -56,7 +56,7 @@ Json normalised(const model::TaskSpec& task) {
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();
-  return Codec<model::TaskSpec>::print(spec.task);
+  return Json::parse(value_text(spec.task));
 }
 
 }  // namespace

@@ -43,7 +43,7 @@ std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
       field<T, &T::target>("TargetPort"),
       field<T, &T::published>("PublishedPort", Show::if_not_empty),
       {"PublishMode", Show::always, &parse_publish_mode,
-       [](const T&) -> Json { return "ingress"; }},
+       [](const T&, Writer& out) { out.string("ingress"); }},
   };
   return rows;
 }

@@ -28,10 +28,11 @@
 #include "core/model/time.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
+#include "daemon/api/docker_json/writer.hpp"
 
 namespace skep::docker_json {
 
-// Preserves table order, so that fields appear in the same order as in the API reference.
+// Preserves the order of members.
 using Json = nlohmann::ordered_json;
 
 // The current position in the document, for error messages. Lives on the parser's stack.
@@ -58,14 +59,12 @@ inline tl::unexpected<Error> wrong_type(const Path& path, std::string_view wante
   return wrong_value(path, "expected " + std::string(wanted) + ", got " + got.type_name());
 }
 
-enum class Show : uint8_t { always, if_not_empty, if_not_null };
-
 template <class T>
 struct Field {
   std::string_view key;
   Show show = Show::always;
   Status (*parse)(const Json& value, T& object, const Path& path) = nullptr;
-  Json (*print)(const T& object) = nullptr;
+  void (*print)(const T& object, Writer& out) = nullptr;
 };
 
 // The table of an object type: specialised with `static std::span<const Field<T>> fields();`.
@@ -76,9 +75,6 @@ struct Table;
 // kWords[]`, plus `kAnyCase = true` where Docker ignores case.
 template <class E>
 struct Words;
-
-template <class V>
-struct Codec;
 
 template <class V>
 concept HasTable = requires {
@@ -133,9 +129,8 @@ inline bool is_blank(const Json& value) {
   return value.is_structured() ? value.empty() : is_empty_value(value);
 }
 
-// Defined in as_given.cpp. `path` is the member's path and `json` is the printed object.
+// Defined in as_given.cpp. `path` is the member's path.
 void note_given(const Path& path, const Json& value);
-void show_given(const std::map<std::string, std::string>& given, Json& json);
 
 template <class T>
 Status parse_fields(const Json& json, T& object, const Path& path,
@@ -152,16 +147,16 @@ Status parse_fields(const Json& json, T& object, const Path& path,
 }
 
 template <class T>
-Json print_fields(const T& object, std::span<const Field<T>> fields) {
-  Json json = Json::object();
-  for (const Field<T>& field : fields) {
-    if (!field.print) continue;
-    Json value = field.print(object);
-    if (field.show == Show::if_not_null && value.is_null()) continue;
-    if (field.show == Show::if_not_empty && is_blank(value)) continue;
-    json[std::string(field.key)] = std::move(value);
-  }
-  return json;
+void print_fields(const T& object, std::span<const Field<T>> fields, Writer& out) {
+  out.object([&] {
+    for (const Field<T>& field : fields) {
+      // A row that prints nothing may still be shown as given.
+      const auto value = [&] {
+        if (field.print) field.print(object, out);
+      };
+      out.member(field.key, value, field.show);
+    }
+  });
 }
 
 template <>
@@ -171,7 +166,7 @@ struct Codec<std::string> {
     out = json.get_ref<const std::string&>();
     return {};
   }
-  static Json print(const std::string& value) { return value; }
+  static void print(const std::string& value, Writer& out) { out.string(value); }
 };
 
 template <>
@@ -181,7 +176,7 @@ struct Codec<bool> {
     out = json.get<bool>();
     return {};
   }
-  static Json print(bool value) { return value; }
+  static void print(bool value, Writer& out) { out.raw(value ? "true" : "false"); }
 };
 
 template <class N>
@@ -194,7 +189,7 @@ requires(std::is_integral_v<N> && !std::is_same_v<N, bool>) struct Codec<N> {
     out = json.get<N>();
     return {};
   }
-  static Json print(N value) { return value; }
+  static void print(N value, Writer& out) { out.raw(std::to_string(value)); }
 };
 
 template <>
@@ -205,10 +200,9 @@ struct Codec<double> {
     return {};
   }
   // As in Docker, a whole number is printed without a fraction.
-  static Json print(double value) {
-    return value == static_cast<double>(static_cast<int64_t>(value))
-               ? Json(static_cast<int64_t>(value))
-               : Json(value);
+  static void print(double value, Writer& out) {
+    const auto whole = static_cast<int64_t>(value);
+    out.raw(value == static_cast<double>(whole) ? std::to_string(whole) : Json(value).dump());
   }
 };
 
@@ -220,7 +214,7 @@ struct Codec<model::Nanoseconds> {
     out = model::Nanoseconds(count);
     return {};
   }
-  static Json print(model::Nanoseconds value) { return value.count(); }
+  static void print(model::Nanoseconds value, Writer& out) { out.print(value.count()); }
 };
 
 template <>
@@ -232,7 +226,7 @@ struct Codec<model::WallTime> {
     out = *time;
     return {};
   }
-  static Json print(model::WallTime value) { return model::time_text(value); }
+  static void print(model::WallTime value, Writer& out) { out.string(model::time_text(value)); }
 };
 
 template <class Tag>
@@ -249,8 +243,8 @@ struct Codec<model::Id<Tag>> {
     out = *id;
     return {};
   }
-  static Json print(const model::Id<Tag>& value) {
-    return value.none() ? Json("") : Json(value.str());
+  static void print(const model::Id<Tag>& value, Writer& out) {
+    out.string(value.none() ? "" : value.str());
   }
 };
 
@@ -271,11 +265,11 @@ struct Codec<E> {
     }
     return wrong_value(path, "unknown value '" + text + "', expected one of " + expected);
   }
-  static Json print(E value) {
+  static void print(E value, Writer& out) {
     for (const auto& [candidate, word] : Words<E>::kWords) {
-      if (candidate == value) return std::string(word);
+      if (candidate == value) return out.string(word);
     }
-    return "";
+    out.string("");
   }
 };
 
@@ -284,7 +278,9 @@ struct Codec<T> {
   static Status parse(const Json& json, T& out, const Path& path) {
     return parse_fields<T>(json, out, path, Table<T>::fields());
   }
-  static Json print(const T& value) { return print_fields<T>(value, Table<T>::fields()); }
+  static void print(const T& value, Writer& out) {
+    print_fields<T>(value, Table<T>::fields(), out);
+  }
 };
 
 template <class V>
@@ -295,8 +291,8 @@ struct Codec<std::optional<V>> {
     out = std::move(value);
     return {};
   }
-  static Json print(const std::optional<V>& value) {
-    return value ? Codec<V>::print(*value) : Json(nullptr);
+  static void print(const std::optional<V>& value, Writer& out) {
+    value ? out.print(*value) : out.raw("null");
   }
 };
 
@@ -315,10 +311,8 @@ struct Codec<std::vector<V>> {
     }
     return {};
   }
-  static Json print(const std::vector<V>& values) {
-    Json json = Json::array();
-    for (const V& value : values) json.push_back(Codec<V>::print(value));
-    return json;
+  static void print(const std::vector<V>& values, Writer& out) {
+    out.list(values, [&](const V& value) { out.print(value); });
   }
 };
 
@@ -335,10 +329,10 @@ struct Codec<std::map<std::string, V>> {
     }
     return {};
   }
-  static Json print(const std::map<std::string, V>& values) {
-    Json json = Json::object();
-    for (const auto& [key, value] : values) json[key] = Codec<V>::print(value);
-    return json;
+  static void print(const std::map<std::string, V>& values, Writer& out) {
+    out.object([&] {
+      for (const auto& [key, value] : values) out.member(key, value);
+    });
   }
 };
 
@@ -352,7 +346,7 @@ constexpr Field<T> field(std::string_view key, Show show = Show::always) {
           [](const Json& json, T& object, const Path& path) -> Status {
             return Codec<V>::parse(json, std::invoke(Get, object), path);
           },
-          [](const T& object) -> Json { return Codec<V>::print(std::invoke(Get, object)); }};
+          [](const T& object, Writer& out) { out.print(std::invoke(Get, object)); }};
 }
 
 // A JSON object whose fields belong to T itself. `Fields` is a function that returns the rows.
@@ -362,12 +356,13 @@ constexpr Field<T> group(std::string_view key, Show show = Show::always) {
           [](const Json& json, T& object, const Path& path) -> Status {
             return parse_fields<T>(json, object, path, Fields());
           },
-          [](const T& object) -> Json { return print_fields<T>(object, Fields()); }};
+          [](const T& object, Writer& out) { print_fields<T>(object, Fields(), out); }};
 }
 
 // A key that is printed for clients and ignored when parsing.
 template <class T>
-constexpr Field<T> shown(std::string_view key, Json (*print)(const T&), Show show = Show::always) {
+constexpr Field<T> shown(std::string_view key, void (*print)(const T&, Writer&),
+                         Show show = Show::always) {
   return {key, show, nullptr, print};
 }
 
@@ -386,7 +381,9 @@ Result<T> parse_value(std::string_view text) {
 
 template <class T>
 std::string value_text(const T& value) {
-  return document_text(Codec<T>::print(value));
+  Writer out;
+  out.print(value);
+  return std::move(out.text);
 }
 
 }  // namespace skep::docker_json

@@ -34,7 +34,9 @@ struct Codec<model::MountType> {
     out = *meant;
     return {};
   }
-  static Json print(model::MountType value) { return std::string(model::mount_type_name(value)); }
+  static void print(model::MountType value, Writer& out) {
+    out.string(model::mount_type_name(value));
+  }
 };
 
 Status Codec<model::Mount>::parse(const Json& json, model::Mount& out, const Path& path) {
@@ -42,8 +44,8 @@ Status Codec<model::Mount>::parse(const Json& json, model::Mount& out, const Pat
   return parse_fields<model::Mount>(json, out, path, Table<model::Mount>::fields());
 }
 
-Json Codec<model::Mount>::print(const model::Mount& value) {
-  return print_fields<model::Mount>(value, Table<model::Mount>::fields());
+void Codec<model::Mount>::print(const model::Mount& value, Writer& out) {
+  print_fields<model::Mount>(value, Table<model::Mount>::fields(), out);
 }
 
 template <>
@@ -62,8 +64,9 @@ struct Table<model::BindOptions> {
 
   static std::span<const Field<model::BindOptions>> fields() {
     using T = model::BindOptions;
-    static const Field<T> rows[] = {{"Propagation", Show::if_not_empty, &parse_propagation,
-                                     [](const T& options) -> Json { return options.propagation; }}};
+    static const Field<T> rows[] = {
+        {"Propagation", Show::if_not_empty, &parse_propagation,
+         [](const T& options, Writer& out) { out.print(options.propagation); }}};
     return rows;
   }
 };
@@ -190,9 +193,8 @@ Result<VolumeCreate> parse_volume_create(std::string_view text) {
 
 std::string pruned_volumes_to_json(const std::vector<std::string>& names, uint64_t bytes,
                                    const std::vector<std::string>& warnings) {
-  Json answer = {{"VolumesDeleted", Codec<std::vector<std::string>>::print(names)},
-                 {"SpaceReclaimed", bytes}};
-  if (!warnings.empty()) answer["Warnings"] = Codec<std::vector<std::string>>::print(warnings);
+  Json answer = {{"VolumesDeleted", names}, {"SpaceReclaimed", bytes}};
+  if (!warnings.empty()) answer["Warnings"] = warnings;
   return document_text(answer);
 }
 

@@ -19,7 +19,7 @@ struct Table<NetworkView::Endpoint> {
         field<T, &T::endpoint_id>("EndpointID"),
         field<T, &T::mac>("MacAddress"),
         field<T, &T::address>("IPv4Address"),
-        shown<T>("IPv6Address", [](const T&) -> Json { return ""; }),
+        shown<T>("IPv6Address", [](const T&, Writer& out) { out.string(""); }),
     };
     return rows;
   }
@@ -43,10 +43,10 @@ std::span<const Field<T>> subnet_rows() {
   return rows;
 }
 
-Json print_ipam(const NetworkView& network) {
-  Json config = Json::array();
-  if (!network.subnet.empty()) config.push_back(print_fields(network, subnet_rows<NetworkView>()));
-  return Json{{"Driver", "default"}, {"Options", nullptr}, {"Config", config}};
+void print_ipam(const NetworkView& network, Writer& out) {
+  out.raw(R"({"Driver":"default","Options":null,"Config":[)");
+  if (!network.subnet.empty()) print_fields(network, subnet_rows<NetworkView>(), out);
+  out.raw("]}");
 }
 
 template <class T>
@@ -97,17 +97,14 @@ std::span<const Field<NetworkView>> Table<NetworkView>::fields() {
       field<T, &T::created_at>("Created"),
       field<T, &T::scope>("Scope"),
       field<T, &T::driver>("Driver"),
-      shown<T>("EnableIPv4", [](const T&) -> Json { return true; }),
-      shown<T>("EnableIPv6", [](const T&) -> Json { return false; }),
+      shown<T>("EnableIPv4", [](const T&, Writer& out) { out.print(true); }),
+      shown<T>("EnableIPv6", [](const T&, Writer& out) { out.print(false); }),
       {"IPAM", Show::always, &parse_ipam<T>, &print_ipam},
-      shown<T>("Internal", [](const T&) -> Json { return false; }),
+      shown<T>("Internal", [](const T&, Writer& out) { out.print(false); }),
       field<T, &T::attachable>("Attachable"),
       field<T, &T::ingress>("Ingress"),
-      shown<T>("ConfigFrom",
-               [](const T&) -> Json {
-                 return Json{{"Network", ""}};
-               }),
-      shown<T>("ConfigOnly", [](const T&) -> Json { return false; }),
+      shown<T>("ConfigFrom", [](const T&, Writer& out) { out.raw(R"({"Network":""})"); }),
+      shown<T>("ConfigOnly", [](const T&, Writer& out) { out.print(false); }),
       field<T, &T::containers>("Containers"),
       field<T, &T::options>("Options"),
       field<T, &T::labels>("Labels"),

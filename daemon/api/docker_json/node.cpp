@@ -31,7 +31,7 @@ Field<T> bytes_row(std::string_view key) {
             object.*Member = *bytes;
             return {};
           },
-          [](const T& object) -> Json { return model::to_base64(object.*Member); }};
+          [](const T& object, Writer& out) { out.string(model::to_base64(object.*Member)); }};
 }
 
 std::span<const Field<NodeView>> resource_rows() {
@@ -86,13 +86,13 @@ std::span<const Field<NodeView>> status_rows() {
 }
 // clang-format on
 
-Json print_manager(const NodeView& view) {
-  if (!view.node.manager) return nullptr;
-  Json json = Json::object();
-  if (view.leader) json["Leader"] = true;
-  json["Reachability"] = view.reachable ? "reachable" : "unreachable";
-  json["Addr"] = view.node.manager->address;
-  return json;
+void print_manager(const NodeView& view, Writer& out) {
+  if (!view.node.manager) return;
+  out.object([&] {
+    out.member("Leader", view.leader, Show::if_not_empty);
+    out.member("Reachability", std::string(view.reachable ? "reachable" : "unreachable"));
+    out.member("Addr", view.node.manager->address);
+  });
 }
 
 Status parse_manager(const Json& json, NodeView& view, const Path& path) {

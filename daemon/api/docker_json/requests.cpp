@@ -17,7 +17,9 @@ struct Codec<ConsoleSize> {
     out = {size[0], size[1]};
     return {};
   }
-  static Json print(const ConsoleSize& value) { return Json::array({value.rows, value.columns}); }
+  static void print(const ConsoleSize& value, Writer& out) {
+    out.print(std::vector<uint16_t>{value.rows, value.columns});
+  }
 };
 
 std::span<const Field<ExecCreate>> Table<ExecCreate>::fields() {

@@ -44,8 +44,8 @@ Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) 
   return Codec<uint64_t>::parse(*replicas, spec.replicas, innermost);
 }
 
-Json print_mode(const model::ServiceSpec& spec) {
-  return Json{{"Replicated", Json{{"Replicas", spec.replicas}}}};
+void print_mode(const model::ServiceSpec& spec, Writer& out) {
+  out.object([&] { out.object("Replicated", [&] { out.member("Replicas", spec.replicas); }); });
 }
 
 // Older clients put the networks beside the template. They are moved into it, unless it has its own.
@@ -56,8 +56,8 @@ Status parse_old_networks(const Json& json, model::ServiceSpec& spec, const Path
   return {};
 }
 
-Json print_endpoint_spec(const ServiceView& service) {
-  return Codec<model::EndpointSpec>::print(service.spec.endpoint.value_or(model::EndpointSpec{}));
+void print_endpoint_spec(const ServiceView& service, Writer& out) {
+  out.print(service.spec.endpoint.value_or(model::EndpointSpec{}));
 }
 
 std::span<const Field<ServiceView>> endpoint_rows() {
@@ -85,7 +85,7 @@ std::span<const Field<model::UpdateConfig>> Table<model::UpdateConfig>::fields()
          if (monitor.count() != 0) update.monitor = monitor;  // 0 is "the default"
          return {};
        },
-       [](const T& update) -> Json { return update.monitor.count(); }},
+       [](const T& update, Writer& out) { out.print(update.monitor); }},
       field<T, &T::max_failure_ratio>("MaxFailureRatio"),
       field<T, &T::order>("Order"),
   };
@@ -101,8 +101,8 @@ std::span<const Field<model::UpdateStatus>> Table<model::UpdateStatus>::fields()
        [](const Json& json, T& update, const Path& path) -> Status {
          return Codec<model::WallTime>::parse(json, update.completed_at, path);
        },
-       [](const T& update) -> Json {
-         return update.completed_at ? Codec<model::WallTime>::print(update.completed_at) : Json();
+       [](const T& update, Writer& out) {
+         if (update.completed_at) out.print(update.completed_at);
        }},
       field<T, &T::message>("Message"),
   };
@@ -120,8 +120,8 @@ Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& 
   return {};
 }
 
-Json Codec<model::UpdateConfig>::print(const model::UpdateConfig& value) {
-  return print_fields<model::UpdateConfig>(value, Table<model::UpdateConfig>::fields());
+void Codec<model::UpdateConfig>::print(const model::UpdateConfig& value, Writer& out) {
+  print_fields<model::UpdateConfig>(value, Table<model::UpdateConfig>::fields(), out);
 }
 
 std::span<const Field<model::ServiceSpec>> Table<model::ServiceSpec>::fields() {
@@ -146,10 +146,10 @@ Status Codec<model::ServiceSpec>::parse(const Json& json, model::ServiceSpec& ou
   return parse_fields<model::ServiceSpec>(json, out, noting, Table<model::ServiceSpec>::fields());
 }
 
-Json Codec<model::ServiceSpec>::print(const model::ServiceSpec& value) {
-  Json json = print_fields<model::ServiceSpec>(value, Table<model::ServiceSpec>::fields());
-  show_given(value.as_given, json);
-  return json;
+void Codec<model::ServiceSpec>::print(const model::ServiceSpec& value, Writer& out) {
+  out.as_given(value.as_given, [&] {
+    print_fields<model::ServiceSpec>(value, Table<model::ServiceSpec>::fields(), out);
+  });
 }
 
 std::span<const Field<ServiceCounts>> Table<ServiceCounts>::fields() {

@@ -19,7 +19,7 @@ Field<T> default_if_zero(std::string_view key) {
             if (value != V{}) std::invoke(Get, object) = value;
             return {};
           },
-          [](const T& object) -> Json { return Codec<V>::print(std::invoke(Get, object)); }};
+          [](const T& object, Writer& out) { out.print(std::invoke(Get, object)); }};
 }
 
 using Spec = model::ClusterSpec;
@@ -34,10 +34,10 @@ std::span<const Field<Spec>> orchestration_rows() {
 std::span<const Field<Spec>> raft_rows() {
   static const Field<Spec> rows[] = {
       default_if_zero<Spec, &Spec::snapshot_interval>("SnapshotInterval"),
-      shown<Spec>("KeepOldSnapshots", [](const Spec&) -> Json { return 0; }),
+      shown<Spec>("KeepOldSnapshots", [](const Spec&, Writer& out) { out.print(0); }),
       default_if_zero<Spec, &Spec::log_entries_for_slow_followers>("LogEntriesForSlowFollowers"),
-      shown<Spec>("ElectionTick", [](const Spec&) -> Json { return 10; }),
-      shown<Spec>("HeartbeatTick", [](const Spec&) -> Json { return 2; }),
+      shown<Spec>("ElectionTick", [](const Spec&, Writer& out) { out.print(10); }),
+      shown<Spec>("HeartbeatTick", [](const Spec&, Writer& out) { out.print(2); }),
   };
   return rows;
 }
@@ -119,7 +119,7 @@ std::span<const Field<SwarmView>> Table<SwarmView>::fields() {
       field<T, [](auto& s) -> auto& { return s.cluster.spec; }>("Spec"),
       field<T, &T::trust>("TLSInfo"),
       shown<T>("RootRotationInProgress",
-               [](const T& swarm) -> Json { return swarm.cluster.root_rotation.has_value(); }),
+               [](const T& s, Writer& out) { out.print(s.cluster.root_rotation.has_value()); }),
       field<T, [](auto& s) -> auto& { return s.cluster.address_pools; }>("DefaultAddrPool"),
       field<T, [](auto& s) -> auto& { return s.cluster.subnet_size; }>("SubnetSize"),
       field<T, [](auto& s) -> auto& { return s.cluster.data_path_port; }>("DataPathPort"),
@@ -164,7 +164,7 @@ std::string swarm_to_json(const SwarmView& swarm) {
 }
 
 std::string cluster_info_to_json(const SwarmView& swarm) {
-  Json json = Codec<SwarmView>::print(swarm);
+  Json json = Json::parse(value_text(swarm));
   json.erase("JoinTokens");
   return document_text(json);
 }

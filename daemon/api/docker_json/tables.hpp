@@ -68,28 +68,28 @@ struct Codec<A> {
     const char* noun = std::is_same_v<A, model::Cidr> ? "subnet" : "address";
     return wrong_value(path, "'" + text + "' is not a valid " + noun);
   }
-  static Json print(const A& value) { return value ? value.str() : ""; }
+  static void print(const A& value, Writer& out) { out.string(value ? value.str() : ""); }
 };
 
 // Uses the table, with special handling for a missing type.
 template <>
 struct Codec<model::Mount> {
   static Status parse(const Json& json, model::Mount& out, const Path& path);
-  static Json print(const model::Mount& value);
+  static void print(const model::Mount& value, Writer& out);
 };
 
 // Uses the table, with special handling for absent fields.
 template <>
 struct Codec<model::UpdateConfig> {
   static Status parse(const Json& json, model::UpdateConfig& out, const Path& path);
-  static Json print(const model::UpdateConfig& value);
+  static void print(const model::UpdateConfig& value, Writer& out);
 };
 
 // Uses the table, and preserves the form that the client sent.
 template <>
 struct Codec<model::ServiceSpec> {
   static Status parse(const Json& json, model::ServiceSpec& out, const Path& path);
-  static Json print(const model::ServiceSpec& value);
+  static void print(const model::ServiceSpec& value, Writer& out);
 };
 
 template <>
@@ -121,8 +121,8 @@ Field<T> version_row() {
             const Path inner{&path, "Index"};
             return Codec<uint64_t>::parse(*index, std::invoke(GetMeta, object).version, inner);
           },
-          [](const T& object) -> Json {
-            return Json{{"Index", std::invoke(GetMeta, object).version}};
+          [](const T& object, Writer& out) {
+            out.object([&] { out.member("Index", std::invoke(GetMeta, object).version); });
           }};
 }
 template <class T, auto GetMeta>

@@ -17,38 +17,52 @@ struct Codec<model::TaskState> {
     out = *state;
     return {};
   }
-  static Json print(model::TaskState state) { return std::string(model::task_state_name(state)); }
+  static void print(model::TaskState state, Writer& out) {
+    out.string(model::task_state_name(state));
+  }
 };
 
 namespace {
 
 // Inside a task, a network has the shape of a cluster object and not that of /networks.
-Json print_attached_network(const model::Network& network) {
+void print_network_members(const model::Network& network, Writer& out) {
   const NetworkView view = cluster_network_view(network);
-  Json block = {{"Subnet", view.subnet}, {"Gateway", view.gateway}};
-  if (!view.ip_range.empty()) block["Range"] = view.ip_range;
-  const Json spec = {
-      {"Name", view.name},
-      {"Labels", view.labels},
-      {"DriverConfiguration", {{"Name", view.driver}, {"Options", network.spec.options}}},
-      {"Attachable", view.attachable},
-      {"Scope", view.scope}};
-  return {{"ID", view.id},
-          {"Version", {{"Index", network.meta.version}}},
-          {"CreatedAt", model::time_text(network.meta.created_at)},
-          {"UpdatedAt", model::time_text(network.meta.updated_at)},
-          {"Spec", spec},
-          {"DriverState", {{"Name", view.driver}, {"Options", view.options}}},
-          {"IPAMOptions", {{"Driver", {{"Name", "default"}}}, {"Configs", Json::array({block})}}}};
+  const auto driver = [&](std::string_view key, const model::Labels& options) {
+    out.object(key, [&] {
+      out.member("Name", view.driver);
+      out.member("Options", options);
+    });
+  };
+  out.member("ID", view.id);
+  out.object("Version", [&] { out.member("Index", network.meta.version); });
+  out.member("CreatedAt", network.meta.created_at);
+  out.member("UpdatedAt", network.meta.updated_at);
+  out.object("Spec", [&] {
+    out.member("Name", view.name);
+    out.member("Labels", view.labels);
+    driver("DriverConfiguration", network.spec.options);
+    out.member("Attachable", view.attachable);
+    out.member("Scope", view.scope);
+  });
+  driver("DriverState", view.options);
+  out.member("IPAMOptions", [&] {
+    out.raw(R"({"Driver":{"Name":"default"},"Configs":[)");
+    out.object([&] {
+      out.member("Subnet", view.subnet);
+      out.member("Gateway", view.gateway);
+      out.member("Range", view.ip_range, Show::if_not_empty);
+    });
+    out.raw("]}");
+  });
 }
 
-Json print_attachments(const TaskView& task) {
-  Json list = Json::array();
-  for (const TaskView::Attachment& attachment : task.attachments) {
-    list.push_back(Json{{"Network", print_attached_network(attachment.network)},
-                        {"Addresses", Json::array({attachment.address.str()})}});
-  }
-  return list;
+void print_attachments(const TaskView& task, Writer& out) {
+  out.list(task.attachments, [&](const TaskView::Attachment& attachment) {
+    out.object([&] {
+      out.object("Network", [&] { print_network_members(attachment.network, out); });
+      out.member("Addresses", std::vector(1, attachment.address));
+    });
+  });
 }
 
 std::span<const Field<TaskView>> port_status_rows() {
@@ -96,7 +110,7 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       version_row<T, kMeta>(),
       created_row<T, kMeta>(),
       updated_row<T, kMeta>(),
-      shown<T>("Labels", [](const T&) -> Json { return Json::object(); }),
+      shown<T>("Labels", [](const T&, Writer& out) { out.raw("{}"); }),
       field<T, &T::spec>("Spec"),
       field<T, [](auto& t) -> auto& { return t.task.service; }>("ServiceID"),
       field<T, [](auto& t) -> auto& { return t.task.slot; }>("Slot", Show::if_not_empty),

@@ -104,12 +104,10 @@ Status parse_preferences(const Json& json, model::Placement& placement, const Pa
   return {};
 }
 
-Json print_preferences(const model::Placement& placement) {
-  Json list = Json::array();
-  for (const std::string& key : placement.spread_over) {
-    list.push_back(Json{{"Spread", Json{{"SpreadDescriptor", key}}}});
-  }
-  return list;
+void print_preferences(const model::Placement& placement, Writer& out) {
+  out.list(placement.spread_over, [&](const std::string& key) {
+    out.object([&] { out.object("Spread", [&] { out.member("SpreadDescriptor", key); }); });
+  });
 }
 
 std::span<const Field<model::TaskSpec>> task_resource_rows() {
@@ -141,7 +139,9 @@ std::span<const Field<model::Privileges>> seccomp_rows() {
   static const Field<T> rows[] = {
       field<T, &T::seccomp>("Mode", Show::if_not_empty),
       {"Profile", Show::if_not_empty, &parse_seccomp_profile,
-       [](const T& privileges) -> Json { return model::to_base64(privileges.seccomp_profile); }},
+       [](const T& privileges, Writer& out) {
+         out.string(model::to_base64(privileges.seccomp_profile));
+       }},
   };
   return rows;
 }

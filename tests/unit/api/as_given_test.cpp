@@ -74,6 +74,18 @@ TEST_CASE("members omitted from a service stay omitted") {
         UnorderedJson::object());
 }
 
+TEST_CASE("an object that holds only empty members is returned with them") {
+  const UnorderedJson shown =
+      shown_after(R"({"TaskTemplate":{"ContainerSpec":{"Privileges":{"NoNewPrivileges":false}}}})");
+  CHECK(shown["TaskTemplate"]["ContainerSpec"]["Privileges"].at("NoNewPrivileges") == false);
+}
+
+TEST_CASE("keys and strings are escaped, and invalid UTF-8 is replaced") {
+  const model::Labels labels = {{"a\"b", "c\\\n\x01{"}, {"null", "\xc3\xa4\xff"}};
+  CHECK(value_text(labels) ==
+        "{\"a\\\"b\":\"c\\\\\\n\\u0001{\",\"null\":\"\xc3\xa4\xef\xbf\xbd\"}");
+}
+
 TEST_CASE("an empty member is shown under Docker's name, however it was spelled") {
   const UnorderedJson shown = shown_after(R"({"tasktemplate":{"restartpolicy":{"window":0}}})");
   CHECK(shown["TaskTemplate"]["RestartPolicy"]["Window"] == 0);
