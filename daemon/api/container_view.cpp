@@ -246,11 +246,8 @@ std::string_view container_state(const Container& container) {
   return "dead";
 }
 
-std::string containers_to_json(const std::vector<std::shared_ptr<const Container>>& rows,
-                               model::WallTime now) {
-  Json list = Json::array();
-  for (const auto& row : rows) list.push_back(summary(*row, now));
-  return container_text(list);
+std::string summary_to_json(const Container& container, model::WallTime now) {
+  return container_text(summary(container, now));
 }
 
 std::string container_to_json(const Container& c) {

@@ -2,10 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <memory>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "daemon/agent/containers/containers.hpp"
 
@@ -13,8 +11,8 @@ namespace skep::api {
 
 // "created", "running", "paused", "exited", "dead".
 std::string_view container_state(const agent::Container& container);
-std::string containers_to_json(const std::vector<std::shared_ptr<const agent::Container>>& rows,
-                               model::WallTime now);
+// One row of the list.
+std::string summary_to_json(const agent::Container& container, model::WallTime now);
 std::string container_to_json(const agent::Container& container);
 
 }  // namespace skep::api

@@ -14,6 +14,7 @@
 #include "daemon/api/event_log.hpp"
 #include "daemon/api/http/http.hpp"
 #include "daemon/api/image_lookups.hpp"
+#include "daemon/api/large_read.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 
@@ -32,6 +33,7 @@ struct Context {
   agent::Networks& networks;
   drivers::DriverSet& drivers;
   EventLog& events;
+  ReadPool& reads;
   const Options& options;
   ImageLookups image_lookups{};
 };
@@ -74,7 +76,8 @@ std::span<const Route> docker_plugin_routes();
 // Docker's other endpoints: 404 for lookups by name, empty lists, and 501 for the rest.
 std::span<const Route> absent_routes();
 
-// The committed state, or Docker's 503 when this node is not a manager.
+// The committed state, or Docker's 503 when this node is not a manager. For single rows only: whatever
+// walks a table is a LargeRead.
 Result<const store::View*> need_store(const Context& context);
 
 // ?version=N, which every update of a cluster object must carry.

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/lookup.hpp"
 
+#include <algorithm>
 #include <optional>
 #include <vector>
 
@@ -9,6 +10,9 @@
 
 namespace skep::api {
 namespace {
+
+// Counting stops here: a prefix of one letter matches one in sixteen of all tasks.
+constexpr size_t kMatchesCountedMax = 100;
 
 template <class T>
 using Rows = std::vector<store::Row<T>>;
@@ -27,15 +31,15 @@ Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, 
     walk(decltype(T::id){*first}, [&](const store::Row<T>& row) {
       if (!row->id.str().starts_with(reference)) return false;
       prefixed = row;
-      ++matches;
-      return true;
+      return ++matches <= kMatchesCountedMax;
     });
   }
   const std::string what = std::string(noun) + " " + std::string(reference);
   if (matches == 1) return prefixed;
   if (matches == 0) return fail(ErrorKind::not_found, what + " not found");
-  return fail(ErrorKind::invalid,
-              what + " is ambiguous (" + std::to_string(matches) + " matches found)");
+  const std::string count = (matches > kMatchesCountedMax ? "more than " : "") +
+                            std::to_string(std::min(matches, kMatchesCountedMax));
+  return fail(ErrorKind::invalid, what + " is ambiguous (" + count + " matches found)");
 }
 
 template <class T>
@@ -93,10 +97,10 @@ docker_json::TrustView trust_view(const Context& context) {
   return {trust.root_certificate_pem, trust.issuer_subject_der, trust.issuer_public_key_der};
 }
 
-docker_json::NodeView node_view(const Context& context, const model::Node& node) {
+docker_json::NodeView node_view(model::NodeId leader, const model::Node& node) {
   docker_json::NodeView view;
   view.node = node;
-  view.leader = node.manager && context.control.leader() == node.id;
+  view.leader = node.manager && leader == node.id;
   view.reachable = node.manager && node.manager->reachability == model::Reachability::reachable;
   const model::NodeTrust& trust = node.trust;
   // A node that hasn't reported its trusted roots has no TLSInfo. Clients show that as unknown.

@@ -21,7 +21,7 @@
 
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
-#include "core/store/view.hpp"
+#include "core/store/store.hpp"
 #include "daemon/netcheck/report.hpp"
 #include "daemon/storage/nameless_file.hpp"
 
@@ -105,7 +105,7 @@ class Control {
 
   virtual Membership membership() const = 0;
   // The committed state, or null when this node is not a manager. Valid until the next suspension.
-  virtual const store::View* store() const = 0;
+  virtual const store::Store* store() const = 0;
   // Waits until the store has everything committed before the call, whichever manager leads.
   // Returns immediately on a non-manager. Errors: unavailable, with Docker's message for a swarm
   // without a leader.

@@ -45,7 +45,7 @@ Status ManagerHost::require() const {
       "to connect this node to swarm and try again.");
 }
 
-const store::View* ManagerHost::store() const {
+const store::Store* ManagerHost::store() const {
   if (state_.locked() || !manager_ || !manager_->queue().store().cluster()) return nullptr;
   return &manager_->queue().store();
 }

@@ -40,7 +40,7 @@ class ManagerHost {
   // Succeeds if requests for the cluster can be served. The error tells the user why not.
   Status require() const;
   // Null unless the node is unlocked and runs a Manager whose store has the cluster.
-  const store::View* store() const;
+  const store::Store* store() const;
   // See manager::Control::fresh().
   asio::awaitable<Status> fresh();
 

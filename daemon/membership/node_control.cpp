@@ -60,7 +60,7 @@ manager::Membership NodeControl::membership() const {
   return out;
 }
 
-const store::View* NodeControl::store() const {
+const store::Store* NodeControl::store() const {
   return manager_.store();
 }
 

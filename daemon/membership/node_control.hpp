@@ -27,7 +27,7 @@ class NodeControl final : public manager::Control {
               SwarmLock& lock, Recovery& recovery);
 
   manager::Membership membership() const override;
-  const store::View* store() const override;
+  const store::Store* store() const override;
   model::NodeId leader() const override;
   manager::TrustInfo trust() const override;
   asio::awaitable<Status> fresh() override;

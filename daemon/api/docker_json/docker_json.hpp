@@ -40,7 +40,6 @@ struct NodeView {
 };
 
 std::string node_to_json(const NodeView& node);
-std::string nodes_to_json(const std::vector<NodeView>& nodes);
 
 // Role and Availability must be given: Docker refuses an update that leaves them out.
 Result<model::NodeSpec> parse_node_spec(std::string_view json);
@@ -69,7 +68,6 @@ struct ServiceView {
 // The request's spec. An absent Mode or Replicas means one replica.
 Result<model::ServiceSpec> parse_service_spec(std::string_view json);
 std::string service_to_json(const ServiceView& service);
-std::string services_to_json(const std::vector<ServiceView>& services);
 
 // Implements `insertDefaults=true`: fills in the defaults for restart policy, update, rollback,
 // endpoint and stop grace period.
@@ -100,7 +98,6 @@ struct TaskView {
 };
 
 std::string task_to_json(const TaskView& task);
-std::string tasks_to_json(const std::vector<TaskView>& tasks);
 
 // --- swarm
 
@@ -184,7 +181,6 @@ struct NetworkView {
 // The view of a cluster network, without containers.
 NetworkView cluster_network_view(const model::Network& network);
 std::string network_to_json(const NetworkView& network);
-std::string networks_to_json(const std::vector<NetworkView>& networks);
 
 // Body of POST /networks/create. A node-local network is `unimplemented`.
 struct NetworkCreate {
@@ -210,14 +206,6 @@ struct VolumeView {
   bool operator==(const VolumeView&) const = default;
 };
 std::string volume_to_json(const VolumeView& volume);
-
-// {"Volumes": [...], "Warnings": []}
-struct VolumeList {
-  std::vector<VolumeView> volumes;
-  std::vector<std::string> warnings;
-  bool operator==(const VolumeList&) const = default;
-};
-std::string volumes_to_json(const VolumeList& list);
 
 // Body of POST /volumes/create. All fields may be empty.
 struct VolumeCreate {

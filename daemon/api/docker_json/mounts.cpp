@@ -137,15 +137,6 @@ std::span<const Field<VolumeView>> Table<VolumeView>::fields() {
   return rows;
 }
 
-std::span<const Field<VolumeList>> Table<VolumeList>::fields() {
-  using T = VolumeList;
-  static const Field<T> rows[] = {
-      field<T, &T::volumes>("Volumes"),
-      field<T, &T::warnings>("Warnings"),
-  };
-  return rows;
-}
-
 std::span<const Field<VolumeCreate>> Table<VolumeCreate>::fields() {
   using T = VolumeCreate;
   static const Field<T> rows[] = {
@@ -176,9 +167,6 @@ Status refuse_unsupported_mounts(const Json& service_spec) {
 
 std::string volume_to_json(const VolumeView& volume) {
   return value_text(volume);
-}
-std::string volumes_to_json(const VolumeList& list) {
-  return value_text(list);
 }
 
 Result<VolumeCreate> parse_volume_create(std::string_view text) {

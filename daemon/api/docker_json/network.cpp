@@ -159,8 +159,5 @@ std::string pruned_networks_to_json(const std::vector<std::string>& names) {
 std::string network_to_json(const NetworkView& network) {
   return value_text(network);
 }
-std::string networks_to_json(const std::vector<NetworkView>& networks) {
-  return value_text(networks);
-}
 
 }  // namespace skep::docker_json

@@ -173,9 +173,6 @@ std::span<const Field<NodeView>> Table<NodeView>::fields() {
 std::string node_to_json(const NodeView& node) {
   return value_text(node);
 }
-std::string nodes_to_json(const std::vector<NodeView>& nodes) {
-  return value_text(nodes);
-}
 
 Result<model::NodeSpec> parse_node_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));

@@ -193,9 +193,6 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
 std::string service_to_json(const ServiceView& service) {
   return value_text(service);
 }
-std::string services_to_json(const std::vector<ServiceView>& services) {
-  return value_text(services);
-}
 
 model::ServiceSpec with_defaults(model::ServiceSpec spec) {
   if (!spec.task.restart) spec.task.restart.emplace();

@@ -42,7 +42,6 @@ SKEP_TABLE(SwarmInit);
 SKEP_TABLE(SwarmJoin);
 SKEP_TABLE(NetworkView);
 SKEP_TABLE(VolumeView);
-SKEP_TABLE(VolumeList);
 SKEP_TABLE(VolumeCreate);
 SKEP_TABLE(ExecCreate);
 SKEP_TABLE(ExecStart);

@@ -126,8 +126,5 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
 std::string task_to_json(const TaskView& task) {
   return value_text(task);
 }
-std::string tasks_to_json(const std::vector<TaskView>& tasks) {
-  return value_text(tasks);
-}
 
 }  // namespace skep::docker_json

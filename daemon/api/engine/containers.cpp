@@ -76,30 +76,38 @@ Status keep_by_age(const Context& context, const Filters& filters, std::vector<R
   return {};
 }
 
-asio::awaitable<Result<Response>> list_containers(Context& context, const Request& request,
-                                                  Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Filters filters,
-                     Filters::parse(request, {"ancestor", "before", "exited", "expose", "health",
-                                              "id", "is-task", "isolation", "label", "name",
-                                              "network", "publish", "since", "status", "volume"}));
-  SKEP_CO_TRY_ASSIGN(const std::optional<bool> is_task, filters.truth("is-task"));
-  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> asked, request.query_number("limit"));
+Result<List> select_containers(std::vector<Row> rows, const Filters& filters,
+                               const Request& request, model::WallTime now) {
+  SKEP_TRY_ASSIGN(const std::optional<bool> is_task, filters.truth("is-task"));
+  SKEP_TRY_ASSIGN(const std::optional<int64_t> asked, request.query_number("limit"));
   const size_t limit = asked && *asked > 0 ? static_cast<size_t>(*asked) : 0;  // 0: none
   const bool all =
       request.query_flag("all") || filters.has("status") || filters.has("exited") || limit > 0;
   const std::function<bool(std::string_view)> named = filters.pattern("name");
-  std::vector<Row> rows = context.containers.list();
   std::erase_if(rows, [&](const Row& row) {
     return (!all && row->state != agent::ContainerState::running &&
             row->state != agent::ContainerState::paused) ||
            (is_task && *is_task != row->labels.contains("com.docker.swarm.task.id")) ||
            !listed(filters, named, *row);
   });
-  SKEP_CO_TRY(keep_by_age(context, filters, rows));
   std::stable_sort(rows.begin(), rows.end(),
                    [](const Row& a, const Row& b) { return a->created_at > b->created_at; });
   if (limit > 0 && rows.size() > limit) rows.resize(limit);
-  co_return Response::json(containers_to_json(rows, context.options.now()));
+  return list_of(std::move(rows), [now](const Row& row) { return summary_to_json(*row, now); });
+}
+
+asio::awaitable<Result<Response>> list_containers(Context& context, const Request& request,
+                                                  Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const Filters filters,
+                     Filters::parse(request, {"ancestor", "before", "exited", "expose", "health",
+                                              "id", "is-task", "isolation", "label", "name",
+                                              "network", "publish", "since", "status", "volume"}));
+  LargeRead read = co_await LargeRead::begin(context);
+  std::vector<Row> rows = context.containers.list();
+  SKEP_CO_TRY(keep_by_age(context, filters, rows));
+  const model::WallTime now = context.options.now();
+  const auto select = [&] { return select_containers(std::move(rows), filters, request, now); };
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_container(Context& context, const Request& request,

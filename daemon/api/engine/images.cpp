@@ -59,6 +59,18 @@ bool has_reference(const agent::Image& image, const std::string& wanted) {
          std::ranges::any_of(image.digests, fits_digest);
 }
 
+std::string image_summary(const agent::Image& image) {
+  return image_text(Json{{"Id", image.id},
+                         {"ParentId", ""},
+                         {"RepoTags", Json(image.tags)},
+                         {"RepoDigests", Json(image.digests)},
+                         {"Created", image.created_at.unix_ns / 1'000'000'000},
+                         {"Size", image.size},
+                         {"SharedSize", -1},
+                         {"Labels", labels_of(image)},
+                         {"Containers", -1}});
+}
+
 // The creation time of the image named by before= or since=, or nullopt if the filter isn't used.
 asio::awaitable<Result<std::optional<model::WallTime>>> made_at(Context& context,
                                                                 const Filters& filters,
@@ -71,7 +83,8 @@ asio::awaitable<Result<std::optional<model::WallTime>>> made_at(Context& context
   co_return time;
 }
 
-asio::awaitable<Result<Response>> list_images(Context& context, const Request& request, Exchange&) {
+asio::awaitable<Result<Response>> list_images(Context& context, const Request& request,
+                                              Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(
       const Filters filters,
       Filters::parse(request, {"dangling", "label", "reference", "before", "since"}));
@@ -80,28 +93,21 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> since,
                      co_await made_at(context, filters, "since"));
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
-  SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> images, co_await context.images.list());
-  Json json = Json::array();
-  for (const agent::Image& image : images) {
-    const Json labels = labels_of(image);
-    const bool fits =
-        (!before || image.created_at < *before) && (!since || image.created_at > *since) &&
-        filters.allows_label("label", as_map(labels)) &&
-        filters.allows("reference",
-                       [&](const std::string& wanted) { return has_reference(image, wanted); }) &&
-        (!dangling || *dangling == (image.tags.empty() && image.digests.empty()));
-    if (!fits) continue;
-    json.push_back(Json{{"Id", image.id},
-                        {"ParentId", ""},
-                        {"RepoTags", Json(image.tags)},
-                        {"RepoDigests", Json(image.digests)},
-                        {"Created", image.created_at.unix_ns / 1'000'000'000},
-                        {"Size", image.size},
-                        {"SharedSize", -1},
-                        {"Labels", labels},
-                        {"Containers", -1}});
-  }
-  co_return Response::json(image_text(json));
+  SKEP_CO_TRY_ASSIGN(std::vector<agent::Image> images, co_await context.images.list());
+  const auto fits = [&](const agent::Image& image) {
+    return (!before || image.created_at < *before) && (!since || image.created_at > *since) &&
+           filters.allows_label("label", as_map(labels_of(image))) &&
+           filters.allows(
+               "reference",
+               [&](const std::string& wanted) { return has_reference(image, wanted); }) &&
+           (!dangling || *dangling == (image.tags.empty() && image.digests.empty()));
+  };
+  const auto select = [&] {
+    std::erase_if(images, std::not_fn(fits));
+    return list_of(std::move(images), &image_summary);
+  };
+  LargeRead read = co_await LargeRead::begin(context);
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_image(Context& context, const Request& request,

@@ -32,19 +32,32 @@ NetworkView network_view(const agent::Networks::Local& network) {
   return view;
 }
 
-std::vector<NetworkView> all_networks(const Context& context) {
+// What the views are made from. Taken on the loop; any thread may read it.
+struct NetworkSources {
+  NetworkSources(const Context& context, const LargeRead& read)
+      : snapshot(read.store().value_or(nullptr)),
+        local(context.networks.local_networks()),
+        containers(context.containers.list()) {
+    if (!snapshot) sent = context.networks.cluster_networks();
+  }
+
+  const store::View* snapshot;       // null except on a manager
+  std::vector<model::Network> sent;  // to the agent, if there is no snapshot
+  std::vector<agent::Networks::Local> local;
+  std::vector<std::shared_ptr<const agent::Container>> containers;
+};
+
+std::vector<NetworkView> all_networks(const NetworkSources& sources) {
   std::vector<NetworkView> views;
-  for (const auto& network : context.networks.local_networks())
-    views.push_back(network_view(network));
+  for (const auto& network : sources.local) views.push_back(network_view(network));
   const auto add = [&](const model::Network& network) {
     views.push_back(docker_json::cluster_network_view(network));
   };
-  if (const Result<const store::View*> store = need_store(context)) {
-    (*store)->each_network([&](const store::Row<model::Network>& network) { add(*network); });
-  } else {
-    std::ranges::for_each(context.networks.cluster_networks(), add);
+  if (sources.snapshot) {
+    sources.snapshot->each_network([&](const store::Row<model::Network>& row) { add(*row); });
   }
-  for (const auto& container : context.containers.list()) {
+  std::ranges::for_each(sources.sent, add);
+  for (const auto& container : sources.containers) {
     for (const agent::ContainerNetwork& end : container->networks) {
       // A cluster network's name may have passed to a new network while the container stops.
       const auto view = std::ranges::find_if(views, [&](const NetworkView& network) {
@@ -59,10 +72,9 @@ std::vector<NetworkView> all_networks(const Context& context) {
   return views;
 }
 
-// The ids of the networks that services use. Empty except on a manager.
-std::set<std::string> networks_of_services(const Context& context) {
+// The ids of the networks that services use. Empty without a store.
+std::set<std::string> networks_of_services(const store::View* store) {
   std::set<std::string> ids;
-  const store::View* store = context.control.store();
   if (!store) return ids;
   store->each_service([&](const store::Row<model::Service>& service) {
     const auto spec = store->spec_of(*service);
@@ -76,19 +88,17 @@ bool predefined(const NetworkView& network) {
   return network.scope == "local";
 }
 
-asio::awaitable<Result<Response>> list_networks(Context& context, const Request& request,
-                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(
-      const Filters filters,
-      Filters::parse(request, {"driver", "id", "label", "name", "scope", "type", "dangling"}));
-  SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
+Result<List> select_networks(const NetworkSources& sources, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"driver", "id", "label", "name",
+                                                                  "scope", "type", "dangling"}));
+  SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
   const std::function<bool(std::string_view)> named = filters.pattern("name");
-  const auto used = dangling ? networks_of_services(context) : std::set<std::string>();
+  const auto used = networks_of_services(dangling ? sources.snapshot : nullptr);
   const auto unused = [&](const NetworkView& network) {
     return !predefined(network) && !network.ingress && network.containers.empty() &&
            !used.contains(network.id);
   };
-  std::vector<NetworkView> views = all_networks(context);
+  std::vector<NetworkView> views = all_networks(sources);
   std::erase_if(views, [&](const NetworkView& network) {
     return !filters.allows_equal("driver", network.driver) ||
            !filters.allows_prefix("id", network.id) ||
@@ -100,14 +110,22 @@ asio::awaitable<Result<Response>> list_networks(Context& context, const Request&
                            }) ||
            (dangling && *dangling != unused(network));
   });
-  co_return Response::json(docker_json::networks_to_json(views));
+  return list_of(std::move(views), &docker_json::network_to_json);
 }
 
-Result<NetworkView> find_view(const Context& context, const std::string& reference,
+asio::awaitable<Result<Response>> list_networks(Context& context, const Request& request,
+                                                Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  const NetworkSources sources(context, read);
+  const auto select = [&] { return select_networks(sources, request); };
+  co_return co_await read.send(exchange, select);
+}
+
+Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& reference,
                               std::string_view scope) {
   // Docker's CLI resolves a service's --network this way, so explain the rejection here.
   if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
-  std::vector<NetworkView> views = all_networks(context);
+  std::vector<NetworkView> views = all_networks(sources);
   if (!scope.empty()) {
     std::erase_if(views, [&](const NetworkView& network) { return network.scope != scope; });
   }
@@ -131,10 +149,24 @@ Result<NetworkView> find_view(const Context& context, const std::string& referen
   return fail(ErrorKind::not_found, "network " + reference + " not found");
 }
 
+// The network that the request's path names. An empty `scope` allows any.
+asio::awaitable<Result<NetworkView>> find_view(Context& context, const Request& request,
+                                               std::string_view scope) {
+  LargeRead read = co_await LargeRead::begin(context);
+  const NetworkSources sources(context, read);
+  NetworkView view;
+  const auto pick = [&]() -> Status {
+    SKEP_TRY_ASSIGN(view, pick_view(sources, request.parameter("id"), scope));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(pick));
+  co_return view;
+}
+
 asio::awaitable<Result<Response>> inspect_network(Context& context, const Request& request,
                                                   Exchange&) {
   SKEP_CO_TRY_ASSIGN(const NetworkView view,
-                     find_view(context, request.parameter("id"), request.query_value("scope")));
+                     co_await find_view(context, request, request.query_value("scope")));
   co_return Response::json(docker_json::network_to_json(view));
 }
 
@@ -154,7 +186,7 @@ asio::awaitable<Result<Response>> create_network(Context& context, const Request
 
 asio::awaitable<Result<Response>> remove_network(Context& context, const Request& request,
                                                  Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const NetworkView view, find_view(context, request.parameter("id"), ""));
+  SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, request, ""));
   if (predefined(view)) {
     co_return fail(ErrorKind::denied,
                    view.name + " is a pre-defined network and cannot be removed");
@@ -166,34 +198,39 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
 }
 
 // The cluster networks that no service uses and that match the request's filters.
-Result<std::vector<model::Network>> prunable_networks(const Context& context,
-                                                      const Request& request) {
-  SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
+asio::awaitable<Result<std::vector<model::Network>>> prunable_networks(Context& context,
+                                                                       const Request& request) {
+  SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
   const std::vector<std::string>& times = filters.values("until");
-  if (times.size() > 1) return fail(ErrorKind::invalid, "more than one until filter specified");
+  if (times.size() > 1) co_return fail(ErrorKind::invalid, "more than one until filter specified");
   std::optional<model::WallTime> until;
   if (!times.empty()) {
     until = parse_moment(times.front(), context.options.now());
-    if (!until) return fail(ErrorKind::invalid, "invalid filter 'until=" + times.front() + "'");
+    if (!until) co_return fail(ErrorKind::invalid, "invalid filter 'until=" + times.front() + "'");
   }
   std::vector<model::Network> networks;
-  if (context.control.membership().state == manager::LocalState::inactive) return networks;
-  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
-  const std::set<std::string> used = networks_of_services(context);
-  store->each_network([&](const store::Row<model::Network>& network) {
-    const model::Labels& labels = network->spec.labels;
-    if (network->ingress || used.contains(network->id.str())) return;
-    if (until && network->meta.created_at > *until) return;
-    if (filters.has("label!") && filters.allows_label("label!", labels)) return;
-    if (filters.allows_label("label", labels)) networks.push_back(*network);
-  });
-  return networks;
+  if (context.control.membership().state == manager::LocalState::inactive) co_return networks;
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto search = [&] {
+    const std::set<std::string> used = networks_of_services(store);
+    store->each_network([&](const store::Row<model::Network>& network) {
+      const model::Labels& labels = network->spec.labels;
+      if (network->ingress || used.contains(network->id.str())) return;
+      if (until && network->meta.created_at > *until) return;
+      if (filters.has("label!") && filters.allows_label("label!", labels)) return;
+      if (filters.allows_label("label", labels)) networks.push_back(*network);
+    });
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(search));
+  co_return networks;
 }
 
 asio::awaitable<Result<Response>> prune_networks(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const std::vector<model::Network> networks,
-                     prunable_networks(context, request));
+                     co_await prunable_networks(context, request));
   std::vector<std::string> names;
   for (const model::Network& network : networks) {
     const Status removed = co_await context.control.remove_network(network.id);

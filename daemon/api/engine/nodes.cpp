@@ -24,16 +24,25 @@ bool listed(const Filters& filters, const model::Node& node) {
          filters.allows_equal("membership", "accepted");
 }
 
-asio::awaitable<Result<Response>> list_nodes(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  SKEP_CO_TRY_ASSIGN(
-      const Filters filters,
-      Filters::parse(request, {"id", "label", "node.label", "membership", "name", "role"}));
-  std::vector<docker_json::NodeView> views;
-  store->each_node([&](const store::Row<model::Node>& node) {
-    if (listed(filters, *node)) views.push_back(node_view(context, *node));
+Result<List> select_nodes(const store::View& store, model::NodeId leader, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"id", "label", "node.label",
+                                                                  "membership", "name", "role"}));
+  std::vector<const model::Node*> nodes;
+  store.each_node([&](const store::Row<model::Node>& node) {
+    if (listed(filters, *node)) nodes.push_back(node.get());
   });
-  co_return Response::json(docker_json::nodes_to_json(views));
+  return list_of(std::move(nodes), [leader](const model::Node* node) {
+    return docker_json::node_to_json(node_view(leader, *node));
+  });
+}
+
+asio::awaitable<Result<Response>> list_nodes(Context& context, const Request& request,
+                                             Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const model::NodeId leader = context.control.leader();
+  const auto select = [&] { return select_nodes(*store, leader, request); };
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_node(Context& context, const Request& request,
@@ -41,7 +50,7 @@ asio::awaitable<Result<Response>> inspect_node(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
-  co_return Response::json(docker_json::node_to_json(node_view(context, *node)));
+  co_return Response::json(docker_json::node_to_json(node_view(context.control.leader(), *node)));
 }
 
 asio::awaitable<Result<Response>> update_node(Context& context, const Request& request, Exchange&) {

@@ -51,26 +51,33 @@ asio::awaitable<Result<Response>> create_service(Context& context, const Request
   co_return Response::json(with_warnings(docker_json::created_to_json(id.str()), warnings), 201);
 }
 
-asio::awaitable<Result<Response>> list_services(Context& context, const Request& request,
-                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  SKEP_CO_TRY_ASSIGN(const Filters filters,
-                     Filters::parse(request, {"id", "name", "label", "mode", "runtime"}));
-  const bool with_counts = request.query_flag("status");
-  std::vector<docker_json::ServiceView> views;
-  store->each_service([&](const store::Row<model::Service>& service) {
-    const auto spec = store->spec_of(*service);
-    if (!spec || !filters.allows_prefix("id", service->id.str()) ||
-        !filters.allows_prefix("name", service->name) ||
-        !filters.allows_label("label", spec->labels) ||
-        !filters.allows_equal("mode", "replicated") ||
-        !filters.allows_equal("runtime", "container")) {
-      return;
+Result<List> select_services(const store::View& store, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters,
+                  Filters::parse(request, {"id", "name", "label", "mode", "runtime"}));
+  std::vector<const model::Service*> services;
+  store.each_service([&](const store::Row<model::Service>& service) {
+    const auto spec = store.spec_of(*service);
+    if (spec && (!filters.has("id") || filters.allows_prefix("id", service->id.str())) &&
+        filters.allows_prefix("name", service->name) &&
+        filters.allows_label("label", spec->labels) && filters.allows_equal("mode", "replicated") &&
+        filters.allows_equal("runtime", "container")) {
+      services.push_back(service.get());
     }
-    views.push_back(service_view(*store, *service));
-    if (with_counts) views.back().counts = count_tasks(*store, *service);
   });
-  co_return Response::json(docker_json::services_to_json(views));
+  const bool with_counts = request.query_flag("status");
+  return list_of(std::move(services), [&store, with_counts](const model::Service* service) {
+    docker_json::ServiceView view = service_view(store, *service);
+    if (with_counts) view.counts = count_tasks(store, *service);
+    return docker_json::service_to_json(view);
+  });
+}
+
+asio::awaitable<Result<Response>> list_services(Context& context, const Request& request,
+                                                Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto select = [&] { return select_services(*store, request); };
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_service(Context& context, const Request& request,

@@ -79,15 +79,11 @@ Json swarm_section(const Context& context) {
     swarm["RemoteManagers"].push_back(
         Json{{"NodeID", manager.node ? manager.node.str() : ""}, {"Addr", manager.address}});
   }
-  const store::View* store = context.control.store();
+  const store::Store* store = context.control.store();
   if (!store || !store->cluster()) return swarm;
-  uint64_t nodes = 0;
   uint64_t managers = 0;
-  store->each_node([&](const store::Row<model::Node>& node) {
-    ++nodes;
-    if (node->manager) ++managers;
-  });
-  swarm["Nodes"] = nodes;
+  store->each_manager([&](const store::Row<model::Node>&) { ++managers; });
+  swarm["Nodes"] = store->node_count();
   swarm["Managers"] = managers;
   docker_json::SwarmView view;
   view.cluster = *store->cluster();

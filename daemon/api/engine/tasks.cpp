@@ -4,6 +4,7 @@
 // with an older spec version but an equivalent template also matches, so that scaling doesn't drop
 // running tasks from the count.
 // SPDX-License-Identifier: Apache-2.0
+#include <map>
 #include <set>
 
 #include "daemon/api/context.hpp"
@@ -21,7 +22,7 @@ struct Selection {
   std::set<model::NodeId> nodes;
 };
 
-Selection select(const store::View& store, const Filters& filters) {
+Selection resolve_owners(const store::View& store, const Filters& filters) {
   Selection selection;
   for (const std::string& reference : filters.values("service")) {
     if (const auto found = find_service(store, reference)) selection.services.insert((*found)->id);
@@ -46,8 +47,8 @@ bool listed(const store::View& store, const Filters& filters, const Selection& s
             const model::Task& task) {
   if (filters.has("service") && !selection.services.contains(task.service)) return false;
   if (filters.has("node") && !selection.nodes.contains(task.node)) return false;
-  if (!filters.allows_prefix("id", task.id.str()) ||
-      !filters.allows_prefix("name", model::task_name(task)) ||
+  if ((filters.has("id") && !filters.allows_prefix("id", task.id.str())) ||
+      (filters.has("name") && !filters.allows_prefix("name", model::task_name(task))) ||
       !filters.allows_equal("runtime", "container")) {
     return false;
   }
@@ -60,33 +61,46 @@ bool listed(const store::View& store, const Filters& filters, const Selection& s
   });
 }
 
-asio::awaitable<Result<Response>> list_tasks(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  SKEP_CO_TRY_ASSIGN(const Filters filters,
-                     Filters::parse(request, {"id", "name", "service", "node", "desired-state",
-                                              "label", "runtime", "_up-to-date"}));
+Result<List> select_tasks(const store::View& store, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters,
+                  Filters::parse(request, {"id", "name", "service", "node", "desired-state",
+                                           "label", "runtime", "_up-to-date"}));
   for (const std::string& state : filters.values("desired-state")) {
     if (!model::parse_task_state(state)) {
-      co_return fail(ErrorKind::invalid, "Invalid filter 'desired-state=" + state + "'");
+      return fail(ErrorKind::invalid, "Invalid filter 'desired-state=" + state + "'");
     }
   }
-  SKEP_CO_TRY_ASSIGN(const std::optional<bool> only_up_to_date, filters.truth("_up-to-date"));
-  const Selection selection = select(*store, filters);
-  TaskViews task_views(*store);
-  std::vector<docker_json::TaskView> views;
+  SKEP_TRY_ASSIGN(const std::optional<bool> only_up_to_date, filters.truth("_up-to-date"));
+  const Selection selection = resolve_owners(store, filters);
+  std::map<model::SpecKey, bool> current;  // comparing two templates is slow
+  std::vector<const model::Task*> tasks;
   const auto visit = [&](const store::Row<model::Task>& task) {
-    if (!listed(*store, filters, selection, *task)) return;
-    if (only_up_to_date.value_or(false) && !up_to_date(*store, *task)) return;
-    views.push_back(task_views.of(*task));
+    if (!listed(store, filters, selection, *task)) return;
+    if (only_up_to_date.value_or(false)) {
+      const auto [known, is_new] = current.try_emplace({task->service, task->spec_version});
+      if (is_new) known->second = up_to_date(store, *task);
+      if (!known->second) return;
+    }
+    tasks.push_back(task.get());
   };
   if (filters.has("service")) {
-    for (const model::ServiceId& id : selection.services) store->each_task_of_service(id, visit);
+    for (const model::ServiceId& id : selection.services) store.each_task_of_service(id, visit);
   } else if (filters.has("node")) {
-    for (const model::NodeId& id : selection.nodes) store->each_task_of_node(id, visit);
+    for (const model::NodeId& id : selection.nodes) store.each_task_of_node(id, visit);
   } else {
-    store->each_task(visit);
+    store.each_task(visit);
   }
-  co_return Response::json(docker_json::tasks_to_json(views));
+  return list_of(std::move(tasks), [views = TaskViews(store)](const model::Task* task) mutable {
+    return docker_json::task_to_json(views.of(*task));
+  });
+}
+
+asio::awaitable<Result<Response>> list_tasks(Context& context, const Request& request,
+                                             Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto select = [&] { return select_tasks(*store, request); };
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& request,

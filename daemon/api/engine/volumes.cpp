@@ -45,23 +45,33 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
   co_return Response::json(docker_json::volume_to_json(view_of(volume)), 201);
 }
 
-asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& request,
-                                               Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Filters filters,
-                     Filters::parse(request, {"dangling", "driver", "label", "name"}));
-  SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
+Result<List> select_volumes(std::vector<agent::Volume> volumes, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters,
+                  Filters::parse(request, {"dangling", "driver", "label", "name"}));
+  SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
   const std::function<bool(std::string_view)> named = filters.pattern("name");
-  docker_json::VolumeList found;
-  for (const agent::Volume& volume : context.volumes.list()) {
-    const bool listed = (!dangling || *dangling == volume.holders.empty()) &&
-                        filters.allows("driver",
-                                       [&](const std::string& wanted) {
-                                         return model::volume_driver_name(wanted) == volume.driver;
-                                       }) &&
-                        filters.allows_label("label", volume.labels) && named(volume.name);
-    if (listed) found.volumes.push_back(view_of(volume));
-  }
-  co_return Response::json(docker_json::volumes_to_json(found));
+  std::erase_if(volumes, [&](const agent::Volume& volume) {
+    const auto is_driver = [&](const std::string& wanted) {
+      return model::volume_driver_name(wanted) == volume.driver;
+    };
+    return (dangling && *dangling != volume.holders.empty()) ||
+           !filters.allows("driver", is_driver) || !filters.allows_label("label", volume.labels) ||
+           !named(volume.name);
+  });
+  List list = list_of(std::move(volumes), [](const agent::Volume& volume) {
+    return docker_json::volume_to_json(view_of(volume));
+  });
+  list.opening = R"({"Volumes":[)";
+  list.closing = R"(],"Warnings":[]})";
+  return list;
+}
+
+asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& request,
+                                               Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  std::vector<agent::Volume> volumes = context.volumes.list();
+  const auto select = [&] { return select_volumes(std::move(volumes), request); };
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_volume(Context& context, const Request& request,

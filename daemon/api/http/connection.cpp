@@ -79,6 +79,7 @@ class HttpConnection final : public Connection, public Exchange {
 
   asio::awaitable<bool> begin_stream(int status, std::string content_type) override;
   asio::awaitable<bool> write(std::string bytes) override;
+  void abort() override { close(); }
   asio::awaitable<bool> hijack(std::string content_type) override;
   asio::awaitable<std::optional<std::string>> read_raw() override;
   asio::awaitable<bool> write_raw(std::string bytes) override;

@@ -62,6 +62,8 @@ class Exchange {
   // disconnected.
   virtual asio::awaitable<bool> begin_stream(int status, std::string content_type) = 0;
   virtual asio::awaitable<bool> write(std::string bytes) = 0;
+  // Closes the connection without ending the body, so that the client knows it is incomplete.
+  virtual void abort() = 0;
 
   // Takes over the connection, with 101 if the client requested an upgrade and 200 otherwise. Use
   // the raw calls afterwards. The connection closes when the handler returns.

@@ -66,8 +66,9 @@ struct ApiServer::Impl {
       : loop(io),
         options(std::move(given)),
         events(io, control, node.events, options.now),
+        reads(io.get_executor()),
         context{io,      control, node.containers, node.images, node.volumes, node.networks,
-                drivers, events,  options},
+                drivers, events,  reads,           options},
         acceptor(io) {}
 
   asio::awaitable<void> accept();
@@ -76,6 +77,7 @@ struct ApiServer::Impl {
   asio::io_context& loop;
   const Options options;
   EventLog events;
+  ReadPool reads;
   Context context;
   Dispatcher dispatcher;
   Protocol::acceptor acceptor;

@@ -27,39 +27,51 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
 namespace {
 
 // Strings from drivers and from the query may not be valid UTF-8.
-Response net_response(const nlohmann::json& body) {
-  return Response::json(
-      body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace));
+std::string net_text(const nlohmann::json& body) {
+  return body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
 }
 
-asio::awaitable<Result<Response>> net_check(Context& context, const Request&, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const netcheck::Reports reports,
-                     co_await context.control.check_networks(netcheck::NodeChoice()));
-  auto nodes = nlohmann::json::array();
-  for (const netcheck::NodeReport& report : reports) {
-    auto findings = nlohmann::json::array();
-    for (const netcheck::Finding& one : report.findings) {
-      findings.push_back({{"network", one.network},
-                          {"text", one.text},
-                          {"state", one.state},
-                          {"age_ms", one.age.count()}});
-    }
-    nodes.push_back({{"id", report.node ? report.node.str() : ""},
-                     {"name", report.name},
-                     {"findings", std::move(findings)}});
+std::string report_text(const netcheck::NodeReport& report) {
+  auto findings = nlohmann::json::array();
+  for (const netcheck::Finding& one : report.findings) {
+    findings.push_back({{"network", one.network},
+                        {"text", one.text},
+                        {"state", one.state},
+                        {"age_ms", one.age.count()}});
   }
-  co_return net_response({{"nodes", std::move(nodes)}});
+  return net_text({{"id", report.node ? report.node.str() : ""},
+                   {"name", report.name},
+                   {"findings", std::move(findings)}});
+}
+
+asio::awaitable<Result<Response>> net_check(Context& context, const Request&, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(netcheck::Reports reports,
+                     co_await context.control.check_networks(netcheck::NodeChoice()));
+  const auto select = [&] {
+    List list = list_of(std::move(reports), &report_text);
+    list.opening = R"({"nodes":[)";
+    list.closing = "]}";
+    return list;
+  };
+  LargeRead read = co_await LargeRead::begin(context);
+  co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> net_trace(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   const TraceRequest asked{request.query_value("from"), request.query_value("to")};
-  SKEP_CO_TRY_ASSIGN(Trace trace, trace_connection(*store, asked));
+  Trace trace;
+  const auto follow = [&]() -> Status {
+    SKEP_TRY_ASSIGN(trace, trace_connection(*store, asked));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(follow));
   if (trace.outcome != Trace::Outcome::fails) {
     SKEP_CO_TRY_ASSIGN(const auto reports, co_await context.control.check_networks(trace.nodes));
     add_findings(trace, reports);
   }
-  co_return net_response({{"steps", trace.steps}, {"outcome", trace.outcome}});
+  co_return Response::json(net_text({{"steps", trace.steps}, {"outcome", trace.outcome}}));
 }
 
 }  // namespace

@@ -123,8 +123,21 @@ asio::awaitable<Result<std::string>> NetworkChecker::forwarded_check(
   co_return reply.SerializeAsString();
 }
 
+asio::awaitable<Result<netcheck::ViewDigests>> NetworkChecker::store_digests() {
+  const Alive alive = alive_;
+  const auto digests = std::make_shared<netcheck::ViewDigests>();
+  std::function<Status()> work = [digests, snapshot = queue_.store().snapshot()] {
+    *digests = netcheck::digests_of(*snapshot);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await digest_work_.run(std::move(work)));
+  if (alive.expired()) co_return manager_stopping();
+  co_return std::move(*digests);
+}
+
 asio::awaitable<Result<netcheck::Reports>> NetworkChecker::ask_nodes(netcheck::NodeChoice nodes) {
-  netcheck::StoreDigests digests{.before = netcheck::digests_of(queue_.store())};
+  netcheck::StoreDigests digests;
+  SKEP_CO_TRY_ASSIGN(digests.before, co_await store_digests());
   std::vector<NetworkQuestion> questions;
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (!nodes.empty() && !nodes.contains(node->id)) return;
@@ -139,7 +152,7 @@ asio::awaitable<Result<netcheck::Reports>> NetworkChecker::ask_nodes(netcheck::N
     }
   }
   if (alive.expired()) co_return manager_stopping();
-  digests.after = netcheck::digests_of(queue_.store());
+  SKEP_CO_TRY_ASSIGN(digests.after, co_await store_digests());
   netcheck::Reports reports;
   for (NetworkQuestion& question : questions) {
     question.conclude(queue_.store(), digests);

@@ -10,6 +10,7 @@
 
 #include <string>
 
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/manager/dispatch/dispatcher.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/netcheck/report.hpp"
@@ -35,11 +36,14 @@ class NetworkChecker {
 
  private:
   asio::awaitable<Result<netcheck::Reports>> ask_nodes(netcheck::NodeChoice nodes);
+  // The digests of the store as it is at the call. Errors: unavailable if the manager has stopped.
+  asio::awaitable<Result<netcheck::ViewDigests>> store_digests();
 
   const Queue& queue_;
   const Dispatcher& dispatcher_;
   LeaderClient& leader_;
   Alive alive_;
+  async::BlockingWork digest_work_;  // a digest covers every task, which is too much for the loop
 };
 
 }  // namespace skep::manager

@@ -31,7 +31,7 @@ class FakeControl final : public manager::Control {
   explicit FakeControl(FakeCluster& cluster) : cluster_(cluster) {}
 
   manager::Membership membership() const override { return cluster_.membership; }
-  const store::View* store() const override {
+  const store::Store* store() const override {
     return cluster_.membership.is_manager ? &cluster_.store : nullptr;
   }
   asio::awaitable<Status> fresh() override { co_return cluster_.catch_up(); }
@@ -190,6 +190,7 @@ class NoExchange final : public Exchange {
  public:
   asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
   asio::awaitable<bool> write(std::string) override { co_return false; }
+  void abort() override {}
   asio::awaitable<bool> hijack(std::string) override { co_return false; }
   asio::awaitable<std::optional<std::string>> read_raw() override { co_return std::nullopt; }
   asio::awaitable<bool> write_raw(std::string) override { co_return false; }
@@ -294,8 +295,9 @@ struct ApiWorld::Node {
         events(options.now),
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginEnvironment()))),
         log(loop, control, events, options.now),
+        reads(loop.get_executor()),
         context{loop,     control,  containers, images, world.volumes,
-                networks, *drivers, log,        options} {}
+                networks, *drivers, log,        reads,  options} {}
 
   Options options = options_of_test();
   FakeControl control;
@@ -305,6 +307,7 @@ struct ApiWorld::Node {
   agent::NodeEvents events;
   std::unique_ptr<drivers::DriverSet> drivers;
   EventLog log;
+  ReadPool reads;
   Context context;
   NoExchange exchange;
   Dispatcher dispatcher;
@@ -353,6 +356,15 @@ std::string ApiWorld::ask_over_socket(const std::string& bytes) {
   loop_.restart();
   loop_.run();
   return end == asio::error::eof ? answer : answer + end.message();
+}
+
+asio::local::stream_protocol::socket ApiWorld::connect() {
+  asio::local::stream_protocol::socket client(loop_), server(loop_);
+  asio::local::connect_pair(client, server);
+  const std::shared_ptr<Connection> connection =
+      Connection::make(std::move(server), node_->dispatcher, node_->context);
+  asio::co_spawn(loop_, connection->run(), [connection](std::exception_ptr) {});
+  return client;
 }
 
 std::vector<std::string> ApiWorld::events() const {

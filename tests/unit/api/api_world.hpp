@@ -7,6 +7,7 @@
 #pragma once
 
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/local/stream_protocol.hpp>
 #include <functional>
 #include <map>
 #include <memory>
@@ -71,6 +72,9 @@ class ApiWorld {
   // Sends these bytes over a socket and reads until EOF. If the read fails instead, appends the
   // error's name.
   std::string ask_over_socket(const std::string& bytes);
+  // A client's end of a new connection. It is served while the caller runs loop().
+  asio::local::stream_protocol::socket connect();
+  boost::asio::io_context& loop() { return loop_; }
   // "volume prune ID reclaimed=5", oldest first.
   std::vector<std::string> events() const;
 

@@ -263,8 +263,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   ServiceView service{*model::ServiceId::parse(id('s')), meta, parsed(kCreate), {}, {}};
   service.previous = service.spec;
   service.counts = ServiceCounts{1, 2, 0};
-  CHECK(parse_value<std::vector<ServiceView>>(services_to_json({service})).value().front() ==
-        service);
+  CHECK(parse_value<ServiceView>(service_to_json(service)).value() == service);
 
   NodeView node;
   node.node.id = *model::NodeId::parse(id('n'));
@@ -292,7 +291,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
                       "non-zero exit (1)",
                       model::ContainerStatus{std::string(64, 'c'), 12, 1}};
   task.spec = service.spec.task;
-  CHECK(parse_value<std::vector<TaskView>>(tasks_to_json({task})).value().front() == task);
+  CHECK(parse_value<TaskView>(task_to_json(task)).value() == task);
 
   SwarmView swarm;
   swarm.cluster.id = *model::ClusterId::parse(id('c'));
@@ -311,8 +310,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   network.subnet = "172.17.0.0/16";
   network.gateway = "172.17.0.1";
   network.containers["c"] = {"web.1.x", "e", "02:42", "172.17.0.2/16"};
-  CHECK(parse_value<std::vector<NetworkView>>(networks_to_json({network})).value().front() ==
-        network);
+  CHECK(parse_value<NetworkView>(network_to_json(network)).value() == network);
 }
 
 TEST_CASE("the bodies of init and join survive a round trip, zero meaning the default") {

@@ -234,11 +234,6 @@ TEST_CASE("volume inspect, list and create documents match Docker's") {
   CHECK(shown["Name"] == "data");
   CHECK(shown["Options"] == OrderedJson::object());
   CHECK(docker_json::parse_value<docker_json::VolumeView>(shown.dump()) == view);
-  docker_json::VolumeList list;
-  list.volumes = {view};
-  CHECK(docker_json::parse_value<docker_json::VolumeList>(docker_json::volumes_to_json(list)) ==
-        list);
-  CHECK(docker_json::volumes_to_json({}) == R"({"Volumes":[],"Warnings":[]})");
   CHECK(docker_json::pruned_volumes_to_json({"a"}, 7) ==
         R"({"VolumesDeleted":["a"],"SpaceReclaimed":7})");
 

@@ -1,0 +1,149 @@
+// Each piece of a list is one job for the workers, so lists take turns on the threads.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/large_read.hpp"
+
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <optional>
+
+#include "daemon/api/context.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::api {
+namespace {
+
+// Two, so that a trace through a large cluster doesn't hold up the lists.
+constexpr size_t kReadThreads = 2;
+// Fits into a socket's buffer, so the client reads one piece while the next is printed.
+constexpr size_t kListPieceBytes = 128 << 10;
+constexpr std::chrono::seconds kStallMaxWhenBusy{3};
+constexpr std::chrono::seconds kStallMax{60};
+
+// Prints a list piece by piece.
+class Pieces {
+ public:
+  explicit Pieces(List list) : list_(std::move(list)) {}
+
+  bool finished() const { return !list_.print_row; }
+
+  // Requires: not finished. The last piece releases the rows.
+  std::string next() {
+    std::string piece(printed_ == 0 ? list_.opening : "");
+    for (; printed_ < list_.size && piece.size() < kListPieceBytes; ++printed_) {
+      if (printed_ > 0) piece += ',';
+      piece += list_.print_row(printed_);
+    }
+    if (printed_ < list_.size) return piece;
+    list_.print_row = nullptr;
+    piece += list_.closing;
+    return piece;
+  }
+
+ private:
+  List list_;
+  size_t printed_ = 0;
+};
+
+}  // namespace
+
+struct ReadPool::Turns {
+  explicit Turns(asio::any_io_executor loop) : freed(std::move(loop)) {}
+  size_t taken = 0;
+  size_t waiting = 0;
+  async::Signal freed;
+};
+
+ReadPool::ReadPool(asio::any_io_executor loop)
+    : turns_(std::make_shared<Turns>(std::move(loop))), work_(kReadThreads) {}
+
+// Handlers are never cancelled, so `waiting` always comes down again.
+asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
+  ReadPool::Turns& turns = *context.reads.turns_;
+  ++turns.waiting;
+  while (turns.taken == ReadPool::kTurnsMax) co_await turns.freed.changed();
+  --turns.waiting;
+  co_return LargeRead(context);
+}
+
+LargeRead::LargeRead(Context& context) : work_(context.reads.work_), turns_(context.reads.turns_) {
+  snapshot_ = need_store(context).map([&](auto) { return context.control.store()->snapshot(); });
+  ++turns_->taken;
+}
+
+LargeRead::~LargeRead() {
+  end_turn();
+}
+
+void LargeRead::end_turn() {
+  if (!turns_) return;
+  --turns_->taken;
+  turns_->freed.notify();
+  turns_.reset();
+}
+
+Result<const store::View*> LargeRead::store() const {
+  if (!snapshot_) return fail(snapshot_.error());
+  return snapshot_->get();
+}
+
+asio::awaitable<Status> LargeRead::run(std::function<Status()> work) {
+  const auto work_and_drop = [&] {
+    Status outcome = work();
+    drop_snapshot();
+    return outcome;
+  };
+  const Status outcome = co_await work_.run(work_and_drop);
+  end_turn();
+  co_return outcome;
+}
+
+asio::awaitable<Result<Response>> LargeRead::send(Exchange& exchange,
+                                                  std::function<Result<List>()> select) {
+  std::optional<Pieces> pieces;
+  std::string piece;
+  const auto print_piece = [&]() -> Status {
+    if (!pieces) {
+      SKEP_TRY_ASSIGN(List list, select());
+      pieces.emplace(std::move(list));
+    }
+    piece = pieces->next();
+    if (pieces->finished()) drop_snapshot();
+    return {};
+  };
+  SKEP_CO_TRY(co_await work_.run(print_piece));
+  if (pieces->finished()) co_return Response::json(std::move(piece));
+
+  bool going = co_await deliver(exchange.begin_stream(200, "application/json"));
+  while (going) {
+    if (!co_await deliver(exchange.write(std::move(piece)))) break;
+    if (pieces->finished()) co_return Response::sent();
+    const Status printed = co_await work_.run(print_piece);
+    if (!printed) base::log_error("api", "a list was cut off: " + printed.error().message);
+    going = printed.has_value();
+  }
+  exchange.abort();
+  const auto drop_rows = [&] {
+    pieces.reset();
+    return Status();
+  };
+  SKEP_CO_TRY(co_await run(drop_rows));
+  co_return Response::sent();
+}
+
+asio::awaitable<void> LargeRead::wait_out_stall() const {
+  for (auto stalled = kStallMaxWhenBusy; stalled <= kStallMax; stalled += kStallMaxWhenBusy) {
+    co_await async::sleep_for(kStallMaxWhenBusy);
+    if (turns_->waiting > 0) break;
+  }
+}
+
+asio::awaitable<bool> LargeRead::deliver(asio::awaitable<bool> write) const {
+  using namespace asio::experimental::awaitable_operators;
+  const auto first = co_await (std::move(write) || wait_out_stall());
+  if (first.index() == 0) co_return std::get<0>(first);
+  base::log_warning("api", "closed the connection of a client that stopped reading a list");
+  co_return false;
+}
+
+}  // namespace skep::api
