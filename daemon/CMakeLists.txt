@@ -10,4 +10,4 @@ target_compile_definitions(skepd PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD})
 skep_warnings(skepd)
 # skepd starts these from its own folder.
-add_dependencies(skepd skep-dns skep-plugin-host)
+add_dependencies(skepd skep-dns skep-plugin-host skep-socket)

@@ -1,6 +1,6 @@
 // skepd: one process per machine. Reads its configuration, assembles the modules and runs the loop.
 //
-//   configuration -> data directory lock -> drivers, agent, membership (Node) -> Engine API
+//   configuration -> data directory lock -> API socket -> drivers, agent, membership (Node) -> Engine API
 //
 // One thread, the loop, does all decision-making and communication. Disk I/O has one thread, and
 // drivers have their own. SIGTERM and SIGINT shut down gracefully: containers keep running and the
@@ -24,11 +24,14 @@
 #include <iostream>
 
 #include "daemon/api/http/server.hpp"
+#include "daemon/api/socket/api_socket.hpp"
+#include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/membership/node.hpp"
+#include "daemon/membership/plugin_configs.hpp"
 #include "daemon/version.hpp"
 
 namespace skep {
@@ -77,8 +80,6 @@ Result<base::Config> configuration(const Arguments& arguments) {
 
 api::Options api_options(const base::Config& config, const std::string& hostname) {
   api::Options options;
-  options.socket_path = config.api_socket;
-  options.group = config.api_group;
   options.version = kVersion;
   options.data_dir = config.data_dir;
   options.hostname = hostname;
@@ -87,7 +88,7 @@ api::Options api_options(const base::Config& config, const std::string& hostname
 }
 
 // The daemon's main coroutine, from startup to shutdown.
-asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
+asio::awaitable<Status> live(asio::io_context& loop, base::Config config, int api_listener) {
   asio::signal_set signals(loop, SIGTERM, SIGINT);
   membership::Node node(loop, config);
   SKEP_CO_TRY(co_await node.start());
@@ -95,7 +96,7 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
   {
     api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
-    served = server.listen();
+    served = server.serve(api_listener);
     if (served) {
       base::log_info("skepd", std::string("skepd ") + kVersion + " serves " + config.api_socket);
       sd_notify(0, "READY=1");  // so that `systemctl start` returns once the socket answers
@@ -111,17 +112,24 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config) {
   co_return served;
 }
 
+// Prints the error and returns its exit code.
+int report(const Error& error) {
+  std::cerr << "skepd: " << error.message << "\n";
+  return info(error.kind).exit_code;
+}
+
 int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
-  if (!config) {
-    std::cerr << "skepd: " << config.error().message << "\n";
-    return info(config.error().kind).exit_code;
-  }
+  if (!config) return report(config.error());
   base::set_log_level(config->log_level);
   std::signal(SIGPIPE, SIG_IGN);
+  api::ApiSocket socket(
+      {config->api_socket, config->api_group, membership::sibling_program("skep-socket")});
+  Status outcome = socket.open();
+  if (!outcome) return report(outcome.error());
   asio::io_context loop(1);
-  Status outcome;
-  asio::co_spawn(loop, live(loop, std::move(*config)),
+  async::spawn(loop.get_executor(), socket.replace_lost_keepers());
+  asio::co_spawn(loop, live(loop, std::move(*config), socket.listener()),
                  [&](std::exception_ptr failure, Status status) {
                    outcome = std::move(status);
                    if (failure) {
@@ -134,9 +142,7 @@ int run(const Arguments& arguments) {
                    loop.stop();
                  });
   loop.run();
-  if (outcome) return 0;
-  std::cerr << "skepd: " << outcome.error().message << "\n";
-  return info(outcome.error().kind).exit_code;
+  return outcome ? 0 : report(outcome.error());
 }
 
 }  // namespace

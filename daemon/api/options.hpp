@@ -13,8 +13,6 @@ inline constexpr char kApiVersion[] = "1.47";
 inline constexpr char kMinApiVersion[] = "1.24";
 
 struct Options {
-  std::string socket_path;               // at most 107 bytes, the kernel's limit
-  std::string group = "skep";            // the socket's group, if it exists; else root only
   std::string version;                   // of skep, "0.1.0"
   std::string git_commit;                // may be empty
   std::string data_dir;                  // shown as the docker root directory

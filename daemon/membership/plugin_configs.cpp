@@ -26,7 +26,7 @@ fs::path shipped_plugins() {
 
 }  // namespace
 
-// skep-plugin-host and skep-dns are installed beside skepd.
+// skepd's other programs are installed beside skepd.
 std::string sibling_program(const char* name) {
   return (own_program().parent_path() / name).string();
 }

@@ -58,11 +58,14 @@ check_manual() {
 upgrade() {
   local pid='systemctl show --value -p MainPID skepd' before
   before=$(inside "$pid")
+  # Like a container's mount, this stays bound to the socket's inode.
+  inside 'touch /run/mounted.sock; mount --bind /run/skep/skep.sock /run/mounted.sock'
   inside 'dpkg-deb -R skep_*.deb next; rm skep_*.deb; sed -i "s/^Version: .*/&+1/" next/DEBIAN/control
     dpkg-deb -Znone -b next .'
   follow Upgrade
   [[ $(inside "$pid") != "$before" ]] || fail "the upgrade didn't restart skepd"
-  wait_until 30 inside 'skep service inspect web'
+  wait_until 30 inside 'skep -H unix:///run/mounted.sock service inspect web'
+  inside 'umount /run/mounted.sock'
 }
 
 if (($# == 0)); then

@@ -33,7 +33,9 @@ MIXED_S = 3  # load time for each mix of versions
 
 def install(programs):
     """Replaces the files as a package does: a running process keeps its old file until it restarts."""
-    for name in ("skepd", "skep-dns", "skep-plugin-host"):
+    for name in ("skepd", "skep-dns", "skep-plugin-host", "skep-socket"):
+        if name == "skep-socket" and not os.path.exists(os.path.join(programs, name)):
+            continue  # 0.4 has none
         target = os.path.join(DIR, "bin", name)
         shutil.copy(os.path.join(programs, name), target + ".new")
         os.replace(target + ".new", target)

@@ -4,7 +4,7 @@
 // Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on the
 // loop. It handles all of HTTP; the handlers are in one api_*.cpp per resource.
 //
-// Lifecycle: construct, listen(), run the loop. stop() closes the socket and all connections. The
+// Lifecycle: construct, serve(), run the loop. stop() ends accepting and all connections. The
 // loop must then run until idle before the server is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -33,9 +33,8 @@ class ApiServer {
   ApiServer(const ApiServer&) = delete;
   ApiServer& operator=(const ApiServer&) = delete;
 
-  // Creates the socket (0660, with the configured group) and starts accepting. A stale socket file
-  // is replaced; a live one is a conflict.
-  Status listen();
+  // Starts accepting on a listening Unix socket (socket/api_socket.hpp), which stays the caller's.
+  Status serve(int listener);
   // Idempotent. Call on the loop's thread.
   void stop();
 

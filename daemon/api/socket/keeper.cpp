@@ -1,0 +1,146 @@
+// skep-socket: keeps the API socket open while skepd is away, and passes it to the next skepd.
+//
+// A container that has the socket's file mounted stays bound to that inode, and an inode whose
+// socket was closed can never listen again. While skepd runs, the keeper only sleeps. While skepd is
+// away, it answers every request with 503. It never has to be stopped: as soon as skepd is away and
+// no process has the file mounted, it removes the file and exits. See docs/decisions/0031.
+// SPDX-License-Identifier: Apache-2.0
+#include <poll.h>
+#include <sys/stat.h>
+
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "daemon/api/socket/handover.hpp"
+#include "daemon/base/clock.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::api {
+namespace {
+
+namespace fs = std::filesystem;
+
+// How often to check whether the file is still mounted, and to refuse clients that send nothing.
+constexpr std::chrono::milliseconds kCheckPeriod{2000};
+constexpr size_t kSilentClientsMax = 256;
+
+constexpr std::string_view kRefusal =
+    "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close\r\n"
+    "Content-Length: 34\r\n\r\n{\"message\":\"skepd is not running\"}";
+
+// A path as /proc/PID/mountinfo spells it.
+std::string as_in_mountinfo(const std::string& path) {
+  std::string text;
+  for (const char c : path) {
+    char octal[5];
+    std::snprintf(octal, sizeof octal, "\\%03o", static_cast<unsigned char>(c));
+    text += std::strchr(" \t\n\\", c) ? std::string(octal) : std::string(1, c);
+  }
+  return text;
+}
+
+// Whether any process has a file of this name mounted. Only the name is compared, because a stat()
+// inside a container could hang. Another file of that name merely keeps this process alive.
+bool is_mounted(const fs::path& file) {
+  // A mount's source is the only field that is followed by an absolute path.
+  const std::string source = "/" + as_in_mountinfo(file.filename()) + " /";
+  std::set<fs::path> namespaces;
+  std::error_code error;
+  for (fs::directory_iterator at("/proc", error), end; at != end; at.increment(error)) {
+    const fs::path own = fs::read_symlink(at->path() / "ns/mnt", error);
+    if (!error && !namespaces.insert(own).second) continue;
+    std::ifstream mounts(at->path() / "mountinfo");
+    for (std::string line; std::getline(mounts, line);) {
+      if (line.find(source) != std::string::npos) return true;
+    }
+  }
+  return false;
+}
+
+// Zeros if there is no such file.
+std::pair<dev_t, ino_t> identity_of(const fs::path& file) {
+  struct stat found {};
+  if (lstat(file.c_str(), &found) != 0) return {};
+  return {found.st_dev, found.st_ino};
+}
+
+// If the client has left, there is nobody to tell.
+void refuse(Descriptor client) {
+  send(client.get(), kRefusal.data(), kRefusal.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+// Reads what `client` has sent. True if it is a skepd, and now has the listening socket.
+bool hand_over(const Descriptor& client) {
+  char request[4096];
+  const ssize_t size = recv(client.get(), request, sizeof request, MSG_DONTWAIT);
+  if (size <= 0 || std::string_view(request, static_cast<size_t>(size)) != kHandoverRequest ||
+      !peer_is_same_user(client.get())) {
+    return false;
+  }
+  HandoverMessage message;
+  cmsghdr* attached = CMSG_FIRSTHDR(&message.header);
+  attached->cmsg_level = SOL_SOCKET;
+  attached->cmsg_type = SCM_RIGHTS;
+  attached->cmsg_len = CMSG_LEN(sizeof(int));
+  std::memcpy(CMSG_DATA(attached), &kKeeperListener, sizeof(int));
+  return sendmsg(client.get(), &message.header, MSG_NOSIGNAL | MSG_DONTWAIT) == 1;
+}
+
+// Refuses clients for one period. Returns the link to the next skepd as soon as there is one.
+Descriptor stand_in() {
+  const base::MonoTime end = base::mono_time() + kCheckPeriod;
+  std::vector<Descriptor> clients;
+  Descriptor link;
+  while (!link && base::mono_time() < end && clients.size() < kSilentClientsMax) {
+    std::vector<pollfd> waits;
+    for (const Descriptor& client : clients) waits.push_back({client.get(), POLLIN, 0});
+    waits.push_back({kKeeperListener, POLLIN, 0});
+    if (poll(waits.data(), waits.size(), kCheckPeriod.count()) <= 0) continue;
+    for (size_t i = 0; i < clients.size() && !link; ++i) {
+      if (waits[i].revents == 0) continue;
+      if (hand_over(clients[i])) {
+        link = std::move(clients[i]);
+      } else {
+        refuse(std::move(clients[i]));
+      }
+    }
+    if (!link) clients.emplace_back(accept(kKeeperListener, nullptr, nullptr));
+    std::erase_if(clients, [](const Descriptor& client) { return !client; });
+  }
+  for (Descriptor& client : clients) refuse(std::move(client));
+  return link;
+}
+
+// A skepd that is stopping waits for its link to close, so that comes after the file's removal.
+void keep(const fs::path& file, std::pair<dev_t, ino_t> identity) {
+  Descriptor link(kKeeperLink);
+  while (true) {
+    pollfd gone{link.get(), POLLIN, 0};
+    if (link && poll(&gone, 1, -1) < 0) continue;
+    const bool mounted = is_mounted(file);
+    if (identity_of(file) != identity) return;
+    if (!mounted) break;
+    link.reset();
+    link = stand_in();
+  }
+  unlink(file.c_str());
+}
+
+}  // namespace
+}  // namespace skep::api
+
+int main(int argc, char** argv) {
+  if (argc != 2 || isfdtype(skep::api::kKeeperListener, S_IFSOCK) != 1) {
+    std::fputs("skep-socket is started by skepd, not by hand\n", stderr);
+    return 2;
+  }
+  const std::filesystem::path file = std::filesystem::absolute(argv[1]);
+  const auto identity = skep::api::identity_of(file);
+  if (daemon(/*nochdir=*/0, /*noclose=*/1) != 0) return 1;
+  skep::api::keep(file, identity);
+}
