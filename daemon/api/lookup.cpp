@@ -136,7 +136,6 @@ docker_json::ServiceCounts count_tasks(const store::View& store, const model::Se
     if (task->wanted() && task->status.state == model::TaskState::running && !lost) {
       ++counts.running;
     }
-    if (task->status.state == model::TaskState::complete) ++counts.completed;
   });
   return counts;
 }

@@ -54,7 +54,6 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   const bool serves = task.status.state == model::TaskState::running && task.wanted();
   const auto service = store_.service(task.service);
   if (!serves || !service || service->ports.empty()) return view;
-  view.ports = service->ports;
   if (task.status.error.empty()) view.task.status.error = port_warning(*service);
   return view;
 }

@@ -1,9 +1,8 @@
-// The API's view of a task: its row, spec, networks and service ports.
+// The API's view of a task: its row, spec and networks.
 //
-// Two things differ from Docker, both so that `service ps` shows how a service is reached. A
-// running task lists the service's ingress ports in PortStatus, where Docker lists host-mode ports
-// only. And if a process on some node holds one of those ports, the task's Err reports it. Its state stays `running`,
-// because the clients' progress displays count that state. Neither is stored.
+// One thing differs from Docker. If a process on some node holds one of the service's published
+// ports, a running task's Err reports it. Its state stays `running`, because the clients' progress
+// displays count that state. The message is not stored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

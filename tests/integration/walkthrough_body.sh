@@ -181,7 +181,7 @@ reach_it() {
     says ' ingress +overlay +swarm$' type $node network ls
   done
   says ' web_server .* \*:8080->80/tcp *$' type 1 service ls
-  says ' web_server\.1 .* \*:8080->80/tcp *$' type 1 service ps web_server
+  says ' web_server\.1 .* ago *$' type 1 service ps web_server  # as in Docker, PORTS is for host mode
   says '^ PublishedPort = 8080$' type 1 service inspect --pretty web_server
 }
 

@@ -49,7 +49,7 @@ Result<model::NodeSpec> parse_node_spec(std::string_view json);
 struct ServiceCounts {
   uint64_t running = 0;
   uint64_t desired = 0;
-  uint64_t completed = 0;
+  uint64_t completed = 0;  // of a job; 0 for other services
   bool operator==(const ServiceCounts&) const = default;
 };
 
@@ -92,8 +92,7 @@ struct TaskView {
   };
   model::Task task;  // service_name is not part of the JSON: clients look it up by ServiceID
   model::TaskSpec spec;
-  std::vector<Attachment> attachments;   // printed only
-  std::vector<model::PortConfig> ports;  // the published ports routed to it
+  std::vector<Attachment> attachments;  // printed only
   bool operator==(const TaskView&) const = default;
 };
 

@@ -65,12 +65,6 @@ void print_attachments(const TaskView& task, Writer& out) {
   });
 }
 
-std::span<const Field<TaskView>> port_status_rows() {
-  using T = TaskView;
-  static const Field<T> rows[] = {field<T, &T::ports>("Ports", Show::if_not_empty)};
-  return rows;
-}
-
 std::span<const Field<TaskView>> task_status_rows() {
   using T = TaskView;
   // clang-format off
@@ -81,7 +75,8 @@ std::span<const Field<TaskView>> task_status_rows() {
       field<T, [](auto& t) -> auto& { return t.task.status.error; }>("Err", Show::if_not_empty),
       field<T, [](auto& t) -> auto& { return t.task.status.container; }>(
           "ContainerStatus", Show::if_not_null),
-      group<T, &port_status_rows>("PortStatus"),
+      // For host-mode ports, which don't exist yet. Clients take a port here for one of the node.
+      shown<T>("PortStatus", [](const T&, Writer& out) { out.raw("{}"); }),
   };
   return rows;
 }

@@ -241,9 +241,20 @@ TEST_CASE("services and tasks show allocated as well as requested values") {
   CHECK(endpoint["Ports"][0]["PublishedPort"] == 30000);
   CHECK(endpoint["VirtualIPs"][0]["Addr"] == "10.0.1.2/24");
   Json task = world.get("/tasks/6");
-  CHECK(task["Status"]["PortStatus"]["Ports"] == endpoint["Ports"]);
   CHECK(task["NetworksAttachments"][0]["Network"]["Spec"]["Name"] == "used");
   CHECK(task["NetworksAttachments"][0]["Addresses"][0] == "10.0.1.3/24");
+}
+
+// Prometheus took each of them for a target on the task's node.
+TEST_CASE("a task's status doesn't list the ports of the routing mesh") {
+  CHECK(ClusterWorld().get("/tasks/6")["Status"]["PortStatus"] == Json::object());
+}
+
+TEST_CASE("a replicated service counts no completed tasks, which Docker counts for jobs only") {
+  ClusterWorld world;
+  world.task.status.state = model::TaskState::complete;
+  world.put(world.task);
+  CHECK(world.get("/services?status=true")[0]["ServiceStatus"]["CompletedTasks"] == 0);
 }
 
 TEST_CASE("a running task lists the live nodes where a process holds its service's port") {
