@@ -1,4 +1,4 @@
-// Leases by node and by expiry. Each new session asks for the next expiry, so that must not scan.
+// Leases by node and by expiry. They are checked ten times a second, so a check must not scan.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 
@@ -6,37 +6,61 @@
 
 namespace skep::dispatcher {
 
-void Leases::renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep) {
-  const Instant until = now + std::max(lease_, keep);
-  Instant& expiry = expires_[node];
-  by_expiry_.erase({expiry, node});
-  // A heartbeat that was in flight must not shorten the lease granted by an `away`.
-  expiry = std::max(expiry, until);
+Instant Leases::attentive_time(Instant now) {
+  lag_ += std::max(now - last_call_ - beat_ / kChecksPerBeat, Instant(0));
+  last_call_ = now;
+  return now - lag_;
+}
+
+void Leases::set_expiry(model::NodeId node, Instant expiry) {
+  by_expiry_.erase({std::exchange(expires_[node], expiry), node});
   by_expiry_.emplace(expiry, node);
+}
+
+void Leases::renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep) {
+  const Instant until = attentive_time(now) + std::max(beat_ * kBeatsPerLease, keep);
+  // A heartbeat that was in flight must not shorten the lease granted by an `away`.
+  if (extended_.erase(node) != 0 || until > expires_[node]) set_expiry(node, until);
 }
 
 void Leases::forget(model::NodeId node) {
   if (const auto lease = expires_.extract(node)) by_expiry_.erase({lease.mapped(), node});
+  extended_.erase(node);
 }
 
-std::vector<model::NodeId> Leases::expire(Instant now) {
-  const std::optional<Instant> due = next_expiry();
-  if (due && now > *due + beat_) {
-    for (const auto& [node, expiry] : expires_) renew(node, now);
-    return {};
+// Heartbeats are spread over one period, so leases that were cut off together end within one too.
+std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
+  std::vector<model::NodeId> silent;
+  for (const auto& [expiry, node] : by_expiry_) {
+    if (expiry > time + beat_) break;
+    if (!extended_.contains(node)) silent.push_back(node);
   }
-  std::vector<model::NodeId> gone;
-  while (!by_expiry_.empty() && by_expiry_.begin()->first <= now) {
-    gone.push_back(by_expiry_.begin()->second);
-    forget(gone.back());
+  const size_t count = silent.size() + extended_.size();
+  if (count < 2 || 2 * count <= expires_.size()) return {};
+  for (const model::NodeId node : silent) {
+    set_expiry(node, expires_[node] + beat_ * kBeatsOfSuspicion);
+    extended_.insert(node);
   }
-  std::ranges::sort(gone);
-  return gone;
+  std::ranges::sort(silent);
+  return silent;
 }
 
-std::optional<Instant> Leases::next_expiry() const {
+Expiry Leases::expire(Instant now) {
+  const Instant time = attentive_time(now);
+  const auto one_is_due = [&] { return !by_expiry_.empty() && by_expiry_.begin()->first <= time; };
+  Expiry result;
+  if (one_is_due()) result.extended = extend_if_most_are_silent(time);
+  while (one_is_due()) {
+    result.expired.push_back(by_expiry_.begin()->second);
+    forget(result.expired.back());
+  }
+  std::ranges::sort(result.expired);
+  return result;
+}
+
+std::optional<Instant> Leases::next_check() const {
   if (by_expiry_.empty()) return std::nullopt;
-  return by_expiry_.begin()->first;
+  return std::min(by_expiry_.begin()->first + lag_, last_call_ + beat_ / kChecksPerBeat);
 }
 
 }  // namespace skep::dispatcher

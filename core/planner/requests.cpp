@@ -321,12 +321,19 @@ void node_away(store::Draft& draft, model::NodeId id, model::WallTime until) {
   draft.put(updated);
 }
 
-void node_down(store::Draft& draft, model::NodeId id, std::string message) {
+void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node || node->status.state == NodeState::down) return;
   model::Node updated = *node;
-  updated.status.state = NodeState::down;
-  updated.status.message = std::move(message);
+  updated.status = {NodeState::down, "heartbeat failure", node->status.address, {}, now};
+  draft.put(updated);
+}
+
+void node_left(store::Draft& draft, model::NodeId id) {
+  const store::Row<model::Node> node = draft.node(id);
+  if (!node) return;
+  model::Node updated = *node;
+  updated.status = {NodeState::down, "node left the cluster", node->status.address, {}, {}};
   draft.put(updated);
 }
 

@@ -90,8 +90,11 @@ Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certi
 // Records a clean daemon shutdown: any leader keeps the node's lease until `until`. No-op for an
 // unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);
-// Marks the node DOWN with `message` as the reason. No-op for an unknown node.
-void node_down(store::Draft& draft, model::NodeId id, std::string message);
+// Marks the node DOWN because its lease ran out at `now`. It may still run its tasks, so those with
+// data get a grace period. No-op for a node that is unknown or down.
+void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now);
+// Marks the node DOWN because it left the cluster. Its tasks are replaced at once.
+void node_left(store::Draft& draft, model::NodeId id);
 
 // Applies reports that change something. Ignores a report if the task is gone or not on this node,
 // or if the state moves backwards or is not one that nodes may report.

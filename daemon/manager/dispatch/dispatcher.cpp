@@ -104,7 +104,6 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
       detector_(
           loop, queue, [this](model::NodeId node) { end_session(node, "the lease has run out"); },
           alive),
-      notices_([](std::string_view line) { base::log_info("manager", line); }),
       warnings_([](std::string_view line) { base::log_warning("manager", line); }),
       alive_(std::move(alive)) {}
 
@@ -124,7 +123,6 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   session->checks_networks = request.checks_networks();
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
-  detector_.grant(node);
   // The manager's own node connects over loopback, so use its advertised address.
   std::string address = caller.remote_address;
   if (node == local_.id) {
@@ -134,7 +132,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
     return planner::node_ready(draft, node, description, address, trust);
   };
   const Alive alive = alive_;
-  Status known = co_await queue_.submit(std::move(report_in));
+  Status known = co_await detector_.submit_for(node, std::move(report_in));
   if (alive.expired()) co_return manager_stopping();
   if (!known && known.error().kind == ErrorKind::not_found) {
     known = fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
@@ -249,9 +247,8 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
 asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller, std::string) {
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
-  notices_.write("node " + node.str() + " leaves the cluster");
   Queue::Request down = [node](store::Draft& draft) {
-    planner::node_down(draft, node, "node left the cluster");
+    planner::node_left(draft, node);
     return Status{};
   };
   const Alive alive = alive_;

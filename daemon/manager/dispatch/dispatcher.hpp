@@ -73,7 +73,6 @@ class Dispatcher {
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
   std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
   // For log lines that a node can cause at will.
-  transport::LimitedLog notices_;
   transport::LimitedLog warnings_;
   Alive alive_;
 };

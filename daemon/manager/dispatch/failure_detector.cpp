@@ -1,4 +1,4 @@
-// One timer, set to the earliest expiry. Heartbeats don't move it: it may fire with nothing to do.
+// One timer, set to the leases' next check. Heartbeats don't move it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/failure_detector.hpp"
 
@@ -43,8 +43,23 @@ void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
   leases_.renew(node, base::mono_now(), keep);
 }
 
+asio::awaitable<Status> FailureDetector::submit_for(model::NodeId node, Queue::Request request) {
+  // Also runs if the call is cancelled.
+  struct Regrant {
+    FailureDetector& detector;
+    Alive alive;
+    model::NodeId node;
+    ~Regrant() {
+      if (!alive.expired() && detector.queue_.leading()) detector.grant(node);
+    }
+  };
+  const Regrant afterwards{*this, alive_, node};
+  renew(node, kAwayMax);
+  co_return co_await queue_.submit(std::move(request));
+}
+
 void FailureDetector::arm_timer() {
-  const std::optional<dispatcher::Instant> next = leases_.next_expiry();
+  const std::optional<dispatcher::Instant> next = leases_.next_check();
   if (!next || alive_.expired()) return;
   timer_.expires_after(std::max(*next - base::mono_now(), std::chrono::nanoseconds(0)));
   timer_.async_wait([this, alive = alive_](const boost::system::error_code& error) {
@@ -54,13 +69,18 @@ void FailureDetector::arm_timer() {
 
 void FailureDetector::expire_leases() {
   if (!queue_.leading()) return;  // the next leader grants new leases
-  for (const model::NodeId node : leases_.expire(base::mono_now())) {
-    base::log_warning("manager", "node " + node.str() + " is silent: its lease has run out");
+  const dispatcher::Expiry expiry = leases_.expire(base::mono_now());
+  if (!expiry.extended.empty()) {
+    base::log_warning("manager",
+                      "most nodes fell silent at once, so this manager's own network may be at "
+                      "fault; it waits longer before it declares them down");
+  }
+  for (const model::NodeId node : expiry.expired) {
     on_expired_(node);
     const store::Row<model::Node> row = queue_.store().node(node);
     if (!row || row->status.state == model::NodeState::down) continue;
-    queue_.post([node](store::Draft& draft) {
-      planner::node_down(draft, node, "heartbeat failure");
+    queue_.post([&queue = queue_, node](store::Draft& draft) {
+      planner::node_silent(draft, node, queue.now());
       return Status{};
     });
     // Keep checking the node until its down state is committed.

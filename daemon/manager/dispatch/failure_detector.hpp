@@ -31,14 +31,17 @@ class FailureDetector {
   // Drops all leases.
   void stop();
 
-  // Replaces the node's lease with one of the normal length.
-  void grant(model::NodeId node);
   // Extends the node's lease by the normal length, or by `keep` if that is longer.
   void renew(model::NodeId node, std::chrono::nanoseconds keep = {});
+  // Runs a node's request through the queue. The node sends no heartbeat until it has the answer,
+  // so its lease doesn't run down while this manager's disk or followers are slow.
+  asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
   void forget(model::NodeId node) { leases_.forget(node); }
   void set_heartbeat_period(std::chrono::nanoseconds period) { leases_.set_beat(period); }
 
  private:
+  // Replaces the node's lease with one of the normal length.
+  void grant(model::NodeId node);
   void arm_timer();
   void expire_leases();
 

@@ -129,8 +129,7 @@ int main(int argc, char** argv) {
                      model::TaskState::running, tasks / 2);
   cluster.report_all("one task fails while those wait", model::TaskState::failed,
                      model::TaskState::running, 1);
-  cluster.ask("a node dies", [&](store::Draft& draft) {
-    planner::node_down(draft, cluster.node(7), "heartbeat failure");
-  });
+  cluster.ask("a node dies",
+              [&](store::Draft& draft) { planner::node_left(draft, cluster.node(7)); });
   return 0;
 }

@@ -1,45 +1,108 @@
-// Only missed heartbeats expire a lease.
+// Only missed heartbeats expire a lease, and not the leader's own lag or link.
 // SPDX-License-Identifier: Apache-2.0
-#include <catch2/catch.hpp>
-
 #include "core/dispatcher/leases.hpp"
+
+#include <catch2/catch.hpp>
 
 using namespace skep;
 using namespace std::chrono_literals;
-using dispatcher::Leases;
 
 namespace {
-const model::NodeId kNode{{0, 1}};
-const model::NodeId kOther{{0, 2}};
+
+using dispatcher::Instant;
+using Deaths = std::map<uint64_t, Instant>;  // by node number
+
+// A leader that checks its leases whenever they ask for it, and nodes that beat every second.
+struct LeaseHolder {
+  // Node N beats N times 200 ms after each full second.
+  explicit LeaseHolder(uint64_t nodes) {
+    for (uint64_t node = 0; node < nodes; ++node) {
+      leases.renew({{1, node}}, now);
+      beating.insert(node);
+    }
+  }
+  void run_until(Instant end) {
+    for (; now < end; now += 10ms) {
+      if (const auto due = leases.next_check(); due && *due <= now) {
+        for (const model::NodeId node : leases.expire(now).expired) deaths[node.bits.low] = now;
+      }
+      for (const uint64_t node : beating) {
+        if (now % 1s == 200ms * node) leases.renew({{1, node}}, now);
+      }
+    }
+  }
+
+  dispatcher::Leases leases{1s};
+  Instant now{};
+  std::set<uint64_t> beating;
+  Deaths deaths;
+};
+
 }  // namespace
 
 TEST_CASE("heartbeats renew a lease, and three missed ones expire it") {
-  Leases leases(1s);
-  leases.renew(kNode, 0s);
-  leases.renew(kOther, 0s);
-  leases.renew(kNode, 2s);
-  CHECK(leases.expire(2999ms).empty());
-  CHECK(leases.expire(3s) == std::vector<model::NodeId>{kOther});
-  CHECK(leases.expire(4999ms).empty());
-  CHECK(leases.expire(5s) == std::vector<model::NodeId>{kNode});
-  CHECK_FALSE(leases.next_expiry());
+  LeaseHolder leader(3);
+  leader.run_until(2500ms);
+  leader.beating.erase(1);
+  leader.run_until(20s);
+  CHECK(leader.deaths == Deaths{{1, 5200ms}});
 }
 
-TEST_CASE("a stalled leader expires no lease") {
-  Leases leases(1s);
-  leases.renew(kNode, 0s);
-  leases.renew(kOther, 1s);
-  CHECK(leases.expire(30s).empty());
-  CHECK(leases.expire(32999ms).empty());
-  leases.renew(kOther, 32s);
-  CHECK(leases.expire(33s) == std::vector<model::NodeId>{kNode});
+// Regression: only a stall that ended more than a heartbeat after an expiry was noticed.
+TEST_CASE("a stalled leader expires no live node, whenever and however long it stalls") {
+  for (Instant begin = 5s; begin < 6s; begin += 100ms) {
+    for (Instant length = 100ms; length < 6s; length += 100ms) {
+      LeaseHolder leader(2);
+      leader.run_until(begin);
+      leader.now += length;
+      leader.run_until(20s);
+      REQUIRE(leader.deaths.empty());
+    }
+  }
+}
+
+TEST_CASE("a leader that keeps stalling still finds a dead node") {
+  LeaseHolder leader(3);
+  leader.beating.erase(2);
+  for (int round = 0; round < 4; ++round) {
+    leader.run_until(leader.now + 1s);
+    leader.now += 5s;
+  }
+  CHECK(leader.deaths.size() == 1);
+  CHECK(leader.deaths.contains(2));
+}
+
+TEST_CASE("when most nodes fall silent together, the leader waits ten heartbeats longer") {
+  LeaseHolder leader(5);
+  leader.run_until(2s);
+  SECTION("a minority expires on time") {
+    leader.beating = {0, 1, 2};
+    leader.run_until(30s);
+    CHECK(leader.deaths == Deaths{{3, 4600ms}, {4, 4800ms}});
+  }
+  SECTION("nodes that return are kept, and the others expire in the end") {
+    leader.beating = {0};
+    leader.run_until(12s);
+    leader.beating = {0, 1, 2};
+    leader.run_until(30s);
+    CHECK(leader.deaths == Deaths{{3, 14600ms}, {4, 14800ms}});
+  }
+  SECTION("a node that returned has a normal lease again") {
+    leader.beating = {0};
+    leader.run_until(6s);
+    leader.beating = {0, 1, 2, 3, 4};
+    leader.run_until(7s);
+    leader.beating.erase(1);
+    leader.run_until(30s);
+    CHECK(leader.deaths == Deaths{{1, 9200ms}});
+  }
 }
 
 TEST_CASE("a node that announces downtime keeps its lease that long") {
-  Leases leases(1s);
-  leases.renew(kNode, 0s, 60s);
-  leases.renew(kNode, 1s);  // a heartbeat still in flight
-  CHECK(leases.expire(59s).empty());
-  CHECK(leases.next_expiry() == dispatcher::Instant(60s));
-  CHECK(leases.expire(60s).size() == 1);
+  LeaseHolder leader(3);
+  leader.leases.renew({{1, 1}}, 0s, 60s);
+  leader.run_until(1s);  // a heartbeat still in flight
+  leader.beating.erase(1);
+  leader.run_until(70s);
+  CHECK(leader.deaths == Deaths{{1, 60s}});
 }

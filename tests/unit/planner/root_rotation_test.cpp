@@ -85,7 +85,7 @@ TEST_CASE("a down node blocks the rotation until it returns or is removed") {
   REQUIRE(rotate(world, rotation()));
   trusts(world, 0, kNewIssuer);
   world.ask([&](store::Draft& draft) {
-    planner::node_down(draft, world.node(1), "gone");
+    planner::node_left(draft, world.node(1));
     return Status{};
   });
   CHECK(rotating(world));

@@ -77,7 +77,7 @@ Status World::set_availability(size_t index, model::NodeAvailability availabilit
 
 void World::lose(size_t index) {
   ask([&](store::Draft& draft) {
-    planner::node_down(draft, node(index), "heartbeat failure");
+    planner::node_silent(draft, node(index), now_);
     return 0;
   });
 }
