@@ -38,7 +38,8 @@ struct Rank {
   size_t nth_on_node = 0;
 };
 
-std::vector<uint64_t> slots_to_drop(const std::map<uint64_t, Slot>& slots, size_t keep) {
+std::vector<uint64_t> slots_to_drop(const store::View& view, const std::map<uint64_t, Slot>& slots,
+                                    size_t keep) {
   std::vector<Rank> ranks;
   for (const auto& [number, slot] : slots) {
     Rank rank{number};
@@ -47,7 +48,9 @@ std::vector<uint64_t> slots_to_drop(const std::map<uint64_t, Slot>& slots, size_
       if (!task->wanted()) continue;
       ++live;
       rank.node = task->node;
-      rank.running = rank.running || task->status.state == TaskState::running;
+      const store::Row<model::Node> node = view.node(task->node);
+      rank.running = rank.running || (task->status.state == TaskState::running && node &&
+                                      node->status.state != model::NodeState::down);
     }
     if (live > 1) rank.node = {};
     ranks.push_back(rank);
@@ -98,7 +101,7 @@ void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now,
 
   const uint64_t replicas = spec->replicas;
   if (slots.size() > replicas) {
-    for (const uint64_t number : slots_to_drop(slots, replicas)) {
+    for (const uint64_t number : slots_to_drop(draft, slots, replicas)) {
       for (const store::Row<Task>& task : slots[number]) remove_task(draft, *task);
     }
     return;

@@ -50,12 +50,12 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   return policy.window.count() > 0 ? std::min(restarts, young) : restarts;
 }
 
-// A rolling update may have created the successor before this task terminated.
+// A rolling update or a drain may have created the successor before this task terminated.
 bool has_successor(const store::View& view, const Task& task) {
   const std::vector<store::Row<Task>> tasks = tasks_of_slot(view, task.service, task.slot);
   return std::any_of(tasks.begin(), tasks.end(), [&](const store::Row<Task>& other) {
     return other->id != task.id && other->wanted() && !other->ended() &&
-           other->spec_version > task.spec_version;
+           other->spec_version >= task.spec_version;
   });
 }
 
@@ -89,6 +89,15 @@ Task make_task(const model::Service& service, uint64_t slot, model::TaskId id,
   return task;
 }
 
+Task make_successor(const store::View& view, const model::Service& service, const Task& before,
+                    model::TaskId id, model::WallTime now) {
+  Task next = make_task(service, before.slot, id, now);
+  // Until a task of this spec had its image, the slot is still being created or updated.
+  const bool had_image = before.is_restart || before.status.container.has_value();
+  next.is_restart = had_image && view.spec_of(before)->task == view.spec_of(service)->task;
+  return next;
+}
+
 void wait_for(Task* next, const Task& before, model::WallTime now) {
   next->desired = TaskState::ready;
   next->start_at = now;
@@ -96,11 +105,11 @@ void wait_for(Task* next, const Task& before, model::WallTime now) {
 }
 
 bool presumed_stopped(const store::View& view, const Task& task) {
-  return task.ended() || !task.node || node_gone(view, task);
+  return task.ended() || !task.node || (!task.wanted() && node_gone(view, task));
 }
 
 bool may_erase(const store::View& view, const Task& task) {
-  return task.status.holds_addresses ? node_gone(view, task) : presumed_stopped(view, task);
+  return node_gone(view, task) || (!task.status.holds_addresses && presumed_stopped(view, task));
 }
 
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
@@ -146,7 +155,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   const store::Row<model::Service> service = draft.service(task.service);
   if (!service || has_successor(draft, *old) || !may_restart(draft, *old, now)) return;
 
-  Task next = make_task(*service, task.slot, model::TaskId{ids.next()}, now);
+  Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in
   // the update.
   next.by_update = task.by_update && task.spec_version == next.spec_version &&
@@ -196,7 +205,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) 
   for (const store::Row<Task>& task : tasks_of_slot(draft, service, slot)) {
     if (task->wanted()) {
       wanted_version = std::max(wanted_version, task->spec_version);
-    } else if (presumed_stopped(draft, *task)) {
+    } else if (presumed_stopped(draft, *task) && !task->lost_node) {
       over.push_back(task);
     }
   }

@@ -31,6 +31,10 @@ enum class RestartCause : uint8_t { ended, node_gone, node_drained };
 model::Task make_task(const model::Service& service, uint64_t slot, model::TaskId id,
                       model::WallTime now);
 
+// A new task that replaces `before` in its slot. Both specs must be in `view`.
+model::Task make_successor(const store::View& view, const model::Service& service,
+                           const model::Task& before, model::TaskId id, model::WallTime now);
+
 // Holds a new task of the same slot back until `before` has ended.
 void wait_for(model::Task* next, const model::Task& before, model::WallTime now);
 
@@ -61,9 +65,10 @@ std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
 // Deletes a slot's terminated tasks beyond the history limit, oldest first.
 void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot);
 
-// True if the managers may assume that the task is no longer running.
+// True if the managers may assume that the task is no longer running. A task that is still wanted
+// on a node that is down is in its grace period, and may well be running.
 bool presumed_stopped(const store::View& view, const model::Task& task);
-// Whether the row can be erased: presumed_stopped(), and no live node still holds the task's addresses.
+// Whether the row can be erased: no live node runs the task or still holds its addresses.
 bool may_erase(const store::View& view, const model::Task& task);
 
 }  // namespace skep::orchestrator

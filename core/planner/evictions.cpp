@@ -1,4 +1,4 @@
-// Restarts or rejects tasks in response to node changes.
+// Each check decides from the rows alone, so a task may be checked any number of times.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/evictions.hpp"
 
@@ -7,76 +7,204 @@
 #include <vector>
 
 #include "core/model/constraint.hpp"
+#include "core/model/validate.hpp"
 #include "core/orchestrator/replicated.hpp"
+#include "core/orchestrator/restart.hpp"
 #include "core/scheduler/scheduler.hpp"
 
 namespace skep::planner {
+namespace {
 
-using model::NodeAvailability;
-using model::NodeState;
 using model::Task;
 using model::TaskState;
 using orchestrator::RestartCause;
 
+bool is_down(const model::Node& node) {
+  return node.status.state == model::NodeState::down;
+}
+
+bool is_drained(const model::Node& node) {
+  return node.spec.availability == model::NodeAvailability::drain;
+}
+
+// Only the node knows whether a bind is a folder. Until it has said otherwise, assume that it is.
+bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
+  return std::ranges::any_of(spec.task.container.mounts, [&](const model::Mount& mount) {
+    if (mount.type == model::MountType::volume) return !mount.source.empty();
+    return mount.type == model::MountType::bind && !mount.read_only &&
+           !task.status.binds_files_only;
+  });
+}
+
+// The label is read from the service's current spec, so changing it affects a wait in progress.
+model::Nanoseconds grace_of(const store::View& view, const Task& task) {
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service) return {};
+  const auto label = model::node_loss_grace(view.spec_of(*service)->labels).value_or(std::nullopt);
+  if (label) return *label;
+  return keeps_data(task, *view.spec_of(task)) ? model::kNodeLossGraceDefault
+                                               : model::Nanoseconds(0);
+}
+
+std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task& task) {
+  std::vector<store::Row<Task>> others;
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    if (other->id != task.id && other->wanted()) others.push_back(other);
+  });
+  return others;
+}
+
+// The node will never report again.
+void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
+  const store::Row<Task> row = draft.task(id);
+  if (!row || row->ended()) return;
+  Task task = *row;
+  task.lost_node = false;
+  task.status.state = TaskState::orphaned;
+  task.status.message = "node was removed";
+  task.status.timestamp = now;
+  task.status.applied_at = now;
+  draft.put(std::move(task));
+}
+
+}  // namespace
+
 void Evictions::reset(const store::View& view) {
-  lost_.clear();
+  due_.clear();
+  watched_.clear();
+  deadlines_.clear();
   changed_.clear();
-  view.each_node([&](const store::Row<model::Node>& node) { follow_node({nullptr, node}); });
+  view.each_node([&](const store::Row<model::Node>& node) { follow_node(view, {nullptr, node}); });
 }
 
-void Evictions::follow(const store::View&, const store::RowChange& change) {
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) follow_node(*node);
-}
-
-void Evictions::follow_node(const store::Replaced<model::Node>& change) {
-  const store::Row<model::Node>& before = change.before;
-  const store::Row<model::Node>& after = change.after;
-  const model::NodeId id = after ? after->id : before->id;
-  const bool was_down = before && before->status.state == NodeState::down;
-  const bool was_drained = before && before->spec.availability == NodeAvailability::drain;
-  if (!after || (after->status.state == NodeState::down && !was_down)) {
-    lost_[id] = RestartCause::node_gone;
-  } else if (after->spec.availability == NodeAvailability::drain && !was_drained) {
-    lost_.emplace(id, RestartCause::node_drained);
+void Evictions::follow(const store::View& view, const store::RowChange& change) {
+  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    follow_node(view, *node);
+  } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
+    const Task& row = task->after ? *task->after : *task->before;
+    wake(row.service, row.slot, row.slot);
+  } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+    wake((service->after ? service->after : service->before)->id, 0, UINT64_MAX);
   }
-  const bool changed = after && (!before || before->description != after->description ||
-                                 before->spec.availability != after->spec.availability ||
-                                 model::constraint_values_differ(*before, *after));
+}
+
+void Evictions::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
+  const auto& [before, after] = change;
+  const model::NodeId id = after ? after->id : before->id;
+  if (!before || !after || is_down(*before) != is_down(*after) ||
+      is_drained(*before) != is_drained(*after) ||
+      before->status.down_since != after->status.down_since) {
+    view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
+  }
+  // Constraints may have changed while the node was down and its tasks weren't wanted.
+  const bool changed =
+      after && (!before || before->description != after->description ||
+                before->spec.availability != after->spec.availability || is_down(*before) ||
+                model::constraint_values_differ(*before, *after));
   if (changed) changed_.insert(id);
 }
 
+void Evictions::wake(model::ServiceId service, uint64_t first_slot, uint64_t last_slot) {
+  for (auto it = watched_.lower_bound({service, first_slot, {}}); it != watched_.end();) {
+    const auto [its_service, slot, task] = *it;
+    if (its_service != service || slot > last_slot) break;
+    due_.insert(task);
+    it = watched_.erase(it);
+  }
+}
+
+void Evictions::watch(const Task& task, model::WallTime deadline) {
+  watched_.emplace(task.service, task.slot, task.id);
+  if (deadline) deadlines_.set(task.id, deadline);
+}
+
 void Evictions::decide(store::Draft& draft, model::WallTime now) {
-  for (const auto& [node, cause] : std::exchange(lost_, {})) evict(draft, node, cause, now);
+  due_.merge(deadlines_.due(now));
+  for (const model::TaskId id : std::exchange(due_, {})) {
+    deadlines_.erase(id);
+    if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
+  }
   for (const model::NodeId node : std::exchange(changed_, {})) {
     scheduler::enforce(draft, node, now);
   }
 }
 
-void Evictions::evict(store::Draft& draft, model::NodeId node, RestartCause cause,
-                      model::WallTime now) {
-  std::vector<store::Row<Task>> tasks;
-  draft.each_task_of_node(node, [&](const store::Row<Task>& task) { tasks.push_back(task); });
-  std::sort(tasks.begin(), tasks.end(), [](const auto& a, const auto& b) { return a->id < b->id; });
-  const bool removed = draft.node(node) == nullptr;
-  for (const store::Row<Task>& task : tasks) {
-    if (task->desired == TaskState::remove) {
-      orchestrator::remove_task(draft, *task);
-      continue;
-    }
-    if (task->wanted() && !task->ended()) {
-      orchestrator::restart(draft, *task, cause, now, ids_);
-    }
-    if (!removed) continue;
-    // The node will never report again, so mark the task ORPHANED.
-    const store::Row<Task> left = draft.task(task->id);
-    if (!left || left->ended()) continue;
-    Task orphan = *left;
-    orphan.status.state = TaskState::orphaned;
-    orphan.status.message = "node was removed";
-    orphan.status.timestamp = now;
-    orphan.status.applied_at = now;
-    draft.put(orphan);
+void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now) {
+  const store::Row<model::Node> node = draft.node(task.node);
+  const bool live = task.wanted() && !task.ended();
+  if (task.desired == TaskState::remove) {
+    orchestrator::remove_task(draft, task);
+  } else if (!node) {
+    if (live) orchestrator::restart(draft, task, RestartCause::node_gone, now, ids_);
+    orphan(draft, task.id, now);
+  } else if (task.lost_node) {
+    check_lost(draft, task, *node);
+  } else if (live && is_down(*node)) {
+    check_on_down_node(draft, task, *node, now);
+  } else if (live && is_drained(*node)) {
+    check_on_drained_node(draft, task, now);
   }
+}
+
+void Evictions::check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
+                                   model::WallTime now) {
+  // A node that left, or that the operator drained, isn't expected to go on with its tasks.
+  const bool may_return = node.status.down_since && !is_drained(node);
+  const model::WallTime end = node.status.down_since + grace_of(draft, task);
+  if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
+  Task lost = task;
+  lost.lost_node = may_return && task.desired == TaskState::running;
+  if (lost.lost_node) watch(lost);
+  orchestrator::restart(draft, lost, RestartCause::node_gone, now, ids_);
+}
+
+void Evictions::check_lost(store::Draft& draft, const Task& task, const model::Node& node) {
+  const std::vector<store::Row<Task>> others = others_wanted(draft, task);
+  const bool replaced = std::ranges::any_of(others, [](const store::Row<Task>& other) {
+    return other->node && other->desired == TaskState::running;
+  });
+  const bool has_networks = std::ranges::all_of(
+      task.addresses,
+      [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
+  const bool may_stay = !replaced && has_networks && !task.ended() && !is_drained(node);
+  if (may_stay && is_down(node)) return watch(task);
+  Task settled = task;
+  settled.lost_node = false;
+  if (may_stay) {
+    settled.desired = TaskState::running;
+    settled.outgoing = false;
+    for (const store::Row<Task>& other : others) orchestrator::remove_task(draft, *other);
+  }
+  draft.put(std::move(settled));
+  orchestrator::trim_history(draft, task.service, task.slot);
+}
+
+void Evictions::check_on_drained_node(store::Draft& draft, const Task& task, model::WallTime now) {
+  const store::Row<model::Service> service = draft.service(task.service);
+  const store::Row<model::ServiceSpec> spec = service ? draft.spec_of(*service) : nullptr;
+  const bool starts_first =
+      spec && spec->update && spec->update->order == model::UpdateOrder::start_first;
+  if (!starts_first || task.status.state != TaskState::running ||
+      !orchestrator::may_restart(draft, task, now)) {
+    return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
+  }
+  const std::vector<store::Row<Task>> others = others_wanted(draft, task);
+  if (others.empty()) {
+    draft.put(orchestrator::make_successor(draft, *service, task, model::TaskId{ids_.next()}, now));
+    return watch(task);
+  }
+  // A drain must end. So the task also stops if its replacement fails, finds no node or is overdue.
+  const Task& next = *others.front();
+  const model::WallTime deadline =
+      (next.meta.created_at ? next.meta.created_at : now) +
+      model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault);
+  const bool blocked = next.node ? next.desired == TaskState::ready : !next.status.error.empty();
+  if (next.status.state < TaskState::running && !blocked && now < deadline) {
+    return watch(task, deadline);
+  }
+  Task leaving = task;
+  leaving.outgoing = true;
+  orchestrator::stop(draft, leaving, now);
 }
 
 }  // namespace skep::planner

@@ -1,19 +1,25 @@
-// Evicts tasks from dead, drained and removed nodes, and from nodes that no longer satisfy a
-// service's constraints or reservations.
+// Takes tasks off nodes that are down, drained or removed, or that no longer satisfy a service's
+// constraints or reservations.
 //
-// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. This module
-// handles only node changes. The constraints of a *changed service* are enforced by its rolling
-// update, which replaces tasks one by one.
+// A task is not taken away sooner than it must be:
+//   - On a silent node, a task with data waits for a grace period. The node's row has the time of
+//     the loss, so a new leader continues the wait.
+//   - A task that lost its node is wanted again if the node returns before a replacement is placed
+//     and told to run. The node never learns that the task was given up.
+//   - On a drained node, a task of a start-first service serves until its replacement runs.
+//
+// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. The
+// constraints of a *changed service* are enforced by its rolling update, not here.
 //
 // The rules: docs/semantics.md#node-availability, docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <map>
 #include <set>
+#include <tuple>
 
 #include "core/model/id_source.hpp"
-#include "core/orchestrator/restart.hpp"
+#include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -26,15 +32,26 @@ class Evictions final : public Module {
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now) override;
+  std::optional<model::WallTime> next_deadline() const override { return deadlines_.next(); }
 
  private:
-  void follow_node(const store::Replaced<model::Node>& change);
-  void evict(store::Draft& draft, model::NodeId node, orchestrator::RestartCause cause,
-             model::WallTime now);
+  void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
+  // Makes the watched tasks of these slots due.
+  void wake(model::ServiceId service, uint64_t first_slot, uint64_t last_slot);
+  // Checks `task` again when its slot or service changes, and at `deadline` if there is one.
+  void watch(const model::Task& task, model::WallTime deadline = {});
+
+  void check(store::Draft& draft, const model::Task& task, model::WallTime now);
+  void check_on_down_node(store::Draft& draft, const model::Task& task, const model::Node& node,
+                          model::WallTime now);
+  void check_on_drained_node(store::Draft& draft, const model::Task& task, model::WallTime now);
+  void check_lost(store::Draft& draft, const model::Task& task, const model::Node& node);
 
   model::IdSource& ids_;
-  std::map<model::NodeId, orchestrator::RestartCause> lost_;
-  std::set<model::NodeId> changed_;  // nodes whose tasks must be checked again
+  std::set<model::TaskId> due_;
+  std::set<std::tuple<model::ServiceId, uint64_t, model::TaskId>> watched_;  // by slot
+  Deadlines deadlines_;
+  std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again
 };
 
 }  // namespace skep::planner

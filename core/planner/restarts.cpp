@@ -26,7 +26,7 @@ void Restarts::follow(const store::View& view, const store::RowChange& change) {
   }
 }
 
-// Nothing runs on a node that is down, so tasks waiting for its tasks may start.
+// Tasks that wait for a task to stop may start once its node is down.
 void Restarts::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   if (change.after && change.after->status.state != model::NodeState::down) return;
   const model::NodeId id = change.after ? change.after->id : change.before->id;

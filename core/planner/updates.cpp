@@ -15,7 +15,7 @@ void Updates::reset(const store::View& view) {
   view.each_service([&](const store::Row<model::Service>& service) { due_.insert(service->id); });
 }
 
-void Updates::follow(const store::View&, const store::RowChange& change) {
+void Updates::follow(const store::View& view, const store::RowChange& change) {
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     if (service->after) {
       if (service->before) due_.insert(service->after->id);  // a new one has nothing to update
@@ -25,7 +25,23 @@ void Updates::follow(const store::View&, const store::RowChange& change) {
     }
   } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
     follow_task(*task);
+  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    follow_node(view, *node);
   }
+}
+
+// A node that is usable again may have a task that is outdated, or that a drain had begun to replace.
+void Updates::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
+  const auto& [before, after] = change;
+  if (!before || !after) return;
+  constexpr auto kDown = model::NodeState::down;
+  constexpr auto kDrain = model::NodeAvailability::drain;
+  const bool returned = before->status.state == kDown && after->status.state != kDown;
+  const bool undrained = before->spec.availability == kDrain && after->spec.availability != kDrain;
+  if (!returned && !undrained) return;
+  view.each_task_of_node(after->id, [&](const store::Row<Task>& task) {
+    if (!task->ended()) due_.insert(task->service);
+  });
 }
 
 void Updates::follow_task(const store::Replaced<Task>& change) {

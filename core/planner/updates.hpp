@@ -31,6 +31,7 @@ class Updates final : public Module {
 
  private:
   void follow_task(const store::Replaced<model::Task>& change);
+  void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
   void forget(model::ServiceId service);
 
   model::IdSource& ids_;

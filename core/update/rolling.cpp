@@ -159,9 +159,12 @@ void UpdatePass::add(const TaskRow& row) {
   } else if (!slot.next) {
     slot.next = task;
   } else {
-    // Of two up-to-date tasks, keep the serving one, otherwise the newer one.
-    const auto rank = [](const Task& t) {
-      return std::tuple(serves(t), !t.ended(), t.spec_version, t.id);
+    // Of two up-to-date tasks, keep the one that may stay on its node, then the serving one, then
+    // the newer one.
+    const auto rank = [this](const Task& t) {
+      const store::Row<model::Node> node = draft_.node(t.node);
+      const bool stays = !node || node->spec.availability != model::NodeAvailability::drain;
+      return std::tuple(stays, serves(t), !t.ended(), t.spec_version, t.id);
     };
     const bool newer = rank(*task) > rank(*slot.next);
     slot.old.push_back(newer ? slot.next : task);
@@ -203,7 +206,9 @@ bool UpdatePass::may_stop_old(const Task& old, const Task& next) {
   // regardless of the current order.
   const bool held = next.desired == TaskState::ready && next.start_after == old.id;
   if (next.status.state >= TaskState::ready) {
-    if (!held || !may_take_slot_down()) return false;
+    // A silent node can't stop the old task, so the new one would run beside it.
+    const bool silent = draft_.node(old.node)->status.state == model::NodeState::down;
+    if (!held || silent || !may_take_slot_down()) return false;
     ++slots_down_;
     return true;
   }

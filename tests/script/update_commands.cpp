@@ -8,7 +8,9 @@
 //   old SLOT STATE                     the same for its oldest unterminated task
 //   stopped SLOT                       reports that task as stopped
 //   obey                               all nodes step their tasks to the desired state
-//   lose N | regain N | drain N        changes a node's state
+//   lose N | regain N | leave N        changes a node's state
+//   drain N | activate N               changes its availability
+//   files SLOT                         its node reports that the task's binds are no folders
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
@@ -57,6 +59,16 @@ const std::map<std::string, Setting> kSettings = {
     {"label", [](ServiceSpec& s, const std::string& v) { s.labels["label"] = v; }},
     {"deadline",
      [](ServiceSpec& s, const std::string& v) { s.labels["skep.progress-deadline"] = v; }},
+    {"node-loss-grace",
+     [](ServiceSpec& s, const std::string& v) { s.labels["skep.node-loss-grace"] = v; }},
+    {"volume",  // an empty name: anonymous
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts = {{model::MountType::volume, v, "/data"}};
+     }},
+    {"bind",  // rw or ro
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}};
+     }},
     {"cpus",
      [](ServiceSpec& s, const std::string& v) {
        s.task.reservations = model::Resources{std::stoll(v) * 1'000'000'000, 0, 0};
@@ -140,9 +152,15 @@ class UpdateScript {
     if (verb == "stopped") return report(number(words), "shutdown", Which::oldest);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
-    if (verb == "drain") {
+    if (verb == "leave") {
+      const model::NodeId node = world_->node(number(words) - 1);
+      return world_->ask([&](store::Draft& draft) { return planner::node_left(draft, node), ""; });
+    }
+    if (verb == "files") return binds_files_only(number(words));
+    if (verb == "drain" || verb == "activate") {
+      using enum model::NodeAvailability;
       const Status done =
-          world_->set_availability(number(words) - 1, model::NodeAvailability::drain);
+          world_->set_availability(number(words) - 1, verb == "drain" ? drain : active);
       return done ? "" : done.error().message;
     }
     if (verb == "pass") {
@@ -178,6 +196,17 @@ class UpdateScript {
       model::Cluster cluster = *draft.cluster();
       cluster.spec.task_history_limit = static_cast<int64_t>(limit);
       draft.put(std::move(cluster));
+      return "";
+    });
+  }
+
+  std::string binds_files_only(size_t slot) {
+    return world_->ask([&](store::Draft& draft) {
+      for (const auto& task : world_->tasks(service_)) {
+        model::TaskStatus status = task->status;
+        status.binds_files_only = task->slot == slot;
+        planner::report_status(draft, task->node, {{task->id, status}}, world_->now());
+      }
       return "";
     });
   }

@@ -48,6 +48,8 @@ class Run {
       const uint64_t full = (spec.replicas + world_.nodes() - 1) / world_.nodes();
       spec.task.placement.emplace().max_replicas_per_node = full + random_.below(2);
     }
+    if (random_.per_mille(400))
+      spec.task.container.mounts = {{model::MountType::volume, "data", "/d"}};
     if (spec.rollback->failure_action == model::UpdateFailureAction::rollback) {
       spec.rollback->failure_action = model::UpdateFailureAction::pause;  // never a second one
     }
@@ -188,7 +190,9 @@ class Run {
       if (task->desired < desired) {
         return fail_with("a task of slot " + std::to_string(task->slot) + " is wanted again");
       }
-      if (task->node) desired = task->desired;  // until then no node knows of it
+      // A node that is down hears nothing.
+      const auto node = world_.store().node(task->node);
+      if (node && node->status.state != model::NodeState::down) desired = task->desired;
       const bool is_new = seen_.insert(task->id).second;
       const bool fresh = task->by_update && task->spec_version == service()->spec_version;
       const bool same_image =
@@ -208,6 +212,7 @@ class Run {
     std::erase_if(begun, [&](uint64_t slot) { return wanted[slot] < 2 || made[slot] > 1; });
     check_hand_overs();
     check_limit_per_node();
+    check_lost_nodes();
     const model::UpdateConfig config = this->config();
     // Users may lower the parallelism mid-update, so check only when a slot begins.
     if (!begun.empty() && config.parallelism > 0 && changing.size() > config.parallelism) {
@@ -267,6 +272,33 @@ class Run {
       fail_with(std::to_string(without) + " slots wait for their next task at once, allowed are " +
                 std::to_string(at_once));
     }
+  }
+
+  // Only a task with data is wanted on a node that is down, and only during its grace. A task on a
+  // drained node is wanted only beside its replacement.
+  void check_lost_nodes() {
+    const std::vector<store::Row<Task>> tasks = world_.tasks(service_);
+    for (const auto& task : tasks) {
+      const auto node = world_.store().node(task->node);
+      if (!node || !task->wanted() || task->ended()) continue;
+      const model::Nanoseconds grace = spec()->task.container.mounts.empty() ? 0s : 30s;
+      if (node->status.down_since && node->status.down_since + grace <= world_.now()) {
+        return fail_with("a task is wanted on a node that is down");
+      }
+      const auto replaces = [&](const store::Row<Task>& other) {
+        return other->slot == task->slot && other->id != task->id && other->wanted();
+      };
+      if (node->spec.availability == model::NodeAvailability::drain &&
+          std::ranges::none_of(tasks, replaces)) {
+        return fail_with("a task stays on a drained node");
+      }
+    }
+    std::set<uint64_t> slots;
+    for (const auto& task : tasks) {
+      if (task->wanted()) slots.insert(task->slot);
+    }
+    if (slots.size() != spec()->replicas)
+      fail_with("the slots with a wanted task are not the replicas");
   }
 
   void check_limit_per_node() {
