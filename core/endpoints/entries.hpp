@@ -43,8 +43,8 @@ struct ServiceEntry {
   bool operator==(const ServiceEntry&) const = default;
 };
 
-// Exists from a task's placement until it has ended and its node has removed its interfaces, unless
-// that node is down.
+// Exists from a task's placement until it has ended and its node has removed its interfaces. While
+// that node is down, only a service's last backends have one.
 struct TaskEntry {
   model::TaskId id;
   model::ServiceId service;  // its entry may be gone

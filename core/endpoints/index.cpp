@@ -81,9 +81,7 @@ void Index::refresh(Id id) {
   replace(id.bits, row ? entries_of(*row) : Entries());
 }
 
-void Index::refresh_task(const model::Task& task) {
-  const store::Row<model::Task> row = view_.task(task.id);
-  Entries entries = row ? entries_of(*row) : Entries();
+void Index::set_entries(const model::Task& task, Entries entries) {
   const auto published = entries.find(ingress_);
   std::set<model::TaskId>& tasks = with_own_ports_[task.service];
   const bool had_any = !tasks.empty();
@@ -104,14 +102,15 @@ Index::Index(const store::View& view) : view_(view) {
     add(network);
   });
   view.each_node(add);
-  view.each_task([this](const store::Row<model::Task>& task) { refresh_task(*task); });
+  view.each_task([this](const store::Row<model::Task>& task) { note_task(*task); });
+  refresh_silent_tasks();
   view.each_service(add);
   due_services_.clear();
   changes_.clear();
 }
 
 std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) {
-  const auto visit = [this](const store::Row<model::Task>& task) { refresh_task(*task); };
+  const auto visit = [this](const store::Row<model::Task>& task) { note_task(*task); };
   for (const store::RowChange& change : changes) {
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
       visit(task->after ? task->after : task->before);
@@ -135,6 +134,7 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
       refresh(changed_id(*network));
     }
   }
+  refresh_silent_tasks();
   for (const model::ServiceId id : std::exchange(due_services_, {})) refresh(id);
   std::vector<Change> differences;
   for (auto& [topic, change] : std::exchange(changes_, {})) {
@@ -142,6 +142,36 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
     differences.push_back(std::move(change));
   }
   return differences;
+}
+
+void Index::note_task(const model::Task& task) {
+  const store::Row<model::Task> row = view_.task(task.id);
+  if (row && is_backend(*row) && !live_address(view_.node(row->node))) {
+    silent_[task.service].insert(task.id);
+  } else {
+    set_entries(task, row ? entries_of(*row) : Entries());
+    const auto silent = silent_.find(task.service);
+    if (silent == silent_.end()) return;
+    silent->second.erase(task.id);
+  }
+  touched_.insert(task.service);
+}
+
+// Withdrawing a service's last backends would only turn a short loss of a link into refused
+// connections and failed name lookups.
+void Index::refresh_silent_tasks() {
+  for (const model::ServiceId service : std::exchange(touched_, {})) {
+    const std::set<model::TaskId>& silent = silent_.at(service);
+    bool others_serve = false;
+    view_.each_task_of_service(service, [&](const store::Row<model::Task>& task) {
+      others_serve = others_serve || (is_backend(*task) && !silent.contains(task->id));
+    });
+    for (const model::TaskId id : silent) {
+      const store::Row<model::Task> task = view_.task(id);
+      set_entries(*task, others_serve ? Entries() : entries_of(*task));
+    }
+    if (silent.empty()) silent_.erase(service);
+  }
 }
 
 Change Index::full(Topic topic) const {
@@ -196,7 +226,9 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   // The sockets of a task that has ended may still be sending.
   if (!task.node || (task.ended() && !task.status.holds_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
-  const NodeEntry node{task.node, live_address(view_.node(task.node))};
+  const store::Row<model::Node> host = view_.node(task.node);
+  const NodeEntry node{task.node,
+                       host && is_backend(task) ? tunnel_address(*host) : live_address(host)};
   if (!node.address) return {};
   const store::Row<model::Service> service = view_.service(task.service);
   const store::Row<model::ServiceSpec> own = view_.spec_of(task);

@@ -39,16 +39,23 @@ class Index {
   Entries entries_of(const model::Task& task) const;
   template <class Id>
   void refresh(Id id);
-  void refresh_task(const model::Task& task);
+  void set_entries(const model::Task& task, Entries entries);
+  // Call for each task whose entries may have changed, then call refresh_silent_tasks().
+  void note_task(const model::Task& task);
+  void refresh_silent_tasks();
   void replace(model::IdBits key, Entries entries);
 
   const store::View& view_;
   Topic ingress_;
   std::map<Topic, std::map<model::IdBits, Entry>> topics_;
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
+  // Tasks that serve on a node that is down, during their grace. They have entries only while no
+  // other task of their service serves.
+  std::map<model::ServiceId, std::set<model::TaskId>> silent_;
   // The tasks with `own_ports`. They keep a service in `ingress` that publishes nothing any more.
   std::map<model::ServiceId, std::set<model::TaskId>> with_own_ports_;
   // Gathered during one follow(). Services come last, because their entries depend on their tasks'.
+  std::set<model::ServiceId> touched_;  // of the services in `silent_`
   std::set<model::ServiceId> due_services_;
   std::map<Topic, Change> changes_;
 };

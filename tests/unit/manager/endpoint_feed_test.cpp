@@ -113,6 +113,28 @@ TEST_CASE_METHOD(FedNode,
   CHECK(entry_after(store::upsert(there)) == nullptr);
 }
 
+TEST_CASE_METHOD(FedNode, "a task that waits for its silent node serves only as the last backend") {
+  model::Task near = task(2, here);
+  const model::Task far = task(3, there);
+  const auto far_serves_after = [&](store::Change change) {
+    apply({change});
+    deliver();
+    check_against_rows();
+    const TaskEntry* entry = tables.at(net.id).find<TaskEntry>(far.id.bits);
+    return entry != nullptr && entry->serves;
+  };
+  apply({store::upsert(near)});
+  CHECK(far_serves_after(store::upsert(far)));
+  there.status.state = model::NodeState::down;
+  CHECK_FALSE(far_serves_after(store::upsert(there)));
+  near.status.state = model::TaskState::starting;
+  CHECK(far_serves_after(store::upsert(near)));
+  near.status.state = model::TaskState::running;
+  CHECK_FALSE(far_serves_after(store::upsert(near)));
+  there.status.state = model::NodeState::ready;
+  CHECK(far_serves_after(store::upsert(there)));
+}
+
 TEST_CASE_METHOD(FedNode, "a large network is paged, and a diff costs only its own size") {
   web.name = std::string(2'000, 'w');
   std::vector<store::Change> tasks = {store::upsert(task(2, here))};
