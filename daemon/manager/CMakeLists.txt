@@ -1,5 +1,5 @@
 skep_library(skep_manager
-  SOURCES certificate_authority.cpp cluster_events.cpp group_handlers.cpp manager.cpp routes.cpp trust.cpp
+  SOURCES certificate_authority.cpp cluster_events.cpp cluster_log.cpp group_handlers.cpp manager.cpp routes.cpp trust.cpp
     consensus/members.cpp consensus/peers.cpp consensus/raft_member.cpp consensus/raft_senders.cpp
     consensus/recovery.cpp consensus/roster.cpp dispatch/assignments.cpp dispatch/dispatcher.cpp
     dispatch/endpoint_feed.cpp dispatch/failure_detector.cpp dispatch/network_check.cpp dispatch/node_limits.cpp

@@ -15,6 +15,7 @@
 #include "core/model/printable.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/manager/cluster_log.hpp"
 #include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
@@ -285,6 +286,7 @@ void Dispatcher::stop(const std::string& why) {
 
 void Dispatcher::on_applied(const store::Applied& applied) {
   for (const store::RowChange& change : applied.changes) {
+    if (queue_.leading()) log(change);
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
       if (cluster->after) detector_.set_heartbeat_period(cluster->after->spec.heartbeat_period);
       if (changes_trust(*cluster)) {
@@ -306,6 +308,17 @@ void Dispatcher::on_applied(const store::Applied& applied) {
     for (const endpoints::Topic topic : endpoints_->follow(applied)) {
       for (const auto& [node, session] : sessions_) session->topic_changed(topic);
     }
+  }
+}
+
+void Dispatcher::log(const store::RowChange& change) {
+  std::optional<LogLine> line = log_line_of(change, queue_.store());
+  if (!line) return;
+  // A node can report any number of failed tasks.
+  if (std::holds_alternative<store::Replaced<model::Task>>(change)) {
+    warnings_.write(std::move(line->text));
+  } else {
+    base::log(line->level, "manager", line->text);
   }
 }
 

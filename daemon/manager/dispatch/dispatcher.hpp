@@ -61,6 +61,7 @@ class Dispatcher {
   Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
                                               const std::string& session);
   void end_session(model::NodeId node, std::string why);
+  void log(const store::RowChange& change);
   void on_node_changed(const store::Replaced<model::Node>& change);
 
   asio::io_context& loop_;

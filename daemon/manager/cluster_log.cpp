@@ -1,0 +1,102 @@
+// One function for each kind of row.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/cluster_log.hpp"
+
+#include "core/planner/feature_level.hpp"
+
+namespace skep::manager {
+namespace {
+
+using base::LogLevel;
+
+std::string counted(uint64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
+                               const store::View& view) {
+  using model::NodeState;
+  const auto& [before, after] = change;
+  const model::Node& node = after ? *after : *before;
+  const std::string name = planner::described(node) + " (" + node.id.str() + ")";
+  if (!after) return LogLine{LogLevel::info, name + " was removed"};
+  const NodeState was = before ? before->status.state : NodeState::unknown;
+  if (node.status.state == NodeState::ready && was != NodeState::ready) {
+    const std::string role = node.role == model::NodeRole::manager ? "manager" : "worker";
+    return LogLine{LogLevel::info,
+                   name + (was == NodeState::down ? " is back" : " joined as a " + role) + ", at " +
+                       node.status.address};
+  }
+  if (node.status.state == NodeState::down && was != NodeState::down) {
+    uint64_t kept = 0;
+    view.each_task_of_node(node.id, [&](const store::Row<model::Task>& task) {
+      kept += task->wanted() && !task->ended();
+    });
+    const std::string grace =
+        kept == 0 ? "" : "; the grace period begins for " + counted(kept, "task");
+    return LogLine{LogLevel::warning, name + " is down: " + node.status.message + grace};
+  }
+  if (before && before->spec.availability != node.spec.availability) {
+    constexpr const char* kWords[] = {" is active", " is paused", " is being drained"};
+    return LogLine{LogLevel::info, name + kWords[static_cast<size_t>(node.spec.availability)]};
+  }
+  return std::nullopt;
+}
+
+std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
+                               const store::View& view) {
+  using model::UpdateState;
+  const auto& [before, after] = change;
+  const std::string name = "service " + (after ? after : before)->name;
+  if (!after) return LogLine{LogLevel::info, name + " was removed"};
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
+  if (!spec) return std::nullopt;
+  const std::optional<model::UpdateStatus>& status = after->update_status;
+  const std::string what = counted(spec->replicas, "replica") + " of " + spec->task.container.image;
+  if (!before) return LogLine{LogLevel::info, name + " was created: " + what};
+  if (before->spec_version != after->spec_version) {
+    if (status && status->state == UpdateState::rollback_started) {
+      return LogLine{LogLevel::warning, name + " rolls back to " + what + ": " + status->message};
+    }
+    return LogLine{LogLevel::info, name + " was updated: " + what};
+  }
+  if (!status || (before->update_status && before->update_status->state == status->state)) {
+    return std::nullopt;
+  }
+  const bool paused =
+      status->state == UpdateState::paused || status->state == UpdateState::rollback_paused;
+  return LogLine{paused ? LogLevel::warning : LogLevel::info, name + ": " + status->message};
+}
+
+std::optional<LogLine> line_of(const store::Replaced<model::Task>& change,
+                               const store::View& view) {
+  const auto& [before, after] = change;
+  if (!before || !after) return std::nullopt;
+  std::string what;
+  const model::TaskState state = after->status.state;
+  if (!before->ended() &&
+      (state == model::TaskState::failed || state == model::TaskState::rejected)) {
+    what =
+        (state == model::TaskState::failed ? "failed: " : "was rejected: ") + after->status.error;
+  } else if (!before->wanted() && after->wanted()) {
+    what = "is kept: its node returned before it was replaced";
+  } else {
+    return std::nullopt;
+  }
+  const store::Row<model::Node> node = view.node(after->node);
+  const std::string where = node ? " on " + planner::described(*node) : "";
+  return LogLine{LogLevel::warning, "task " + model::task_name(*after) + where + " " + what};
+}
+
+template <class Row>
+std::optional<LogLine> line_of(const store::Replaced<Row>&, const store::View&) {
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view) {
+  return std::visit([&](const auto& replaced) { return line_of(replaced, view); }, change);
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,25 @@
+// The lines that the leader logs about the cluster, for the operator who asks "what happened?".
+//
+// There is one line when a node joins, is lost or returns, when a service is deployed, rolled back
+// or removed, and when a task fails. Lines are derived from committed changes, so none reports a
+// decision that was dropped. They use names; ids follow in brackets where a name may be reused.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/store/changes.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::manager {
+
+struct LogLine {
+  base::LogLevel level = base::LogLevel::info;
+  std::string text;
+};
+
+// The line for a change that was just applied to `view`, if it has one. No I/O.
+std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view);
+
+}  // namespace skep::manager
