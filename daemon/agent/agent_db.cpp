@@ -89,6 +89,14 @@ std::map<std::string, std::string> texts(const json& object, const char* name) {
   return all;
 }
 
+std::set<std::string> text_set(const json& object, const char* name) {
+  std::set<std::string> all;
+  for (const json& one : object.value(name, json::array())) {
+    if (one.is_string()) all.insert(one.get<std::string>());
+  }
+  return all;
+}
+
 // Whether the member is absent or of this kind. We never write anything else.
 bool is_kind(const json& object, const char* name, json::value_t kind) {
   const auto at = object.find(name);
@@ -120,10 +128,11 @@ constexpr std::pair<VolumeStage, std::string_view> kStages[] = {
 };
 
 std::string more_of(const StoredVolume& volume) {
-  json more = {{"driver", volume.driver}, {"options", volume.options},
-               {"labels", volume.labels}, {"created_at", volume.created_at.unix_ns},
-               {"handle", volume.handle}, {"path", volume.path},
-               {"owner", volume.owner},   {"holders", volume.holders}};
+  json more = {{"driver", volume.driver},  {"options", volume.options},
+               {"labels", volume.labels},  {"created_at", volume.created_at.unix_ns},
+               {"handle", volume.handle},  {"path", volume.path},
+               {"owner", volume.owner},    {"holders", volume.holders},
+               {"stopped", volume.stopped}};
   for (const auto& [stage, word] : kStages) {
     if (stage == volume.stage) more["stage"] = word;
   }
@@ -152,9 +161,8 @@ Result<StoredVolume> read_volume(const Statement& row) {
   volume.handle = member(more, "handle");
   volume.path = member(more, "path");
   volume.owner = member(more, "owner");
-  for (const json& holder : more.value("holders", json::array())) {
-    if (holder.is_string()) volume.holders.insert(holder.get<std::string>());
-  }
+  volume.holders = text_set(more, "holders");
+  volume.stopped = text_set(more, "stopped");
   return volume;
 }
 

@@ -69,6 +69,8 @@ struct StoredVolume {
   std::string path;               // data location on the node; empty if unknown until published
   std::string owner;              // the container it is created and removed with; empty if named
   std::set<std::string> holders;  // containers using it or about to
+  std::set<std::string>
+      stopped;  // containers that have unmounted it, but still prevent its removal
   bool operator==(const StoredVolume&) const = default;
 };
 

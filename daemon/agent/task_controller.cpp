@@ -146,10 +146,12 @@ asio::awaitable<void> TaskController::step() {
   } else if (state == TaskState::preparing) {
     co_await prepare_step();
   } else if (state == TaskState::ready) {
-    if (stored_.assigned.task.desired > TaskState::ready) {
+    if (stored_.assigned.task.desired == TaskState::ready) {
+      co_await changed_.changed();
+    } else if (was_prepared()) {
       advance(TaskState::starting, "starting", "");
     } else {
-      co_await changed_.changed();
+      co_await prepare_step();
     }
   } else if (state == TaskState::starting) {
     co_await start_step();
@@ -175,6 +177,10 @@ asio::awaitable<Status> TaskController::prepare() {
   const AssignedTask& assigned = stored_.assigned;
   // Reject a bad name before creating anything.
   SKEP_CO_TRY(model::validate_image_reference("image", assigned.spec->container.image));
+  if (must_leave_volumes_to_predecessor()) {
+    SKEP_CO_TRY(co_await check_sources());
+    co_return co_await ensure_image();
+  }
   reserve_endpoints();
   stored_.container_intended = true;
   SKEP_CO_TRY(context_.db.put(stored_));
@@ -204,6 +210,14 @@ asio::awaitable<Status> TaskController::prepare() {
   shown_ = true;
   stored_.status.container = model::ContainerStatus{container_id_, 0, 0};
   co_return Status();
+}
+
+bool TaskController::must_leave_volumes_to_predecessor() const {
+  return stored_.assigned.task.desired == TaskState::ready &&
+         std::ranges::any_of(stored_.assigned.spec->container.mounts,
+                             [this](const model::Mount& mount) {
+                               return context_.volumes.may_be_exclusive(mount);
+                             });
 }
 
 asio::awaitable<Status> TaskController::attach() {
@@ -519,7 +533,16 @@ asio::awaitable<void> TaskController::shut_down_step() {
     stored_.status.container->exit_code = exit_->exit_code;
     stored_.status.container->pid = 0;
   }
+  // The successor starts on this report, so its volumes must be free by then. After a failure,
+  // ended_step() tries again.
+  co_await unmount_volumes();
   advance(TaskState::shutdown, "shutdown", "");
+}
+
+asio::awaitable<void> TaskController::unmount_volumes() {
+  const Status done = co_await context_.volumes.unmount(container_id_);
+  if (!done) base::log_warning("agent", "task " + name_ + ": " + done.error().message);
+  unmounted_ = done.has_value();
 }
 
 asio::awaitable<void> TaskController::ended_step() {
@@ -537,6 +560,11 @@ asio::awaitable<void> TaskController::ended_step() {
       base::log_warning("agent", "task " + name_ + ": " + dropped.error().message);
       co_await pause();
     }
+    co_return;
+  }
+  if (!unmounted_) {
+    co_await unmount_volumes();
+    if (!unmounted_) co_await pause();
     co_return;
   }
   co_await changed_.changed();

@@ -14,8 +14,8 @@
 // briefly so that all nodes can withdraw the task.
 //
 // It deliberately never restarts anything. A finished task is kept until the managers unassign it
-// or request its removal. Its container is stopped but can be inspected, and its network is
-// released once its sockets have sent what the process wrote.
+// or request its removal. Its container is stopped but can be inspected. Volumes that another node
+// may need are unmounted, and its network is released once its sockets have sent what it wrote.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -98,6 +98,9 @@ class TaskController {
   boost::asio::awaitable<void> erase();
 
   boost::asio::awaitable<Status> prepare();
+  // Whether the task is held back, and has a volume that its predecessor may still need on another
+  // node. It is then READY once it has its image; the rest is prepared when it is told to run.
+  bool must_leave_volumes_to_predecessor() const;
   boost::asio::awaitable<Status> attach();
   boost::asio::awaitable<Status> make_container();
   // Calls the runtime's create, but gives up if the task is no longer wanted: populating a volume
@@ -118,6 +121,7 @@ class TaskController {
   boost::asio::awaitable<void> drain();
   boost::asio::awaitable<Status> stop_container();
   boost::asio::awaitable<void> await_sent();
+  boost::asio::awaitable<void> unmount_volumes();
   boost::asio::awaitable<Status> release_network();
   // Whether a finished task has a container that was never fully prepared. Users can't see such a
   // container, so they couldn't tell what holds its volumes.
@@ -155,6 +159,7 @@ class TaskController {
   bool describing_ = false;
   bool erased_ = false;  // nothing is left on the node
   bool drained_ = false;
+  bool unmounted_ = false;
   bool shown_ = false;              // the table has, or had, our row
   std::optional<TaskImage> image_;  // once ensure_image() has succeeded
   std::optional<TaskExit> exit_;

@@ -50,6 +50,10 @@ Error no_such_volume(std::string_view name) {
   return Error{ErrorKind::not_found, "get " + std::string(name) + ": no such volume"};
 }
 
+bool is_plain_folder(std::string_view driver, const std::map<std::string, std::string>& options) {
+  return model::volume_driver_name(driver) == model::kLocalVolumeDriver && options.empty();
+}
+
 }  // namespace
 
 NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
@@ -100,9 +104,15 @@ Result<Volume> NodeVolumes::find(std::string_view name) const {
   return shown(at->second);
 }
 
+std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
+  std::set<std::string> all = row.holders;
+  all.insert(row.stopped.begin(), row.stopped.end());
+  return all;
+}
+
 Volume NodeVolumes::shown(const StoredVolume& row) const {
   Volume volume{row.name,       row.driver, row.options, row.labels,
-                row.created_at, row.path,   "local",     row.holders};
+                row.created_at, row.path,   "local",     users(row)};
   for (const auto& driver : drivers_) {
     if (driver->named.name == row.driver) volume.scope = driver->scope;
   }
@@ -255,9 +265,9 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
   const async::NameLocks::Held lock = co_await locks_.hold(name);
   const auto in_use = [this, &name]() -> Status {
     const auto at = rows_.find(name);
-    if (at == rows_.end() || at->second.holders.empty()) return {};
+    if (at == rows_.end() || users(at->second).empty()) return {};
     return fail(ErrorKind::conflict,
-                "remove " + name + ": volume is in use - [" + joined(at->second.holders) + "]");
+                "remove " + name + ": volume is in use - [" + joined(users(at->second)) + "]");
   };
   const auto at = rows_.find(name);
   if (at == rows_.end() && force) co_return Status();
@@ -382,23 +392,51 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   co_return PublishedVolume{name, row.driver, *path};
 }
 
+bool NodeVolumes::may_be_exclusive(const model::Mount& mount) const {
+  if (mount.type != model::MountType::volume || mount.source.empty()) return false;
+  if (const auto at = rows_.find(mount.source); at != rows_.end()) {
+    return !is_plain_folder(at->second.driver, at->second.options);
+  }
+  return mount.volume && mount.volume->driver &&
+         !is_plain_folder(mount.volume->driver->name, mount.volume->driver->options);
+}
+
+asio::awaitable<Status> NodeVolumes::unmount(std::string container) {
+  return release_holds(std::move(container), Hold::keep_reference);
+}
+
 asio::awaitable<Status> NodeVolumes::release(std::string container) {
+  return release_holds(std::move(container), Hold::release);
+}
+
+asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold hold) {
   std::vector<std::string> names;
   for (const auto& [name, row] : rows_) {
-    if (row.holders.contains(container) || row.owner == container) names.push_back(name);
+    const bool holds = row.holders.contains(container);
+    const bool affected =
+        hold == Hold::release
+            ? holds || row.stopped.contains(container) || row.owner == container
+            : holds && row.owner.empty() && !is_plain_folder(row.driver, row.options);
+    if (affected) names.push_back(name);
   }
   // Try every volume, so that an unavailable driver blocks only its own.
   Status released;
   for (const std::string& name : names) {
     const async::NameLocks::Held lock = co_await locks_.hold(name);
-    Status left = co_await release_hold(name, container);
+    Status left = co_await release_hold(name, container, hold);
     if (!left && released) released = std::move(left);
   }
   co_return released;
 }
 
-asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string container) {
+asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string container,
+                                                  Hold hold) {
   if (!rows_.contains(name)) co_return Status();
+  if (StoredVolume row = rows_.at(name);
+      hold == Hold::release && row.stopped.erase(container) != 0) {
+    SKEP_CO_TRY(keep(std::move(row)));
+    if (!rows_.at(name).holders.contains(container)) co_return Status();
+  }
   const Result<Driver*> owner = driver(rows_.at(name).driver);
   if (!owner) {
     // The driver was removed from the configuration, so there is nothing to notify.
@@ -420,6 +458,7 @@ asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string 
       co_return fail(left.error().within("volume " + name + ": " + of_driver((*owner)->named)));
     }
     row.holders.erase(container);
+    if (hold == Hold::keep_reference) row.stopped.insert(container);
     SKEP_CO_TRY(keep(row));
     model::Labels more;
     more["container"] = container;

@@ -93,6 +93,12 @@ class NodeVolumes final : public Volumes {
   // holder. Idempotent. Requires: a mount of type volume. Errors name the volume and the driver.
   boost::asio::awaitable<Result<PublishedVolume>> publish(std::string container,
                                                           model::Mount mount);
+  // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
+  // volume but a plain folder of the local driver.
+  bool may_be_exclusive(const model::Mount& mount) const;
+  // Unpublishes a stopped container's volumes of that kind, so that another node can take them. They
+  // can't be removed until release(). Idempotent.
+  boost::asio::awaitable<Status> unmount(std::string container);
   // Releases a removed container's volumes and removes those it owned. Idempotent.
   boost::asio::awaitable<Status> release(std::string container);
 
@@ -158,7 +164,10 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
   boost::asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   boost::asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
-  boost::asio::awaitable<Status> release_hold(std::string name, std::string container);
+  enum class Hold : uint8_t { keep_reference, release };
+  boost::asio::awaitable<Status> release_hold(std::string name, std::string container, Hold hold);
+  // Takes each volume's lock in turn.
+  boost::asio::awaitable<Status> release_holds(std::string container, Hold hold);
   boost::asio::awaitable<Status> settle_one(std::string name);
   // Persists the row and updates it in memory. If the write fails, nothing changes.
   Status keep(StoredVolume row);
@@ -168,6 +177,8 @@ class NodeVolumes final : public Volumes {
 
   // Makes earlier writes durable against power loss.
   boost::asio::awaitable<void> to_disk();
+  // The containers that prevent the volume's removal.
+  static std::set<std::string> users(const StoredVolume& row);
   Volume shown(const StoredVolume& row) const;
   void publish_event(const StoredVolume& row, std::string action, model::Labels more);
 

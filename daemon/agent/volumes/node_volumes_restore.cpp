@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "core/model/mounts.hpp"
@@ -31,7 +32,8 @@ void NodeVolumes::begin_restore(VolumeHolders found) {
     const auto at = rows_.find(name);
     if (at == rows_.end()) continue;
     StoredVolume row = at->second;
-    row.holders.insert(holders.begin(), holders.end());
+    std::ranges::set_difference(holders, row.stopped,
+                                std::inserter(row.holders, row.holders.end()));
     if (row != at->second) correct(std::move(row));
   }
   for (const auto& driver : drivers_) {
@@ -227,7 +229,7 @@ asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
 
 asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
   const auto gone_from = [](const StoredVolume& row, const std::set<std::string>& kept) {
-    std::set<std::string> gone = row.holders;
+    std::set<std::string> gone = users(row);
     if (!row.owner.empty()) gone.insert(row.owner);
     std::erase_if(gone, [&kept](const std::string& id) { return kept.contains(id); });
     return gone;
@@ -248,7 +250,7 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     for (const std::string& container : gone_from(at->second, existing())) {
       base::log_info("agent",
                      "container " + container + " is gone; releasing its hold on volume " + name);
-      const Status left = co_await release_hold(name, container);
+      const Status left = co_await release_hold(name, container, Hold::release);
       if (!left) base::log_warning("agent", left.error().message);
     }
   }
