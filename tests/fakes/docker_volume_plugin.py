@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A Docker volume plugin that hangs, lies and forgets: docker_volume_plugin.py FILE FOLDER.
+"""A Docker volume plugin that hangs, lies and forgets: docker_volume_plugin.py FILE FOLDER [DISKS].
 
 It announces itself as FILE (.sock; or .spec and .json, for a TCP port on loopback). Like the least forgiving real
 plugins it ignores ids: every Mount stacks one more tmpfs on FOLDER/mounts/VOLUME. Each request for a volume is
@@ -9,6 +9,8 @@ appended to FOLDER/VOLUME.calls. While the file FOLDER/VOLUME.METHOD exists, its
   garbage  answers with no JSON       drop   does the work and closes the connection
   lie      names a nonexistent path   forget loses the volume first, once, and leaves its mounts
   /PATH    names that path
+
+With DISKS, a folder that all nodes see, a volume is a disk that only one node can attach: DISKS/VOLUME exists meanwhile.
 SPDX-License-Identifier: Apache-2.0
 """
 import json
@@ -19,7 +21,7 @@ import time
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
-announcement, folder = map(Path, sys.argv[1:])
+announcement, folder, *disks = map(Path, sys.argv[1:])
 volumes = set()
 
 
@@ -40,9 +42,13 @@ def work(method, name):
     elif method == "Remove":
         volumes.remove(name)
     elif method == "Mount":
+        if disks and subprocess.run(["mkdir", disks[0] / name], capture_output=True).returncode != 0:
+            return {"Err": "the disk is attached to another machine"}
         subprocess.run(["mount", "--mkdir", "-t", "tmpfs", "double", path], check=True)
         return {"Mountpoint": str(path)}
     elif method == "Unmount":
+        if disks and path.is_mount():
+            (disks[0] / name).rmdir()
         return {"Err": subprocess.run(["umount", path], capture_output=True, text=True).stderr}
     return {"Err": ""}
 

@@ -172,6 +172,40 @@ TEST_CASE("a task holds its volumes as long as its container exists") {
   CHECK(remove(world, "data"));
 }
 
+// Regression: a stop-first update hung, because the new task mounted a disk that the old one still had.
+TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
+  if (!can_run()) return;
+  World world;
+  world.start_agent();
+  AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "disk", "/data")});
+  const std::string id = World::id(task);
+  const auto tell_to = [&](TaskState desired) {
+    task.task.desired = desired;
+    world.assign({task});
+    return world.is(task, desired);
+  };
+  REQUIRE(tell_to(TaskState::ready));
+  CHECK(world.nfs.volumes.empty());
+  REQUIRE(tell_to(TaskState::running));
+  CHECK(world.nfs.volumes.at("disk").holders == std::set<std::string>{id});
+  SECTION("it is free before the task is reported as stopped") {
+    REQUIRE(tell_to(TaskState::shutdown));
+    CHECK(world.nfs.volumes.at("disk").holders.empty());
+  }
+  SECTION("it is free after the task fails") {
+    world.runtime.end(id, 1);
+    CHECK(world.until([&] { return world.nfs.volumes.at("disk").holders.empty(); }));
+  }
+  world.stop_agent();
+  world.start_agent();
+  REQUIRE(create(world, {"other", "nfs", {}, {}}));  // waits for the driver's restore
+  CHECK(world.nfs.volumes.at("disk").holders.empty());
+  CHECK(remove(world, "disk").error().message == "remove disk: volume is in use - [" + id + "]");
+  world.assign({});
+  REQUIRE(world.until([&] { return holds_nothing(world, "disk"); }));
+  CHECK(count(world.nfs.calls, "unpublish disk by " + id + " with ") == 1);
+}
+
 TEST_CASE("two tasks on a node share a volume, and each call lists the other holders") {
   if (!can_run()) return;
   World world;
