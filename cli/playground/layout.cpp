@@ -147,8 +147,12 @@ Result<std::string> read_file(const fs::path& path) {
   return std::move(text).str();
 }
 
+fs::path unfinished_file(const fs::path& path) {
+  return path.string() + ".new";
+}
+
 Status write_file(const fs::path& path, std::string_view text) {
-  const fs::path temporary = path.string() + ".new";
+  const fs::path temporary = unfinished_file(path);
   {
     std::ofstream out(temporary, std::ios::binary | std::ios::trunc);
     out.write(text.data(), static_cast<std::streamsize>(text.size()));

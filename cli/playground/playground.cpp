@@ -27,6 +27,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr milliseconds kInitKillLimit{15'000};
+// The children of a killed command hold its lock until they exit or start their program.
+constexpr milliseconds kLockLimit{5'000};
 constexpr const char* kLockFile = "/run/skep-playground.lock";
 constexpr const char* kBusybox = "/bin/busybox";
 
@@ -47,7 +49,7 @@ class Lock {
     while (true) {
       fd_ = open(kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
       if (fd_ < 0) return fail(ErrorKind::denied, "the playground needs root: it can't write /run");
-      if (flock(fd_, LOCK_EX | LOCK_NB) != 0) {
+      if (!wait_until(kLockLimit, [&] { return flock(fd_, LOCK_EX | LOCK_NB) == 0; })) {
         close(fd_);
         fd_ = -1;
         return fail(ErrorKind::conflict,
@@ -75,6 +77,14 @@ std::string owner() {
   return text ? text->substr(0, text->find('\n')) : "";
 }
 
+// Removes what a command left that was killed inside write_file(). Returns whether the state file
+// was among it. Requires: the lock.
+bool remove_unfinished_files(const Layout& layout) {
+  unlink(unfinished_file(kOwnerFile).c_str());
+  return require_root_only(layout.settings.dir, IfMissing::refuse) &&
+         unlink(unfinished_file(layout.state_file()).c_str()) == 0;
+}
+
 Status claim(const Layout& layout) {
   const std::string dir = layout.settings.dir.string();
   const std::string other = owner();
@@ -89,6 +99,7 @@ Status claim(const Layout& layout) {
                     other + "`");
   }
   SKEP_TRY(require_root_only(dir, IfMissing::create));
+  remove_unfinished_files(layout);
   const Result<Layout> old = load_layout(layout.settings.dir);
   if (old) {
     const Settings& was = old->settings;
@@ -148,7 +159,6 @@ Status remove_known_files(const Layout& layout) {
   fs::remove_all(layout.registry_dir(), error);
   fs::remove_all(layout.store_dir(), error);
   fs::remove(layout.forward_log(), error);
-  fs::remove(layout.state_file().string() + ".new", error);
   // Remove this last: it marks the rest as ours to delete.
   fs::remove(layout.state_file(), error);
   fs::remove(layout.settings.dir, error);
@@ -211,10 +221,12 @@ Status down(const Settings& settings) {
   Lock lock;
   SKEP_TRY(lock.take());
   const std::string dir = settings.dir.string();
+  const bool was_begun = remove_unfinished_files(Layout{settings});
   const Result<Layout> found = load_layout(settings.dir);
   if (!found && found.error().kind != ErrorKind::not_found) return fail(found.error());
   if (!found) {
-    // Without the marker file nothing was created, because `up` writes it first.
+    // Without the marker file only the folder was created, because `up` writes it first.
+    if (was_begun) rmdir(dir.c_str());
     if (owner() == dir) unlink(kOwnerFile);
     say("no playground in " + dir);
     return {};

@@ -109,7 +109,8 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
   if (options.own_namespaces && unshare(CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID) != 0) {
     die("making namespaces");
   }
-  close_range(3, ~0U, 0);
+  // Our lock stays open until the exec: only then can the next command find this process.
+  if (close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) != 0) die("closing descriptors");
   if (chdir("/") != 0) die("chdir");
   umask(022);
   const pid_t child = fork();

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The playground refuses a folder in which another user could plant programs for root to run (issue 14).
+# The playground refuses a folder in which another user could plant programs for root to run (issue 14), and takes one
+# that a killed `up` has left.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 ((EUID == 0)) || skip "the playground needs root"
@@ -24,4 +25,18 @@ refused link/new 'link is a symbolic link'
 # The other commands don't trust a playground that is planted there.
 echo '{"net": "10.77.0", "hostname_prefix": "node", "nodes": 1}' >"$scratch/theirs/playground.json"
 expect_match 'belongs to another user' "$SKEP" playground start 1 --dir "$scratch/theirs"
+
+# Regression: `up` was killed while it wrote its first file, and the folder was "not empty and not a playground".
+SKEP_PLAYGROUND_DIR=$scratch/begun
+killed_early() { mkdir "$SKEP_PLAYGROUND_DIR" && touch "$SKEP_PLAYGROUND_DIR/playground.json.new"; }
+killed_early
+playground down
+expect_failure test -e "$SKEP_PLAYGROUND_DIR"
+killed_early
+# A child of the killed command still holds the lock.
+exec {lock}>/run/skep-playground.lock
+flock $lock
+sleep 1 &
+exec {lock}>&-
+playground up --no-skepd --nodes 1 >/dev/null
 echo "playground folder: ok"
