@@ -1,19 +1,25 @@
 // The relay uses blocking sockets: one process per connection, one thread per direction. That is
-// enough for a browser, but not for benchmarks.
+// enough for a browser, but not for benchmarks. The number of connections is limited. A new one
+// then replaces the one that has been idle longest, so idle connections can't lock others out.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/forward.hpp"
 
 #include <arpa/inet.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <cerrno>
 #include <cstring>
+#include <new>
 #include <thread>
+#include <utility>
 
 #include "cli/playground/process.hpp"
 #include "sdk/os/descriptor.hpp"
@@ -21,10 +27,41 @@
 namespace skep::cli::playground {
 namespace {
 
-constexpr int kRelayedConnectionsMax = 128;  // further ones wait in the listen queue
+constexpr size_t kRelayedConnectionsMax = 128;
 // A dead node is silent. A live one answers within a millisecond, or after one lost SYN.
 constexpr timeval kNodeConnectLimit{.tv_sec = 1, .tv_usec = 500'000};
 constexpr milliseconds kRelayProcessLimit{10'000};  // to start or stop
+
+// In memory that the relay shares with the processes of its connections.
+struct RelayedConnections {
+  struct Slot {
+    pid_t process = 0;               // 0: free
+    std::atomic<uint64_t> last_use;  // a value of `uses`; 0: free
+  };
+
+  void use(Slot& slot) { slot.last_use = ++uses; }
+
+  // Returns a free slot. If there is none, ends the connection that has been idle longest.
+  Slot& take() {
+    for (Slot& slot : slots) {
+      if (slot.process > 0 && waitpid(slot.process, nullptr, WNOHANG) > 0) {
+        slot.process = 0;
+        slot.last_use = 0;
+      }
+    }
+    Slot& idlest =
+        *std::ranges::min_element(slots, {}, [](const Slot& slot) { return slot.last_use.load(); });
+    if (const pid_t process = std::exchange(idlest.process, 0); process > 0) {
+      kill(process, SIGKILL);
+      waitpid(process, nullptr, 0);
+    }
+    use(idlest);
+    return idlest;
+  }
+
+  std::array<Slot, kRelayedConnectionsMax> slots;
+  std::atomic<uint64_t> uses;
+};
 
 sockaddr_in tcp_address(const std::string& host, uint16_t port) {
   return {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(host.c_str())}};
@@ -55,16 +92,18 @@ Result<uint16_t> listen_on_loopback(int fd, uint16_t port) {
 }
 
 // The end of the stream is passed on, and the other direction continues. An error ends both.
-void relay_stream(int from, int to) {
+void relay_stream(int from, int to, const std::function<void()>& on_data) {
   char buffer[16 * 1024];
   ssize_t count = 0;
   do {
     count = read(from, buffer, sizeof buffer);
+    if (count > 0) on_data();
   } while (count > 0 && send(to, buffer, static_cast<size_t>(count), MSG_NOSIGNAL) == count);
   shutdown(to, count == 0 ? SHUT_WR : SHUT_RDWR);
 }
 
-void relay_connection(const Layout& layout, const Descriptor& client, uint16_t port) {
+void relay_connection(const Layout& layout, const Descriptor& client, uint16_t port,
+                      const std::function<void()>& on_data) {
   for (const Node& node : layout.nodes()) {
     const Descriptor server(socket(AF_INET, SOCK_STREAM, 0));
     const sockaddr_in address = tcp_address(node.address, port);
@@ -73,8 +112,8 @@ void relay_connection(const Layout& layout, const Descriptor& client, uint16_t p
       continue;
     const timeval unlimited{};
     setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &unlimited, sizeof unlimited);
-    const std::jthread requests(relay_stream, client.get(), server.get());
-    relay_stream(server.get(), client.get());
+    const std::jthread requests(relay_stream, client.get(), server.get(), on_data);
+    relay_stream(server.get(), client.get(), on_data);
     return;
   }
 }
@@ -84,7 +123,9 @@ void relay_connection(const Layout& layout, const Descriptor& client, uint16_t p
 Result<uint16_t> start_forward(const Layout& layout, Forward forward) {
   if (geteuid() != 0)
     return fail(ErrorKind::denied, "forwarding needs root: it enters the playground's network");
-  const auto runs = [&] { return !find_processes(relay_arguments(layout, forward)).empty(); };
+  const auto runs = [&] {
+    return find_own_process(kNetworkNamespace, relay_arguments(layout, forward)).has_value();
+  };
   if (runs()) return forward.local_port;
   const Descriptor listener(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   SKEP_TRY_ASSIGN(forward.local_port, listen_on_loopback(listener.get(), forward.local_port));
@@ -113,21 +154,25 @@ Status stop_forwards(const Layout& layout) {
 
 Status run_relay(const Layout& layout, uint16_t port) {
   const pid_t relay = getpid();
-  int connections = 0;
+  void* const shared = mmap(nullptr, sizeof(RelayedConnections), PROT_READ | PROT_WRITE,
+                            MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  if (shared == MAP_FAILED)
+    return fail(ErrorKind::internal, std::string("mmap: ") + std::strerror(errno));
+  RelayedConnections& connections = *new (shared) RelayedConnections();
   while (true) {
-    while (waitpid(-1, nullptr, connections < kRelayedConnectionsMax ? WNOHANG : 0) > 0)
-      --connections;
     const Descriptor client(accept(STDIN_FILENO, nullptr, nullptr));
     if (client.get() < 0) {
       if (errno == ECONNABORTED) continue;
       return fail(ErrorKind::internal, std::string("accept: ") + std::strerror(errno));
     }
+    RelayedConnections::Slot& slot = connections.take();
     const pid_t child = fork();
-    if (child > 0) ++connections;
+    if (child > 0) slot.process = child;
+    if (child < 0) slot.last_use = 0;
     if (child != 0) continue;
     close(STDIN_FILENO);
     prctl(PR_SET_PDEATHSIG, SIGKILL);  // `down` may have listed the processes before the fork
-    if (getppid() == relay) relay_connection(layout, client, port);
+    if (getppid() == relay) relay_connection(layout, client, port, [&] { connections.use(slot); });
     _exit(0);
   }
 }

@@ -128,8 +128,7 @@ Status signal_all(const Layout& layout, const Node& node, int signal, bool wante
 }  // namespace
 
 std::optional<Process> find_init(const Layout& layout, const Node& node) {
-  for (const Process& process : find_processes(node_init_arguments(layout, node))) return process;
-  return std::nullopt;
+  return find_own_process(node.netns, node_init_arguments(layout, node));
 }
 
 std::vector<LabelledProcess> members_of(const Process& init, const std::vector<Process>& all) {

@@ -147,6 +147,20 @@ std::vector<Process> find_processes(const std::vector<std::string>& arguments_af
   return found;
 }
 
+std::optional<Process> find_own_process(const std::string& netns,
+                                        const std::vector<std::string>& arguments_after_program) {
+  struct stat wanted = {};
+  if (stat(("/run/netns/" + netns).c_str(), &wanted) != 0) return std::nullopt;
+  for (Process& process : find_processes(arguments_after_program)) {
+    struct stat found = {};
+    if (stat(("/proc/" + std::to_string(process.pid) + "/ns/net").c_str(), &found) == 0 &&
+        found.st_dev == wanted.st_dev && found.st_ino == wanted.st_ino) {
+      return std::move(process);
+    }
+  }
+  return std::nullopt;
+}
+
 Status send_signal(const Process& process, int signal) {
   const Descriptor fd(open_same(process));
   if (fd.get() >= 0 && pidfd_send_signal(fd.get(), signal, nullptr, 0) == 0) return {};

@@ -34,8 +34,14 @@ struct Process {
 
 std::vector<Process> list_processes();
 
-// The processes with exactly these arguments after the program path.
+// The processes with exactly these arguments after the program path. Any user can start such a
+// process, so use them only to kill them.
 std::vector<Process> find_processes(const std::vector<std::string>& arguments_after_program);
+
+// One of find_processes() that spawn_detached() started in `netns`, a name in /run/netns. Only root
+// can enter that namespace. The user id would prove less: any user can run a setuid program.
+std::optional<Process> find_own_process(const std::string& netns,
+                                        const std::vector<std::string>& arguments_after_program);
 
 // Sends a signal. It is not an error if the process has exited since it was listed.
 Status send_signal(const Process& process, int signal);

@@ -108,8 +108,7 @@ Status push_image(const EngineClient& client, const Image& image) {
 }  // namespace
 
 std::optional<Process> find_registry(const Layout& layout) {
-  for (const Process& process : find_processes(registry_arguments(layout))) return process;
-  return std::nullopt;
+  return find_own_process(kNetworkNamespace, registry_arguments(layout));
 }
 
 Status start_registry(const Layout& layout) {

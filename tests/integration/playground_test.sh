@@ -37,13 +37,48 @@ expect '2.4.34 node2' relayed /who
 expect_match "^$relay leads to port 80 " playground forward 80 "${relay#*:}"
 expect_match "$relay is in use" playground forward 81 "${relay#*:}"
 expect_failure playground forward 80 65536
-exec {idle}<>"/dev/tcp/${relay/://}"  # holds up no other connection
+# Regression: 128 idle connections blocked the relay. The idlest ones make room, not the oldest.
+python3 - "${relay#*:}" <<'PYTHON' || fail "idle connections block the relay"
+import socket, sys
+def connect():
+    return socket.create_connection(("127.0.0.1", int(sys.argv[1])), timeout=30)
+def serves(connection, rest=b"GET /who HTTP/1.0\r\n\r\n"):
+    connection.sendall(rest)
+    return connection.makefile("rb").read().endswith(b"node2\n")
+def some_idle():
+    made = [connect() for _ in range(4)]  # fewer than the server's listen queue holds
+    assert serves(connect())
+    return made
+oldest, *idle = [one for _ in range(25) for one in some_idle()]
+oldest.sendall(b"GET /who HTTP/1.0\r\n")
+idle += [one for _ in range(10) for one in some_idle()]
+assert serves(oldest, b"\r\n") and idle[0].recv(1) == b""
+PYTHON
 on 2 ctr task exec --exec-id copy web cp /bin/busybox /usr/local/apache2/htdocs/large </dev/null
 relayed /large | cmp - /bin/busybox
-exec {idle}>&-
 playground cut 1
 expect '2.4.34 node2' relayed /who
 playground heal 1
+
+# Regression: another user's process with the right arguments was taken for the relay, or for a node.
+impostor() {
+  local folder
+  folder=$(mktemp -d)
+  chmod 1777 "$folder"
+  echo 'import signal; open("runs", "w"); signal.pause()' >"$folder/$1"
+  env -C "$folder" setpriv --reuid 65534 /usr/bin/python3 "$1" --dir "$SKEP_PLAYGROUND_DIR" "${@:2}" &
+  impostor=$!
+  wait_until 20 test -e "$folder/runs"
+  rm -r "$folder"
+}
+impostor playground-forward 81 "${relay#*:}"
+expect_match "$relay is in use" playground forward 81 "${relay#*:}"
+kill $impostor
+playground crash 3
+impostor playground-node --node node3
+expect_match 'node3 is down' on 3 true
+kill $impostor
+playground start --no-skepd 3 >/dev/null
 
 # The web server ends at once on SIGTERM.
 web_pid=$(pid_of 2 container:web)
