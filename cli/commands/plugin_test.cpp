@@ -1,11 +1,16 @@
-// `skep plugin test`: runs the conformance kit on one or more plugins.
+// `skep plugin test`: starts the conformance kit, the program skep-plugin-test, in place of skep.
 //
-// Each file gets its own report, and the worst result sets the exit code: 0 if every case passed or
-// was skipped, 1 if one failed, 2 if a file's cases could not run.
+// The kit takes long to compile, and only authors of drivers need it. Its options are
+// declared here again, for --help and the manual. It runs in the same process, so a debugger
+// follows it, and its exit code is ours.
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
+#include <unistd.h>
+
+#include <cerrno>
 #include <cstdio>
-#include <iostream>
+#include <cstring>
+#include <filesystem>
+#include <map>
 
 #include "cli/commands/commands.hpp"
 #include "sdk/conformance/kit.hpp"
@@ -13,57 +18,38 @@
 namespace skep::cli {
 namespace {
 
-using conformance::KitOptions;
+constexpr const char* kKitProgram = "skep-plugin-test";
 
 struct PluginTestOptions {
-  std::optional<std::string> kind;
-  std::optional<std::string> filter;
-  std::optional<std::string> config;
-  std::optional<std::string> profile;
-  std::optional<std::string> junit;
-  std::optional<std::string> scratch;
-  std::optional<std::string> host_program;
+  std::map<std::string, std::optional<std::string>> texts;  // by the option's name
   bool in_process = false;
   bool list = false;
 };
 
-KitOptions kit_options(const PluginTestOptions& given, const std::string& file) {
-  return {.file = file,
-          .kind = given.kind.value_or(""),
-          .mode = given.in_process ? conformance::Mode::in_process : conformance::Mode::process,
-          .filter = given.filter.value_or(""),
-          .config = given.config.value_or(""),
-          .profile = given.profile.value_or(""),
-          .host_program = given.host_program.value_or(""),
-          .scratch = given.scratch.value_or(""),
-          .junit = given.junit.value_or("")};
-}
+// Returns only if the kit can't be started.
+int start_kit(const PluginTestOptions& given, Words words) {
+  words.insert(words.begin(), kKitProgram);
+  for (const auto& [name, value] : given.texts) {
+    if (value) words.push_back(name + "=" + *value);
+  }
+  if (given.in_process) words.emplace_back("--in-process");
+  if (given.list) words.emplace_back("--list");
+  std::vector<char*> arguments;
+  for (std::string& word : words) arguments.push_back(word.data());
+  arguments.push_back(nullptr);
 
-Result<int> test_one(const PluginTestOptions& given, const std::string& file) {
-  if (given.list) {
-    SKEP_TRY_ASSIGN(const std::vector<std::string> lines,
-                    conformance::list_cases(kit_options(given, file)));
-    for (const std::string& line : lines) std::cout << line << "\n";
-    return 0;
+  std::error_code error;
+  const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
+  errno = ENOENT;
+  if (!error) execv((self.parent_path() / kKitProgram).c_str(), arguments.data());
+  if (errno == ENOENT) execvp(kKitProgram, arguments.data());
+  if (errno == ENOENT) {
+    std::fprintf(stderr, "%s is neither beside skep nor in PATH; `./dev build %s` builds it\n",
+                 kKitProgram, kKitProgram);
+  } else {
+    std::fprintf(stderr, "can't start %s: %s\n", kKitProgram, std::strerror(errno));
   }
-  SKEP_TRY_ASSIGN(const conformance::KitReport report,
-                  conformance::run_kit(kit_options(given, file), std::cout));
-  return report.exit_code();
-}
-
-Result<int> test(const PluginTestOptions& given, const Words& files) {
-  if (given.junit && files.size() > 1) {
-    return fail(ErrorKind::invalid, "--junit takes the report of one file");
-  }
-  int worst = 0;
-  for (const std::string& file : files) {
-    if (files.size() > 1) std::cout << file << "\n";
-    const Result<int> outcome = test_one(given, file);
-    std::cout.flush();
-    if (!outcome) std::fprintf(stderr, "%s\n", outcome.error().message.c_str());
-    worst = std::max(worst, outcome.value_or(conformance::kExitCannotRun));
-  }
-  return worst;
+  return conformance::kExitCannotRun;
 }
 
 }  // namespace
@@ -73,23 +59,20 @@ void add_plugin_test(const Command& group) {
       group.command("test", "Run plugins through the conformance cases of their kinds",
                     {.usage = "FILE [FILE...]", .min = 1, .max = Positionals::kAnyNumber});
   PluginTestOptions& options = command.own<PluginTestOptions>();
-  command.text("--kind", options.kind, "string",
-               "Only the cases of this kind, and the generic ones");
-  command.text("--filter", options.filter, "string",
-               "Only cases whose name matches, as \"volume.*\"");
+  const auto text = [&](const char* name, const char* about) {
+    command.text(name, options.texts[name], "string", about);
+  };
+  text("--kind", "Only the cases of this kind, and the generic ones");
+  text("--filter", "Only cases whose name matches, as \"volume.*\"");
   command.flag("--in-process", options.in_process,
                "Load the plugin into the process of the test instead of one of its own");
   command.flag("--list", options.list, "Print the cases instead of running them");
-  command.text("--config", options.config, "string",
-               "The plugin's configuration, a JSON object (default: its schema's defaults)");
-  command.text("--profile", options.profile, "string",
-               "A file with facts about the plugin: options to create with, cases to skip");
-  command.text("--junit", options.junit, "string", "Write a JUnit report to this file");
-  command.text("--scratch", options.scratch, "string",
-               "Folder to work in (default: a temporary one)");
-  command.text("--host", options.host_program, "string",
-               "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Words& files) { return test(options, files); });
+  text("--config", "The plugin's configuration, a JSON object (default: its schema's defaults)");
+  text("--profile", "A file with facts about the plugin: options to create with, cases to skip");
+  text("--junit", "Write a JUnit report to this file");
+  text("--scratch", "Folder to work in (default: a temporary one)");
+  text("--host", "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
+  command.run([&](const Words& files) -> Result<int> { return start_kit(options, files); });
 }
 
 }  // namespace skep::cli

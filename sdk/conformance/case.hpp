@@ -64,9 +64,6 @@ class Kind {
  public:
   virtual ~Kind() = default;
   virtual std::string_view name() const = 0;  // as host::Interface::kind
-  // Whether such a driver changes its process's network. If so, none of its code runs in the user's
-  // network namespace, not even in generic cases.
-  virtual bool changes_network() const { return false; }
 
   // Checks that objects can be created here. Returns run.skip(reason) if the machine lacks
   // something.

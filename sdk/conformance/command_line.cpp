@@ -1,7 +1,10 @@
-// The command line of `skep plugin test` and `skep-plugin-test`.
+// The command line of `skep-plugin-test`, which `skep plugin test` starts.
+//
+// Each file gets its own report, and the worst result sets the exit code.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <functional>
 #include <map>
@@ -13,7 +16,8 @@ namespace skep::conformance {
 namespace {
 
 struct Asked {
-  KitOptions options;
+  KitOptions options;  // without the file
+  std::vector<std::string> files;
   bool list = false;
   bool help = false;
 };
@@ -49,24 +53,37 @@ Result<Asked> parse(const std::vector<std::string>& words) {
       asked.help = true;
     } else if (word.starts_with("-")) {
       return fail(ErrorKind::invalid, fmt::format("there is no option {}", word));
-    } else if (!options.file.empty()) {
-      return fail(ErrorKind::invalid,
-                  fmt::format("one file at a time, and \"{}\" is a second", word));
     } else {
-      options.file = word;
+      asked.files.push_back(word);
     }
   }
-  if (options.file.empty() && !asked.help) {
+  if (asked.files.empty() && !asked.help) {
     return fail(ErrorKind::invalid, "the driver's file is missing");
   }
+  if (asked.files.size() > 1 && !options.junit.empty()) {
+    return fail(ErrorKind::invalid, "--junit takes the report of one file");
+  }
   return asked;
+}
+
+// Returns the exit code.
+Result<int> test_file(const Asked& asked, const std::string& file, std::ostream& out) {
+  KitOptions options = asked.options;
+  options.file = file;
+  if (asked.list) {
+    SKEP_TRY_ASSIGN(const std::vector<std::string> lines, list_cases(options));
+    for (const std::string& line : lines) out << line << "\n";
+    return 0;
+  }
+  SKEP_TRY_ASSIGN(const KitReport report, run_kit(options, out));
+  return report.exit_code();
 }
 
 }  // namespace
 
 std::string kit_usage(const std::string& program) {
   return fmt::format(
-      "Usage: {} FILE [OPTIONS]\n\n"
+      "Usage: {} FILE... [OPTIONS]\n\n"
       "Runs a driver through the conformance cases of its kind.\n\n"
       "  --kind KIND      only the cases of this kind (and the generic ones)\n"
       "  --in-process     load the driver into the test's process instead of a helper\n"
@@ -93,21 +110,15 @@ int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostr
     out << kit_usage("skep-plugin-test");
     return 0;
   }
-  if (asked->list) {
-    const Result<std::vector<std::string>> lines = list_cases(asked->options);
-    if (!lines) {
-      err << lines.error().message << "\n";
-      return kExitCannotRun;
-    }
-    for (const std::string& line : *lines) out << line << "\n";
-    return 0;
+  int worst = 0;
+  for (const std::string& file : asked->files) {
+    if (asked->files.size() > 1) out << file << "\n";
+    const Result<int> outcome = test_file(*asked, file, out);
+    out.flush();
+    if (!outcome) err << outcome.error().message << "\n";
+    worst = std::max(worst, outcome.value_or(kExitCannotRun));
   }
-  const Result<KitReport> report = run_kit(asked->options, out);
-  if (!report) {
-    err << report.error().message << "\n";
-    return kExitCannotRun;
-  }
-  return report->exit_code();
+  return worst;
 }
 
 }  // namespace skep::conformance

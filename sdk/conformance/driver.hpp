@@ -40,8 +40,8 @@ struct Observation {
 struct Plugin {
   std::string path;
   host::PluginIdentity identity;
-  // True if any of its kinds has Kind::changes_network. Call leave_network() before running its
-  // code.
+  // True for a network driver or a balancer. None of its code may run in the user's network
+  // namespace: call leave_network() first.
   bool changes_network = false;
   Mode mode = Mode::process;
   std::string host_program;

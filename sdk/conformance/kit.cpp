@@ -12,10 +12,10 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <ostream>
 #include <set>
+#include <sstream>
 #include <utility>
 
 #include "sdk/conformance/child.hpp"
@@ -35,29 +35,6 @@ struct Selection {
   std::map<std::string, std::string> skips;  // glob over names -> reason, from the profile
 };
 
-Result<json> object_from(std::string_view text, std::string_view what) {
-  json document = json::parse(text, nullptr, false);
-  if (document.is_object()) return document;
-  return fail(ErrorKind::invalid, fmt::format("{} is not a JSON object", what));
-}
-
-Result<std::string> host_program(const KitOptions& options) {
-  if (!options.host_program.empty()) return options.host_program;
-  std::error_code error;
-  const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
-  std::vector<std::filesystem::path> places{self.parent_path(),
-                                            self.parent_path().parent_path() / "libexec" / "skep"};
-  const char* const path = getenv("PATH");
-  std::istringstream folders(path == nullptr ? "" : path);
-  for (std::string folder; std::getline(folders, folder, ':');) places.emplace_back(folder);
-  for (const auto& place : places) {
-    const auto program = place / "skep-plugin-host";
-    if (access(program.c_str(), X_OK) == 0) return program.string();
-  }
-  return fail(ErrorKind::not_found,
-              "skep-plugin-host is neither beside this program nor in PATH; name it with --host");
-}
-
 // The kinds of the note's interfaces.
 std::set<std::string_view> kind_names(const host::PluginIdentity& identity) {
   std::set<std::string_view> names;
@@ -66,42 +43,6 @@ std::set<std::string_view> kind_names(const host::PluginIdentity& identity) {
   }
   return names;
 }
-
-}  // namespace
-
-Result<Plugin> plugin_of(const KitOptions& options) {
-  Plugin plugin;
-  std::error_code error;
-  plugin.path = std::filesystem::absolute(options.file, error).lexically_normal().string();
-  SKEP_TRY_ASSIGN(const host::CheckedFile file, host::CheckedFile::open(plugin.path, std::nullopt));
-  SKEP_TRY_ASSIGN(plugin.identity, host::read_note(file));
-  const std::set<std::string_view> named = kind_names(plugin.identity);
-  plugin.changes_network = std::ranges::any_of(kinds(), [&](const Kind* kind) {
-    return kind->changes_network() && named.contains(kind->name());
-  });
-  plugin.mode = options.mode;
-  plugin.patience_ms = options.patience_ms;
-  plugin.facts = json::object();
-  SKEP_TRY_ASSIGN(plugin.host_program, host_program(options));
-  if (!options.profile.empty()) {
-    std::ifstream profile(options.profile);
-    std::ostringstream text;
-    text << profile.rdbuf();
-    if (!profile) {
-      return fail(ErrorKind::not_found,
-                  fmt::format("the profile {} can't be read", options.profile));
-    }
-    SKEP_TRY_ASSIGN(plugin.facts, object_from(text.str(), "the profile " + options.profile));
-    if (plugin.facts.contains("config")) plugin.config = plugin.facts["config"];
-  }
-  if (!options.config.empty()) {
-    SKEP_TRY_ASSIGN(plugin.config, object_from(options.config, "the configuration"));
-  }
-  plugin.crumb = std::make_shared<Crumb>();
-  return plugin;
-}
-
-namespace {
 
 // Whether `name` matches one of the filter's comma-separated globs.
 bool chosen(const std::string& filter, const std::string& name) {

@@ -1,4 +1,4 @@
-// skep-plugin-test: the conformance kit as a standalone program, installed with the SDK.
+// skep-plugin-test: the conformance kit. `skep plugin test` starts it; the package and the SDK have it.
 // SPDX-License-Identifier: Apache-2.0
 #include <iostream>
 

@@ -19,7 +19,6 @@ constexpr int kScopesMax = 40;  // objects per case
 class LbKind : public Kind {
  public:
   std::string_view name() const override { return "lb"; }
-  bool changes_network() const override { return true; }
   Status prepare(Run&) const override { return {}; }
   bool replayed_after_restart() const override { return true; }
 

@@ -63,7 +63,6 @@ std::vector<Step> global_steps() {
 class NetworkKind : public Kind {
  public:
   std::string_view name() const override { return "network"; }
-  bool changes_network() const override { return true; }
   Status prepare(Run& run) const override { return network_possible(run); }
 
   Result<Object> object(Run& run, int number) const override {

@@ -185,7 +185,7 @@ TEST_CASE("a run that can't start exits with 2 and one error message") {
   };
   refused({}, "the driver's file is missing; see --help");
   refused({fake("volumes-nothing"), "--no-such"}, "there is no option --no-such");
-  refused({fake("volumes-nothing"), "other.so"}, "one file at a time");
+  refused({fake("volumes-nothing"), "other.so", "--junit", "x"}, "the report of one file");
   refused({"/no/such/driver.so"}, "can't be opened");
   refused({SKEP_TEST_PLUGIN_HOST}, "no_note");
   refused({fake("volumes-nothing"), "--kind", "lb"}, "is not a driver of kind lb");
