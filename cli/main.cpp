@@ -1,7 +1,8 @@
 // skep, the command line: declares every family of commands, then runs the one that was named.
 //
 // Syntax and columns match docker's, so `skep` can be typed in its place. This file only lists the
-// families; each declares its own grammar, in a file of commands/ that is named after it.
+// families; each declares its own grammar, in a file of commands/ that is named after it. New commands
+// are only those of the cluster and those that docker lacks; the rest is left to the docker client.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 #include "cli/grammar/grammar.hpp"
@@ -38,6 +39,14 @@ int main(int argc, char** argv) {
   add_log_command(containers, session);
   add_exec_command(containers, session);
   add_inspect_of(containers, "container", session);
+
+  const std::string of_containers =
+      "attach commit cp create diff export pause port rename restart run start stats top unpause "
+      "update";
+  containers.leave_to_docker(of_containers + " prune");
+  root.leave_to_docker(of_containers +
+                       " build builder buildx checkpoint compose config context history import "
+                       "load login logout manifest push save search secret stack system tag trust");
 
   add_playground_commands(grammar.library_app());
   return grammar.parse_and_run(argc, argv);

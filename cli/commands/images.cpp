@@ -206,6 +206,7 @@ void add_pull(const Command& parent, const Session& session) {
   command.flag("-a,--all-tags", options.all_tags, "Download all tagged images in the repository");
   command.text("--platform", options.platform, "string",
                "Set platform if server is multi-platform capable");
+  command.hide_options({"--all-tags", "--platform"});
   command.run([&](const Words& words) { return pull(options, words[0], session); });
 }
 
@@ -231,6 +232,7 @@ void add_image_commands(Command root, const Session& session) {
   add_pull(root, session);
   add_remove(root, "rmi", session);
   const Command group = root.group("image", "Manage images");
+  group.leave_to_docker("build history import load prune push save tag");
   add_list(group, "ls", session);
   add_pull(group, session);
   add_remove(group, "rm", session);

@@ -110,6 +110,7 @@ void add_log_command(Command parent, const Session& session) {
 void add_service_logs(const Command& group, const Session& session) {
   const Command command = group.command("logs", "Fetch the logs of a service",
                                         {.usage = "SERVICE", .min = 1, .max = 1});
+  command.hide();  // the daemon answers 501
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.run([&](const Words& words) { return service_logs(options, words[0], session); });

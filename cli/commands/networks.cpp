@@ -77,7 +77,7 @@ void add_network_create(const Command& group, const Session& session) {
       group.command("create", "Create a network", {.usage = "NETWORK", .min = 1, .max = 1});
   NetworkCreateOptions& options = command.own<NetworkCreateOptions>();
   command.text("-d,--driver", options.driver, "string",
-               "Driver of the network (default \"bridge\"; \"overlay\" spans the cluster)");
+               "Driver of the network (required: \"overlay\" spans the cluster)");
   command.list("-o,--opt", options.driver_options, "map", "Options for the driver");
   command.list("--label", options.labels, "list", "Labels of the network", check_label);
   command.list("--subnet", options.subnets, "strings", "Subnet, such as 10.1.0.0/24");
@@ -94,6 +94,8 @@ void add_network_create(const Command& group, const Session& session) {
   command.flag("--ipv6", options.ipv6, "Assign IPv6 addresses");
   command.flag("--config-only", options.config_only, "Only hold settings for other networks");
   command.text("--config-from", options.config_from, "string", "Network to take settings from");
+  command.hide_options({"--aux-address", "--ipam-driver", "--ipam-opt", "--internal", "--ipv4",
+                        "--ipv6", "--config-only", "--config-from"});
   command.run([&](const Words& names) { return create(options, names[0], session); });
 }
 
@@ -212,6 +214,7 @@ void add_network_inspect(const Command& group, const Session& session) {
 
 void add_network_commands(Command root, const Session& session) {
   const Command group = root.group("network", "Manage networks");
+  group.leave_to_docker("connect disconnect");
   add_network_create(group, session);
   add_network_inspect(group, session);
   add_network_list(group, session);

@@ -180,7 +180,7 @@ Status check_variable(const std::string& variable) {
 void CreateOptions::declare(const Command& command) {
   fields.declare(command);
   command.text("--name", name, "string", "Service name");
-  command.text("--mode", mode, "string", "Service mode (\"replicated\", \"global\")");
+  command.text("--mode", mode, "string", "Service mode (\"replicated\")");
   command.list("--constraint", constraints, "list", "Placement constraints");
   command.list("-l,--label", labels, "list", "Service labels", check_label);
   command.list("--container-label", container_labels, "list", "Container labels", check_label);
@@ -205,10 +205,9 @@ void CreateOptions::declare(const Command& command) {
                readable<parse_search_domain>);
   command.list("--sysctl", sysctls, "list", "Sysctl options");
   command.list("--ulimit", ulimits, "ulimit", "Ulimit options", readable<parse_ulimit>);
-  command.unbuilt("--config", "config", "Specify configurations to expose to the service",
-                  "configs");
-  command.unbuilt("--secret", "secret", "Specify secrets to expose to the service", "secrets");
-  command.unbuilt("--generic-resource", "list", "User defined resources", "generic resources");
+  command.unbuilt("--config", "config", "configs");
+  command.unbuilt("--secret", "secret", "secrets");
+  command.unbuilt("--generic-resource", "list", "generic resources");
 }
 
 Result<Json> make_spec(const CreateOptions& options, const Words& words) {
@@ -253,8 +252,8 @@ void EditOptions::declare(const Command& command) {
   command.flag("--force", force, "Force update even if no changes require it");
   command.flag("--rollback", rollback, "Rollback to previous specification");
   const auto unbuilt = [&](const std::string& name, const char* kind, const std::string& what) {
-    command.unbuilt("--" + name + "-add", kind, "Add or update a " + what, what + "s");
-    command.unbuilt("--" + name + "-rm", "list", "Remove a " + what, what + "s");
+    command.unbuilt("--" + name + "-add", kind, what + "s");
+    command.unbuilt("--" + name + "-rm", "list", what + "s");
   };
   unbuilt("config", "config", "config");
   unbuilt("secret", "secret", "secret");

@@ -86,8 +86,8 @@ void ServiceFields::declare(const Command& command) {
                "Overwrite the default ENTRYPOINT of the image");
   command.text("--endpoint-mode", endpoint_mode, "string", "Endpoint mode (vip or dnsrr)");
   command.text("--isolation", isolation, "string", "Service container isolation mode");
-  command.text("--log-driver", log_driver, "string", "Logging driver for service");
-  command.list("--log-opt", log_options, "list", "Logging driver options");
+  command.text("--log-driver", log_driver, "string", "Logging driver for service (\"json-file\")");
+  command.list("--log-opt", log_options, "list", "Logging driver options (max-size, max-file)");
   command.text("--health-cmd", health_cmd, "string", "Command to run to check health");
   command.duration("--health-interval", health_interval, "Time between running the check");
   command.duration("--health-timeout", health_timeout, "Maximum time to allow one check to run");
@@ -111,9 +111,11 @@ void ServiceFields::declare(const Command& command) {
                "Send registry authentication details to swarm agents");
   command.flag("--no-resolve-image", no_resolve_image,
                "Do not query the registry to resolve image digest and supported platforms");
-  command.unbuilt("--credential-spec", "credential-spec",
-                  "Credential spec for managed service account (Windows only)", "credential specs");
-  command.unbuilt("--max-concurrent", "uint", "Number of job tasks to run concurrently", "jobs");
+  command.unbuilt("--credential-spec", "credential-spec", "credential specs");
+  command.unbuilt("--max-concurrent", "uint", "jobs");
+  command.hide_options({"--health-cmd", "--health-interval", "--health-timeout",
+                        "--health-start-period", "--health-start-interval", "--health-retries",
+                        "--no-healthcheck", "--init"});
 }
 
 void ServiceFields::apply_resources(Json& task) const {

@@ -33,6 +33,7 @@ struct SwarmSettings {
     command.number("--max-snapshots", max_snapshots,
                    "Number of additional Raft snapshots to retain");
     command.flag("--autolock", autolock, "Change manager autolocking setting (true|false)");
+    command.hide_options({"--max-snapshots"});
   }
 
   bool any() const {
@@ -69,6 +70,7 @@ struct NodeAddresses {
     command.text(
         "--availability", availability, "string",
         "Availability of the node (\"active\", \"pause\", \"drain\") (default \"active\")");
+    command.hide_options({"--data-path-addr"});
   }
 
   Json body() const {

@@ -160,6 +160,7 @@ void add_swarm_ca(const Command& group, const Session& session) {
                "Exit immediately instead of waiting for the root rotation to converge");
   command.text("--external-ca", options.external, "external-ca",
                "Specifications of one or more certificate signing endpoints");
+  command.hide_options({"--external-ca"});
   command.flag("-q,--quiet", options.quiet, "Suppress progress output");
   command.flag("--rotate", options.rotate,
                "Rotate the swarm CA - if no certificate or key are provided, new ones will be "

@@ -142,25 +142,13 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
   return 0;
 }
 
-// These options are listed and parsed, so the error is about the feature and not an unknown flag.
+// These options are parsed, so the error is about the feature and not an unknown flag.
 void add_cluster_options(const Command& command) {
-  const auto unbuilt = [&](const char* name, const char* kind, const char* about) {
-    command.unbuilt(name, kind, about, kClusterVolumes);
-  };
-  unbuilt("--availability", "string",
-          "Cluster Volume availability (\"active\", \"pause\", \"drain\")");
-  unbuilt("--group", "string", "Cluster Volume group");
-  unbuilt("--limit-bytes", "bytes", "Maximum size of the Cluster Volume in bytes");
-  unbuilt("--required-bytes", "bytes", "Minimum size of the Cluster Volume in bytes");
-  unbuilt("--scope", "string", "Cluster Volume access scope (\"single\", \"multi\")");
-  unbuilt("--secret", "map", "Cluster Volume secrets");
-  unbuilt("--sharing", "string",
-          "Cluster Volume access sharing (\"none\", \"readonly\", \"onewriter\", \"all\")");
-  unbuilt("--topology-preferred", "list",
-          "A topology that the Cluster Volume would be preferred in");
-  unbuilt("--topology-required", "list",
-          "A topology that the Cluster Volume must be accessible from");
-  unbuilt("--type", "string", "Cluster Volume access type (\"mount\", \"block\")");
+  for (const char* name :
+       {"--availability", "--group", "--limit-bytes", "--required-bytes", "--scope", "--secret",
+        "--sharing", "--topology-preferred", "--topology-required", "--type"}) {
+    command.unbuilt(name, "string", kClusterVolumes);
+  }
 }
 
 void add_create(const Command& group, const Session& session) {
@@ -180,7 +168,7 @@ void add_volume_list(const Command& group, const Session& session) {
   VolumeListOptions& options = command.own<VolumeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display volume names");
   command.filters(options.filters);
-  command.unbuilt("--cluster", "", "Display only cluster volumes", kClusterVolumes);
+  command.unbuilt("--cluster", "", kClusterVolumes);
   command.text("--format", options.listing.format, "string",
                "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
   command.run([&](const Words&) { return list(options, session); });
@@ -224,6 +212,7 @@ void add_volume_commands(Command root, const Session& session) {
   const Command update =
       group.command("update", "Update a volume (cluster volumes only); not implemented yet",
                     {.usage = "[VOLUME]", .min = 1, .max = 1});
+  update.hide();
   auto& availability = update.own<std::optional<std::string>>();
   update.text("--availability", availability, "string",
               "Cluster Volume availability (\"active\", \"pause\", \"drain\")");

@@ -17,6 +17,7 @@ struct OptionRecord {
   std::string kind;        // empty for a flag
   std::string about;
   std::string unbuilt;  // the feature that this option needs and skep doesn't have yet
+  bool hidden = false;
 };
 
 struct CommandRecord {
@@ -28,12 +29,15 @@ struct CommandRecord {
   std::string about;
   Words aliases;
   bool is_group = false;
+  bool hidden = false;
+  Words left_to_docker;  // subcommands that only the docker client has
   Positionals takes;
   Words given;  // positional arguments as parsed
   Action action;
   std::vector<OptionRecord> options;
   std::vector<std::unique_ptr<CommandRecord>> children;
-  std::map<std::string, std::string> library_groups;  // registered directly on `app`: name, about
+  std::map<std::string, std::string>
+      library_groups;  // registered on `app`, and not hidden: name, about
   std::vector<std::shared_ptr<void>> kept;
 };
 

@@ -111,29 +111,27 @@ int report_unknown_option(const CommandRecord& command, const std::string& word)
                                  : std::string("unknown shorthand flag: '") +
                                        (name.size() > 1 ? name[1] : '-') + "' in " + name;
   Words known;
-  for (const OptionRecord& option : command.options) known.push_back(option.long_name);
+  for (const OptionRecord& option : command.options) {
+    if (!option.hidden) known.push_back(option.long_name);
+  }
   if (const auto near = nearest_word(name, known); is_long && near) {
     sentence += "\nDid you mean " + *near + "?";
   }
   return report(command, sentence, kExitUsage);
 }
 
-// docker commands that skep lacks. They are not typos, so don't suggest another command.
-constexpr std::string_view kDockerOnlyCommands[] = {
-    "attach", "build",   "commit", "compose", "cp",     "create", "diff",  "export", "history",
-    "import", "kill",    "load",   "login",   "logout", "pause",  "port",  "prune",  "push",
-    "rename", "restart", "run",    "save",    "search", "secret", "stack", "start",  "stats",
-    "system", "tag",     "top",    "unpause", "update", "wait"};
-
 int report_unknown_command(const CommandRecord& group, const std::string& word) {
-  const bool of_containers = group.path == "skep" || group.path == "skep container";
-  const bool connects = group.path == "skep network" && (word == "connect" || word == "disconnect");
-  if (connects || (of_containers && std::ranges::count(kDockerOnlyCommands, word) != 0)) {
-    return report(group, "not implemented yet: " + group.path + " " + word, kExitFailure);
+  if (std::ranges::count(group.left_to_docker, word) != 0) {
+    std::fprintf(
+        stderr,
+        "skep has no such command: use `docker%s %s`, with DOCKER_HOST set to skepd's socket\n",
+        group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(), word.c_str());
+    return kExitFailure;
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + word;
   Words known;
   for (const auto& child : group.children) {
+    if (child->hidden) continue;
     known.push_back(child->name);
     known.insert(known.end(), child->aliases.begin(), child->aliases.end());
   }
@@ -142,6 +140,33 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
     sentence += "\nDid you mean '" + group.path + " " + *near + "'?";
   }
   return report(group, sentence, kExitFailure);
+}
+
+// Reports a word that stands where a command should and is none. CLI11 would go on to the words
+// after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
+std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& words) {
+  const CommandRecord* group = &root;
+  for (size_t i = 0; i < words.size() && group->is_group; ++i) {
+    const std::string& word = words[i];
+    if (word.starts_with('-')) {
+      const auto option = std::ranges::find_if(group->options, [&](const OptionRecord& known) {
+        return word == known.short_name || word.substr(0, word.find('=')) == known.long_name;
+      });
+      if (option == group->options.end()) break;
+      if (!option->kind.empty() && word.find('=') == std::string::npos) ++i;
+      continue;
+    }
+    const auto child = std::ranges::find_if(
+        group->children, [&](const auto& known) { return known->app->check_name(word); });
+    if (child != group->children.end()) {
+      group = child->get();
+      continue;
+    }
+    if (!group->app->get_subcommands([&](CLI::App* app) { return app->check_name(word); }).empty())
+      break;
+    return report_unknown_command(*group, word);
+  }
+  return std::nullopt;
 }
 
 // The error message for a wrong number of positional arguments; empty if the number is right.
@@ -331,15 +356,31 @@ void Command::cpus(std::string_view names, std::optional<int64_t>& into,
                       parse_nano_cpus);
 }
 
-void Command::unbuilt(std::string_view names, std::string_view kind, std::string_view about,
+void Command::unbuilt(std::string_view names, std::string_view kind,
                       std::string_view feature) const {
-  const std::string marked = std::string(about) + "; not implemented yet";
   if (kind.empty()) {
-    flag(names, own<bool>(), marked);
+    flag(names, own<bool>(), "");
   } else {
-    list(names, own<Words>(), kind, marked);
+    list(names, own<Words>(), kind, "");
   }
   record_->options.back().unbuilt = feature;
+  record_->options.back().hidden = true;
+}
+
+void Command::hide_options(const Words& names) const {
+  for (const std::string& name : names) {
+    const auto option = std::ranges::find(record_->options, name, &OptionRecord::long_name);
+    SKEP_ASSERT(option != record_->options.end(), "only a declared option can be hidden");
+    option->hidden = true;
+  }
+}
+
+void Command::hide() const {
+  record_->hidden = true;
+}
+
+void Command::leave_to_docker(std::string_view names) const {
+  record_->left_to_docker = CLI::detail::split(std::string(names), ' ');
 }
 
 Words Command::options_given() const {
@@ -383,9 +424,11 @@ CLI::App& Grammar::library_app() {
 
 int Grammar::parse_and_run(int argc, char** argv) {
   for (const CLI::App* app : root_->app->get_subcommands({})) {
+    if (app->get_group().empty()) continue;  // CLI11's way to hide a command
     if (std::ranges::none_of(root_->children, [&](const auto& child) { return child->app == app; }))
       root_->library_groups[app->get_name()] = app->get_description();
   }
+  if (const auto code = refuse_unknown_command(*root_, {argv + 1, argv + argc})) return *code;
   try {
     root_->app->parse(argc, argv);
   } catch (const CLI::RuntimeError& end) {  // a command that runs as CLI11's callback has failed

@@ -77,10 +77,18 @@ class Command {
   // Billionths of a CPU, from "0.5".
   void cpus(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
 
-  // A docker option that skep doesn't support yet. It is listed and parsed, so the error names
+  // A docker option that skep doesn't support yet. It is hidden but parsed, so the error names
   // `feature` instead of an unknown flag. Without `kind` it is a flag.
-  void unbuilt(std::string_view names, std::string_view kind, std::string_view about,
-               std::string_view feature) const;
+  void unbuilt(std::string_view names, std::string_view kind, std::string_view feature) const;
+
+  // Leaves options out of --help, because the daemon answers them with 501. They are still sent, so
+  // they work with a daemon that has the feature. Requires: long names of declared options.
+  void hide_options(const Words& names) const;
+  // Leaves this command out of its group's --help.
+  void hide() const;
+  // Subcommands of this group that docker has and skep doesn't, separated by spaces. Whatever
+  // follows one, the error is one line that names the docker command.
+  void leave_to_docker(std::string_view names) const;
 
   void run(Action action) const;
 

@@ -57,6 +57,7 @@ std::string columns_of(const std::vector<Row>& rows) {
 
 std::string option_rows(const CommandRecord& command) {
   std::vector<OptionRecord> sorted = command.options;
+  std::erase_if(sorted, [](const OptionRecord& option) { return option.hidden; });
   std::ranges::sort(sorted, {}, &OptionRecord::long_name);
   std::vector<Row> rows;
   for (const OptionRecord& option : sorted) {
@@ -71,7 +72,7 @@ std::string option_rows(const CommandRecord& command) {
 std::string child_rows(const CommandRecord& command, bool groups) {
   std::vector<Row> rows;
   for (const auto& child : command.children) {
-    if (child->is_group == groups) rows.push_back({child->name, child->about});
+    if (child->is_group == groups && !child->hidden) rows.push_back({child->name, child->about});
   }
   if (groups) {
     for (const auto& [name, about] : command.library_groups) rows.push_back({name, about});
@@ -105,9 +106,8 @@ std::string help_text(const CommandRecord& command) {
   if (!groups.empty()) out += "\nManagement Commands:\n" + groups;
   const std::string commands = child_rows(command, false);
   if (!commands.empty()) out += "\nCommands:\n" + commands;
-  if (!command.options.empty()) {
-    out += command.parent == nullptr ? "\nGlobal Options:\n" : "\nOptions:\n";
-    out += option_rows(command);
+  if (const std::string options = option_rows(command); !options.empty()) {
+    out += (command.parent == nullptr ? "\nGlobal Options:\n" : "\nOptions:\n") + options;
   }
   if (command.is_group) {
     out += "\nRun '" + command.path + " COMMAND --help' for more information on a command.\n";

@@ -227,8 +227,6 @@ configuration() {
 commands() {
   expect_match "Did you mean 'skep pull'" "$SKEP" pul busybox
   expect_match "Did you mean 'skep playground'" "$SKEP" playgrond
-  expect_match 'not implemented yet: skep run$' "$SKEP" run busybox
-  expect_match 'not implemented yet: skep container restart$' "$SKEP" container restart web
 }
 
 answers=$(mktemp)

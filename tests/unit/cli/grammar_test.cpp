@@ -48,8 +48,8 @@ Seen parse(Words arguments) {
     if (colour == "red") return {};
     return skep::fail(skep::ErrorKind::invalid, "no such colour");
   });
-  list.unbuilt("--tree", "", "Show a tree", "trees");
-  list.unbuilt("--leaf", "list", "Show a leaf", "trees");
+  list.unbuilt("--tree", "", "trees");
+  list.unbuilt("--leaf", "list", "trees");
   list.run([&](const Words& words) {
     seen.given = list.options_given();
     return note(words);

@@ -18,7 +18,8 @@ TEST_CASE("creating a network sends its options and prints its id") {
         R"("Config":[{"Subnet":"10.1.0.0/24","Gateway":"10.1.0.9"}],"Options":{}},)"
         R"("Options":{"k":""},"Labels":{"a":"1"},"Attachable":true})");
   CHECK(run_skep(daemon, "network create --gateway 10.1.0.9 n").starts_with("every --ip-range"));
-  CHECK(run_skep(daemon, "network connect n c").starts_with("not implemented yet"));
+  CHECK(run_skep(daemon, "network connect n c").find("`docker network connect`") !=
+        std::string::npos);
 }
 
 TEST_CASE("removing networks continues after a failure, and --force ignores missing ones") {

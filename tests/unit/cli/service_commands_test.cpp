@@ -132,12 +132,10 @@ constexpr const char* kOptions =
 
 TEST_CASE("service update recognises every docker option") {
   FakeDaemon daemon;
-  const std::string help = run_skep(daemon, "service update --help");
   std::istringstream options(kOptions);
   for (std::string option; options >> option;) {
     INFO(option);
-    const bool listed = help.find("--" + option + " ") != std::string::npos;
-    CHECK(listed);
+    CHECK_THAT(run_skep(daemon, "service update --" + option), !Catch::Contains("unknown flag"));
   }
   CHECK(run_skep(daemon, "service update --secret-add s web") ==
         "not implemented yet: secrets (--secret-add)\nexit 1\n");

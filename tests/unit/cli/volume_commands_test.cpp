@@ -44,7 +44,7 @@ TEST_CASE("every docker option for cluster volumes is recognised and rejected by
   CHECK(daemon.asked().empty());
 }
 
-TEST_CASE("help lists every docker option") {
+TEST_CASE("help lists every docker option that works") {
   FakeDaemon daemon;
   const auto has = [&](const std::string& command, const Words& options) {
     const std::string help = run_skep(daemon, "volume " + command + " --help");
@@ -53,15 +53,11 @@ TEST_CASE("help lists every docker option") {
       CHECK(help.find(option) != std::string::npos);
     }
   };
-  has("create",
-      {"[VOLUME]", "--availability", "-d, --driver", "--group", "--label", "--limit-bytes",
-       "-o, --opt", "--required-bytes", "--scope", "--secret", "--sharing", "--topology-preferred",
-       "--topology-required", "--type", "not implemented yet"});
-  has("ls", {"skep volume list", "--cluster", "-f, --filter", "--format", "-q, --quiet"});
+  has("create", {"[VOLUME]", "-d, --driver", "--label", "-o, --opt"});
+  has("ls", {"skep volume list", "-f, --filter", "--format", "-q, --quiet"});
   has("inspect", {"VOLUME [VOLUME...]", "-f, --format"});
   has("rm", {"VOLUME [VOLUME...]", "skep volume remove", "-f, --force"});
   has("prune", {"-a, --all", "--filter", "-f, --force"});
-  has("update", {"[VOLUME]", "--availability", "not implemented yet"});
 }
 
 TEST_CASE("volume ls sends its filters as they are, and lists in docker's order and fields") {
