@@ -304,9 +304,10 @@ TEST_CASE_METHOD(NodeWithTasks, "an upgrade loses no lookup, and unneeded proces
   });
   resolver->change({.zone = "z", .upsert = {record(kWeb[0], {"new"})}});
   run_until([&] { return lookup(one, "new").answers == kWeb; });
+  // The new process's launcher is reaped when the loop reads the greeting, which may come last.
+  run_until([&] { return processes().size() == 2; });
 
   resolver->detach(one.name());
-  REQUIRE(processes().size() == 2);
   for (const pid_t pid : processes()) {
     int status = -1;
     run_until([&] { return waitpid(pid, &status, WNOHANG) == pid; });
