@@ -8,7 +8,7 @@
 set -euo pipefail
 
 skip() {
-  echo "skipped: no guest kernel: $*" >&2
+  echo "SKIP: no guest kernel: $*" >&2
   exit 77
 }
 
