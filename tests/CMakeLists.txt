@@ -59,7 +59,8 @@ foreach(suite ${suites})
 endforeach()
 unset(CMAKE_DIRECTORY_LABELS)
 
-# The project's style rules run as a test.
+# The project's style rules run as a test, and so does the test of the closing line.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
-set_tests_properties(tidy PROPERTIES LABELS tidy)
+add_test(NAME count_tests COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/unit/count_tests_test.py)
+set_tests_properties(tidy count_tests PROPERTIES LABELS tidy)

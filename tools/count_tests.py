@@ -1,75 +1,78 @@
 #!/usr/bin/env python3
 """Counts tests across all runners, from ctest's JUnit files.
 
-ctest sees a Catch2 program as one test, so we use the counts from the program's summary line instead. A test that
-cannot run here exits with 77 or, inside a Catch2 program, prints a line "SKIP: reason". Both are listed with their
-reason, so a skipped test is not mistaken for a pass. The last line is the count, and the exit code is 1 if a test
-failed or none ran.
+ctest sees a Catch2 or unittest program as one test, so we use the counts from the program's summary instead. A test
+that cannot run here prints a line "SKIP: reason", and a whole program also exits with 77. Skipped tests are listed with
+their reason, and never count as passed. The last line is the count, and the exit code is 1 if a test failed or none ran.
 
-  count_tests.py FILE.xml...                   prints the count
+  count_tests.py FILE.xml...                   prints the slowest tests and the count
   count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest
 
 SPDX-License-Identifier: Apache-2.0
 """
+import collections
 import re
 import sys
 import xml.etree.ElementTree as ElementTree
 
 ALL_PASSED = re.compile(r"^All tests passed \(\d+ assertions? in (\d+) test cases?\)", re.M)
 SOME_FAILED = re.compile(r"^test cases:\s*(\d+)\s*\|(.*)$", re.M)
-SKIP_LINE = re.compile(r"^\s*SKIP: *(.+)$", re.M)
+UNITTEST_RAN = re.compile(r"^Ran (\d+) tests? in .*\n\n(.*)", re.M)
+# Inside a program the case's name follows in brackets. A case with sections or generators may say it several times.
+SKIP_LINE = re.compile(r"^\s*SKIP: *(.+?)(?: \[(.*)\])?$", re.M)
+# The conformance kit also skips the cases that don't apply to a driver. Those aren't tests that could run elsewhere.
+KIT_LACKS_ROOT = re.compile(r"^skip  \S+ +(.*(?:\broot\b|this machine's network).*)$", re.M)
+SLOWEST_SHOWN = 20
 
 
-def catch_counts(output):
-    """(passed, failed) from a Catch2 program's summary, or None for other programs."""
+def program_counts(output):
+    """(cases, failed cases) from the summary of a Catch2 or unittest program, or None for other programs."""
     if ended := ALL_PASSED.search(output):
         return int(ended[1]), 0
     if ended := SOME_FAILED.search(output):
-        failed = re.search(r"(\d+) failed", ended[2])
-        passed = re.search(r"(\d+) passed", ended[2])
-        return int(passed[1]) if passed else 0, int(failed[1]) if failed else 0
+        return int(ended[1]), sum(map(int, re.findall(r"(\d+) failed", ended[2])))
+    if ended := UNITTEST_RAN.search(output):
+        return int(ended[1]), sum(map(int, re.findall(r"(?:failures|errors)=(\d+)", ended[2])))
     return None
 
 
 def count_case(case):
     """(passed, failed, [reason skipped]) of one ctest test."""
     output = "".join(part.text or "" for part in case.iter("system-out"))
-    reasons = SKIP_LINE.findall(output)
+    reasons = [reason for reason, _ in dict.fromkeys(SKIP_LINE.findall(output))] or KIT_LACKS_ROOT.findall(output)[:1]
     status = case.get("status")
     if status in ("notrun", "disabled") or case.find("skipped") is not None:
-        ran_nothing = case.find("skipped")
-        why = (reasons or [ran_nothing.get("message") if ran_nothing is not None else "disabled"])[-1]
-        # A program that was not built is a failure, not a skip.
-        if "Unable to find executable" in output or "required files" in why.lower():
-            return 0, 1, []
-        return 0, 0, [why]
-    counts = catch_counts(output)
+        # Without a reason it is a failure, such as a program that was not built.
+        return (0, 0, reasons[-1:]) if reasons else (0, 1, [])
+    cases, failed = program_counts(output) or (1, 0)
     if status == "fail" or case.find("failure") is not None:
-        # After a crash, the summary line is missing or doesn't include the crash.
-        passed, failed = counts or (0, 0)
-        return passed, max(failed, 1), reasons
-    if counts is None:
-        return (0, 0, reasons) if reasons else (1, 0, [])
-    return max(counts[0] - len(reasons), 0), counts[1], reasons
+        failed = max(failed, 1)  # after a crash, the summary is missing or doesn't include the crash
+    return max(cases - failed - len(reasons), 0), failed, reasons
 
 
 def count(paths):
-    passed, failed, skipped, failures = 0, 0, [], []
+    passed, failed, skipped, failures, times = 0, 0, collections.Counter(), [], []
     for path in paths:
+        runner = path.rsplit("/", 1)[-1].removesuffix(".xml")
         for case in ElementTree.parse(path).iter("testcase"):
+            name = f"{case.get('name')} ({runner})"
             case_passed, case_failed, reasons = count_case(case)
             passed += case_passed
             failed += case_failed
-            skipped += [f"{case.get('name')}: {reason}" for reason in reasons]
+            skipped.update(f"{name}: {reason}" for reason in reasons)
+            if case.get("time"):
+                times.append((float(case.get("time")), name))
             if case_failed:
-                runner = path.rsplit("/", 1)[-1].removesuffix(".xml")
-                failures.append(f"{case.get('name')} ({runner})")
+                failures.append(name)
+    print("\nthe slowest tests:")
+    for seconds, name in sorted(times, reverse=True)[:SLOWEST_SHOWN]:
+        print(f"{seconds:7.1f} s  {name}")
     print()
-    for line in skipped:
-        print(f"skipped: {line}")
+    for line, number in skipped.items():
+        print(f"{number} skipped in {line}")
     for line in failures:
         print(f"FAILED: {line}")
-    print(f"{passed} passed, {failed} failed, {len(skipped)} skipped")
+    print(f"{passed} passed, {failed} failed, {sum(skipped.values())} skipped")
     return 0 if failed == 0 and passed > 0 else 1
 
 

@@ -99,6 +99,7 @@ FORBIDDEN_CODE = [
     (r"\b(steady_clock|random_device|getenv|this_thread|time)\b\s*(::|\(|\{)", PURE, None,
      "core takes time and randomness as arguments"),
     (r"\bstd::(thread|mutex|jthread|atomic|ifstream|ofstream|filesystem)\b", PURE, None, "core does no I/O"),
+    (r"\b(WARN|SKIP|SUCCEED)\(", r"tests/", None, "a test that can't check calls skip() of tests/unit/skip.hpp"),
     (r"^\s*(throw|try)\b", PURE, r"core/(model/codec|raft/codec|store/.*codec)", "core has no exceptions"),
 ]
 FORBIDDEN_TEXT = [
@@ -111,6 +112,8 @@ TRAPS = range(1, 36)
 TRAPS_WITHOUT_TEST = {
     15: "lease-based reads are not implemented",
 }
+
+DEFINE_SKIP = ("tests/unit/skip.hpp", "tests/integration/lb_ebpf/cluster.py")
 
 findings = []
 
@@ -250,6 +253,18 @@ def check_sleeps(path):
     for number, line in enumerate(lines, 1):
         if SLEEP.search(line) and not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):
             report(path, number, f"{line.strip()}: a sleep outside a polling loop")
+
+
+def check_skips(path):
+    """A test that can't run here must be counted as skipped, not as passed."""
+    text = read(path)
+    patterns = [r"\.skipTest\(|@unittest\.skip"] if path.endswith(".py") else [
+        r'"SKIP:',
+        # A return from a case, not from a lambda in it, before the first assertion.
+        r"^TEST_CASE(?:(?!\n\}|CHECK|REQUIRE)[\s\S])*?\n  (if [^\n]*\) |  |)return;(?=\n  \S|\n\n|\n#|  //)(?!\n  \}[;)])"]
+    for pattern in patterns:
+        for found in re.finditer(pattern, text, re.M):
+            report(path, text.count("\n", 0, found.end()) + 1, "call skip(), so that the test counts as skipped")
 
 
 def check_words(path):
@@ -461,6 +476,8 @@ def check_file(path):
         check_words(path)
         check_sleeps(path)
         check_functions(path)
+    if path.startswith("tests/") and path.endswith(CPP + (".py",)) and path not in DEFINE_SKIP:
+        check_skips(path)
     if path.endswith(".proto"):
         check_proto(path)
     if path.endswith(".md"):

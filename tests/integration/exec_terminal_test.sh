@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests `exec -it` in a real terminal, with skep and (if installed) docker: size, resize, Ctrl-C, exit status.
+# Tests `exec -it` in a real terminal, with skep and docker: size, resize, Ctrl-C, exit status.
 #
 # tmux is the terminal, for all input and output. No check depends on the prompt.
 # SPDX-License-Identifier: Apache-2.0
@@ -20,8 +20,8 @@ at 1 service create -d --name sleeper --constraint node.role==manager busybox:1.
 wait_until 15 at 1 exec "$(at 1 service ps -q --no-trunc sleeper | sed 's/^/sleeper.1./')" true
 container=$(at 1 ps -q -f name=sleeper)
 
-for program in "$SKEP" "$(command -v docker || true)"; do
-  [[ -n $program ]] || continue
+for program in "$SKEP" docker; do
+  command -v "$program" >/dev/null || skip "docker is not installed; skep passed"
   terminal new-session -d -s window -x 100 -y 30 \
     "env $(playground env 1 | sed 's/^export //') DOCKER_CONFIG=$scratch PS1='here> ' bash --norc"
   shows '^here>'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests container I/O with skep and (if installed) docker. An exec ends when its program exits, however much input is
+# Tests container I/O with skep and docker. An exec ends when its program exits, however much input is
 # left, and a long log line isn't split.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
@@ -22,8 +22,8 @@ ends_with() {
   fail "\`${*:2}\` did not end with $1"
 }
 
-for program in "$SKEP" "$(command -v docker || true)"; do
-  [[ -n $program ]] || continue
+for program in "$SKEP" docker; do
+  command -v "$program" >/dev/null || skip "docker is not installed; skep passed"
   expect y with_much_input "$program" exec -i "$container" head -n 1
   expect unread with_much_input "$program" exec -i "$container" echo unread
   ends_with 7 "$program" exec -i "$container" sh -c 'exit 7'

@@ -20,6 +20,7 @@
 #include "sdk/host/instance.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
 #include "tests/unit/plugin_host/listener.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 static_assert(SKEP_ABI_MINOR == SKEP_TEST_HOST_MINOR,
@@ -253,8 +254,7 @@ TEST_CASE("the helper also rejects the driver if the host missed the note") {
 
 TEST_CASE("driver binaries from earlier releases work on this host") {
 #ifndef __x86_64__
-  WARN("skipped: the released drivers are for x86-64");
-  return;
+  skep::testing::skip("the released drivers are for x86-64");
 #endif
   const bool in_helper = GENERATE(false, true);
   size_t count = 0;

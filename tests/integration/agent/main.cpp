@@ -8,15 +8,12 @@
 #include <cstdlib>
 
 #include "tests/unit/runner.hpp"
+#include "tests/unit/skip.hpp"
 
 int main(int count, char** arguments) {
-  if (geteuid() != 0) {
-    std::puts("SKIP: needs root, for containers and namespaces");
-    return 77;  // ctest's skip code
-  }
+  skep::testing::need_root();
   if (access("/usr/bin/containerd", X_OK) != 0) {
-    std::puts("SKIP: needs containerd, which is not installed");
-    return 77;  // ctest's skip code
+    skep::testing::skip("needs containerd, which is not installed");
   }
   if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
       mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {

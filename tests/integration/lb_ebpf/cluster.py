@@ -25,6 +25,12 @@ LIBC = ctypes.CDLL(None)
 numbers = itertools.count(1)  # for names and generations
 
 
+def skip(case, reason):
+    """Ends a unittest case as skipped. unittest doesn't print the reason, which tools/count_tests.py lists."""
+    print(f"\nSKIP: {reason} [{case.id()}]", flush=True)
+    case.skipTest(reason)
+
+
 def isolate():
     """Re-executes this program in private network, mount and PID namespaces."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("ip", "tc", "nft", "bpftool", "unshare"))):

@@ -10,7 +10,7 @@ import struct
 import unittest
 
 from balancing import TCP, UDP, Balancing, echoes, eventually, in_background, serve, verify_checksums, who
-from cluster import CLIENT, Cluster, Namespace, Task, isolate
+from cluster import CLIENT, Cluster, Namespace, Task, isolate, skip
 
 TCP_CLOSE = 7
 TUNSETIFF, TUN_WITHOUT_HEADER = 0x400454CA, 0x1001
@@ -127,7 +127,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
 
     def test_a_device_that_appears_later_is_served_even_without_link_headers(self):
         if not os.path.exists("/dev/net/tun"):
-            self.skipTest("needs /dev/net/tun")
+            skip(self, "needs /dev/net/tun")
         ends = tun(self.node, "192.168.60.1"), tun(self.client, "192.168.60.9")
         in_background(relay, *ends)
         in_background(relay, *reversed(ends))
@@ -148,7 +148,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
 
     def test_replies_to_a_connection_masqueraded_to_a_published_port_reach_their_container(self):
         if not os.path.exists("/sys/kernel/btf/vmlinux"):
-            self.skipTest("needs a kernel with BTF")
+            skip(self, "needs a kernel with BTF")
         self.node.publish([self.far], port=40000)
         for kind in (TCP, UDP):
             self.assertEqual(who(self.near.connect(CLIENT, 80, kind, own_port=40000))[0], self.client.name)

@@ -28,6 +28,7 @@
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/runner.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace {
 
@@ -460,9 +461,6 @@ TEST_CASE("twenty concurrent joins succeed") {
 }
 
 int main(int argc, char** argv) {
-  if (geteuid() != 0) {
-    std::cout << "SKIP: network namespaces need root\n";
-    return 77;  // ctest's skip code
-  }
+  skep::testing::need_root();
   return skep::test::run_tests(argc, argv);
 }

@@ -11,6 +11,7 @@
 #include <fstream>
 
 #include "tests/integration/runtime_plugin/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::test {
 
@@ -63,8 +64,7 @@ class Registry {
 TEST_CASE("an image is pulled, is one image under all its names, runs, and is removed") {
   World& world = World::get();
   if (!std::filesystem::exists("/usr/bin/docker-registry")) {
-    WARN("skipped: needs docker-registry, which is not installed");
-    return;
+    skep::testing::skip("needs docker-registry, which is not installed");
   }
   const Registry registry(world);
   const auto plugin = world.plugin();
@@ -114,7 +114,8 @@ TEST_CASE("a pull distinguishes a missing image from an unreachable registry") {
   const Outcome away = plugin->call(plugin->images->pull, {{"image", nobody + "/x:1"}});
   CHECK(away.status == SKEP_E_UNAVAILABLE);
   CHECK(away.error.find(nobody) != std::string::npos);
-  if (!std::filesystem::exists("/usr/bin/docker-registry")) return;
+  if (!std::filesystem::exists("/usr/bin/docker-registry"))
+    skep::testing::skip("needs docker-registry, which is not installed");
   const Registry registry(world);
   const Outcome missing = plugin->call(plugin->images->pull, {{"image", registry.host() + "/x:1"}});
   INFO(missing.error);

@@ -9,6 +9,7 @@
 
 #include "tests/integration/runtime_plugin/world.hpp"
 #include "tests/unit/runner.hpp"
+#include "tests/unit/skip.hpp"
 
 int main(int count, char** arguments) {
   using skep::test::json;
@@ -19,13 +20,9 @@ int main(int count, char** arguments) {
     std::puts(outcome.ok() ? outcome.reply.dump().c_str() : outcome.error.c_str());
     return outcome.ok() ? 0 : 1;
   }
-  if (geteuid() != 0) {
-    std::puts("SKIP: needs root, for containers");
-    return 77;  // ctest's skip code
-  }
+  skep::testing::need_root();
   if (access("/usr/bin/containerd", X_OK) != 0) {
-    std::puts("SKIP: needs containerd, which is not installed");
-    return 77;  // ctest's skip code
+    skep::testing::skip("needs containerd, which is not installed");
   }
   try {
     skep::test::World::get();

@@ -25,6 +25,7 @@
 #include "skep/cpp/members.hpp"
 #include "tests/unit/runner.hpp"
 #include "tests/unit/sdk/fake_host.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::sdk::test {
 namespace {
@@ -330,8 +331,7 @@ TEST_CASE("a folder's limit is enforced if the kernel has project quotas") {
                            "-E quotatype=prjquota " + image + " && mount -o loop,prjquota " +
                            image + " " + ground.data() + " 2>/dev/null";
   if (std::system(made.c_str()) != 0) {
-    std::cout << "SKIP: no ext4 with project quotas can be mounted here\n";
-    return;
+    skep::testing::skip("no ext4 with project quotas can be mounted here");
   }
   Volumes host(ground);
   const auto created = host.create({{"size", "1m"}});
@@ -351,8 +351,7 @@ TEST_CASE("a folder's limit is enforced if the kernel has project quotas") {
 int main(int count, char** arguments) {
   if (unshare(CLONE_NEWNS) != 0 ||
       mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
-    std::cout << "SKIP: mounting needs root\n";
-    return 77;
+    skep::testing::skip("mounting needs root");
   }
   return skep::test::run_tests(count, arguments);
 }

@@ -5,6 +5,7 @@
 
 #include "tests/unit/agent/silent_folder.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -29,7 +30,7 @@ bool stops(World& world) {
 }
 
 TEST_CASE("a bind on an unresponsive server blocks only its own task") {
-  if (!can_run() || !SilentFolder::can_be()) return;
+  skep::testing::need_root();
   World world;
   fs::create_directories(world.folder + "/silent/data");
   SilentFolder silent(world.folder + "/silent");
@@ -85,7 +86,7 @@ TEST_CASE("a task reports whether its writable binds are only files") {
 }
 
 TEST_CASE("a nested mount comes after its parent, however the path is written") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   model::Mount hosts = bind_of(world.folder);

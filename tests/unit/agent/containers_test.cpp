@@ -9,6 +9,7 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -28,7 +29,7 @@ struct Running {
 };
 
 TEST_CASE("killing a container fails its task, and waiters get the exit code") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   const std::string id = World::id(node.task);
   const Status refused = node.world.run(node.containers().remove(id, /*force=*/false));
@@ -44,7 +45,7 @@ TEST_CASE("killing a container fails its task, and waiters get the exit code") {
 }
 
 TEST_CASE("waiting for a container that was never started returns at once") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -60,7 +61,7 @@ TEST_CASE("waiting for a container that was never started returns at once") {
 }
 
 TEST_CASE("images are counted when the agent starts and after every change") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   const size_t before = node.world.runtime.images.size();
   REQUIRE(node.world.until([&] { return node.world.agent->resources().images.count() == before; }));
@@ -72,7 +73,7 @@ TEST_CASE("images are counted when the agent starts and after every change") {
 }
 
 TEST_CASE("the error for an unknown container uses the requested name") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   const auto found = node.containers().find("nothing");
   REQUIRE_FALSE(found.has_value());
@@ -81,7 +82,7 @@ TEST_CASE("the error for an unknown container uses the requested name") {
 }
 
 TEST_CASE("exec delivers the output, and the exit code before the streams close") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_output = "hello\n";
   node.world.runtime.exec_exit = 7;
@@ -102,7 +103,7 @@ TEST_CASE("exec delivers the output, and the exit code before the streams close"
 }
 
 TEST_CASE("a process does not block when its reader goes away") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_keeps_running = true;
   ExecConfig config;
@@ -128,7 +129,7 @@ TEST_CASE("a process does not block when its reader goes away") {
 }
 
 TEST_CASE("a process whose output was being read survives an agent restart") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_keeps_running = true;
   ExecConfig config;
@@ -157,7 +158,7 @@ TEST_CASE("a process whose output was being read survives an agent restart") {
 }
 
 TEST_CASE("the agent cleans up at startup after a process that exited while it was down") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   const std::string folder = world.folder + "/run/exec/one";
   std::filesystem::create_directories(folder);
@@ -167,7 +168,7 @@ TEST_CASE("the agent cleans up at startup after a process that exited while it w
 }
 
 TEST_CASE("a missing command fails with the reason and exit code 127") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   Running node;
   ExecConfig config;
   config.container_id = World::id(node.task);

@@ -14,6 +14,7 @@
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -221,10 +222,7 @@ TEST_CASE("a line of many mebibytes comes in pieces, and counts as one") {
 
 // Without CAP_LEASE, a reader can't tell whether another user's log has a writer.
 TEST_CASE("a follower waits a second for the writer even if it can't detect one") {
-  if (geteuid() != 0) {
-    WARN("skipped: only root can give a file away");
-    return;
-  }
+  skep::testing::need_root();
   const Folder folder;
   folder.append("json.log", line(1, "a"));
   REQUIRE(chown((folder.path + "/json.log").c_str(), 65534, 65534) == 0);

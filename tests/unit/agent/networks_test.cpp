@@ -12,6 +12,7 @@
 
 #include "daemon/agent/agent_db.hpp"
 #include "tests/unit/agent/fake_data_plane.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -75,7 +76,7 @@ struct NetworkedNode {
 
 TEST_CASE_METHOD(NetworkedNode,
                  "an overlay is created with its first task and removed with its last") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   CHECK(overlay.networks == Addresses{net.str()});
   CHECK(overlay.nodes.entries.size() == 2);
@@ -92,7 +93,7 @@ TEST_CASE_METHOD(NetworkedNode,
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a withdrawn task loses its names at once and its flows when it exits") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   CHECK(resolver.lookup("www") == Addresses{"10.0.1.2"});
   CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
@@ -109,7 +110,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name resolves to its tasks") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   service.virtual_ip = {};
   tell({net, false, {service}});
@@ -119,7 +120,7 @@ TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name resolves 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a restarted agent leaves the drivers alone until it receives the feed") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   world.stop_agent();
   const int64_t before = peers().generation;
@@ -138,7 +139,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full state") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   peers() = {.generation = GENERATE(0, 1 << 30)};
   remote.serves = false;
@@ -152,7 +153,7 @@ TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full s
 
 TEST_CASE_METHOD(NetworkedNode,
                  "the audit restores what a balancer has lost, without being asked") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   world.audit_period = std::chrono::milliseconds(5);
   start();
   balancer.scopes.clear();
@@ -161,7 +162,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it as repaired") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   world.network.endpoints.clear();
   world.network.drift = [&] {
@@ -177,7 +178,7 @@ TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "neither a transient difference nor an unavailable driver counts as drift") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   size_t differences = 1;
   overlay.drift = [&] {
@@ -189,7 +190,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is being released") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   int checks = 0;
   overlay.drift = world.network.drift = [&] {
@@ -207,7 +208,7 @@ TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is bein
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a task waits and shows the driver's error while its network fails") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   overlay.refusal = "no VXLAN";
   world.start_agent();
   connect();
@@ -217,7 +218,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it listens") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   publish(8080);
   world.start_agent();
   connect();
@@ -268,7 +269,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the drain period") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   task.service_labels["skep.drain"] = "400ms";
   start();
   const auto begun = std::chrono::steady_clock::now();
@@ -292,7 +293,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();
@@ -305,7 +306,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new one is complete") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();
@@ -346,7 +347,7 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new one fails") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   second.refusal = "no memory";
   chosen = &second;
@@ -361,7 +362,7 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a failed balancer release is reported and retried") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   start();
   balancer.before_release = [] { return fail(ErrorKind::internal, "it hangs"); };
   chosen = &second;
@@ -371,7 +372,7 @@ TEST_CASE_METHOD(NetworkedNode, "a failed balancer release is reported and retri
 }
 
 TEST_CASE_METHOD(NetworkedNode, "an interrupted leave is finished at the next start") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();

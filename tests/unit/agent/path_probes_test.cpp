@@ -122,7 +122,6 @@ TEST_CASE("a malformed path is invalid, and a broken server is a transient error
   const Result<PathKind> round = world.kind_of(world.folder + "/round");
   CHECK(round.error() == Error{ErrorKind::invalid, "Too many levels of symbolic links"});
   CHECK(world.kind_of("/" + std::string(300, 'a')).error().kind == ErrorKind::invalid);
-  if (!SilentFolder::can_be()) return;
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");
   silent.die();
@@ -131,7 +130,6 @@ TEST_CASE("a malformed path is invalid, and a broken server is a transient error
 }
 
 TEST_CASE("a hanging path uses one process however often it is checked") {
-  if (!SilentFolder::can_be()) return;
   Looking world(kShort);
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");
@@ -152,7 +150,6 @@ TEST_CASE("a hanging path uses one process however often it is checked") {
 }
 
 TEST_CASE("when hanging paths use up all checks, others fail until one finishes") {
-  if (!SilentFolder::can_be()) return;
   Looking world(std::chrono::seconds(2));
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");
@@ -171,7 +168,6 @@ TEST_CASE("when hanging paths use up all checks, others fail until one finishes"
 }
 
 TEST_CASE("destruction waits for no check and leaks no process") {
-  if (!SilentFolder::can_be()) return;
   Looking world;
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");

@@ -7,6 +7,7 @@
 
 #include "daemon/agent/networks/network_namespace.hpp"
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -14,7 +15,7 @@ namespace {
 using model::TaskState;
 
 TEST_CASE("a restarted agent adopts running containers without a manager or a report") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
@@ -39,7 +40,7 @@ TEST_CASE("a restarted agent adopts running containers without a manager or a re
 }
 
 TEST_CASE("a restarted driver is restored with the current objects") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask one = World::task(1);
@@ -64,7 +65,7 @@ TEST_CASE("a restarted driver is restored with the current objects") {
 }
 
 TEST_CASE("a driver restarted before the first assignment may not remove anything") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(world.runtime.source);
@@ -74,7 +75,7 @@ TEST_CASE("a driver restarted before the first assignment may not remove anythin
 }
 
 TEST_CASE("containers that exited or vanished while the agent was down are reported") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask ended = World::task(1);
@@ -93,7 +94,7 @@ TEST_CASE("containers that exited or vanished while the agent was down are repor
 }
 
 TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask lost = World::task(1);
@@ -113,7 +114,7 @@ TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
 }
 
 TEST_CASE("an orphaned container is removed at startup") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
@@ -127,7 +128,7 @@ TEST_CASE("an orphaned container is removed at startup") {
 }
 
 TEST_CASE("an agent that lost its database removes nothing before it gets assignments") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -174,7 +175,7 @@ TEST_CASE("an agent that lost its database removes nothing before it gets assign
 }
 
 TEST_CASE("a node without tasks removes containers orphaned by a lost database") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.runtime.containers["stale"].state = drivers::ContainerState::State::running;
   world.start_agent();
@@ -183,7 +184,7 @@ TEST_CASE("a node without tasks removes containers orphaned by a lost database")
 }
 
 TEST_CASE("an address is read from inside a namespace, and a missing one is reported") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   NetworkNamespaces namespaces(world.folder + "/netns");
   REQUIRE(world.run(namespaces.create("one")));
@@ -199,7 +200,7 @@ TEST_CASE("an address is read from inside a namespace, and a missing one is repo
 }
 
 TEST_CASE("leaving the cluster removes everything") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask one = World::task(1);

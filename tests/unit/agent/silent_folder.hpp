@@ -13,15 +13,17 @@
 #include <array>
 #include <catch2/catch.hpp>
 #include <string>
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 
 class SilentFolder {
  public:
-  // Requires: `folder` exists.
+  // Requires: `folder` exists. Skips the test without root or /dev/fuse.
   explicit SilentFolder(std::string folder) : folder_(std::move(folder)) {
+    skep::testing::need_root();
     device_ = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
-    REQUIRE(device_ >= 0);
+    if (device_ < 0) skep::testing::skip("needs /dev/fuse");
     const std::string options =
         "fd=" + std::to_string(device_) + ",rootmode=40000,user_id=0,group_id=0";
     REQUIRE(mount("silent", folder_.c_str(), "fuse", 0, options.c_str()) == 0);
@@ -64,12 +66,6 @@ class SilentFolder {
     die();
     if (!folder_.empty()) umount2(folder_.c_str(), MNT_DETACH);
     folder_.clear();
-  }
-
-  static bool can_be() {
-    if (geteuid() == 0 && access("/dev/fuse", R_OK | W_OK) == 0) return true;
-    WARN("skipped: a file system that does not answer needs root and /dev/fuse");
-    return false;
   }
 
  private:

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -11,7 +12,7 @@ namespace {
 using model::TaskState;
 
 TEST_CASE("a task runs, and its states are reported in order") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
@@ -32,7 +33,7 @@ TEST_CASE("a task runs, and its states are reported in order") {
 }
 
 TEST_CASE("a missing image is pulled, and the task is rejected if no registry has it") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.registry.insert("docker.io/library/busybox:1");
@@ -48,7 +49,7 @@ TEST_CASE("a missing image is pulled, and the task is rejected if no registry ha
 }
 
 TEST_CASE("an unavailable registry is reported and retried") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.registry.insert("docker.io/library/busybox:1");
@@ -63,7 +64,7 @@ TEST_CASE("an unavailable registry is reported and retried") {
 }
 
 TEST_CASE("the exit code decides whether a task is complete or failed") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask good = World::task(1);
@@ -83,7 +84,7 @@ TEST_CASE("the exit code decides whether a task is complete or failed") {
 }
 
 TEST_CASE("a command that can't be started fails the task with the reason") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.start_error = "exec: \"nope\": not found";
@@ -94,7 +95,7 @@ TEST_CASE("a command that can't be started fails the task with the reason") {
 }
 
 TEST_CASE("a task held at READY starts when its desired state advances, which never goes back") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -113,7 +114,7 @@ TEST_CASE("a task held at READY starts when its desired state advances, which ne
 }
 
 TEST_CASE("the stop signal and grace period come from the spec") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -132,7 +133,7 @@ TEST_CASE("the stop signal and grace period come from the spec") {
 
 // Regression: the task ran forever and blocked everything that waited for it.
 TEST_CASE("a task is stopped even if the runtime doesn't know its stop signal") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -148,7 +149,7 @@ TEST_CASE("a task is stopped even if the runtime doesn't know its stop signal") 
 }
 
 TEST_CASE("a task to be removed is reported as shut down, and leaves nothing") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -162,7 +163,7 @@ TEST_CASE("a task to be removed is reported as shut down, and leaves nothing") {
 }
 
 TEST_CASE("an unassigned task leaves nothing on the node") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
@@ -178,7 +179,7 @@ TEST_CASE("an unassigned task leaves nothing on the node") {
 }
 
 TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask old = World::task(1);
@@ -199,7 +200,7 @@ TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone
 }
 
 TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);
@@ -220,7 +221,7 @@ TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
 }
 
 TEST_CASE("a container that vanished fails its task") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = World::task(1);

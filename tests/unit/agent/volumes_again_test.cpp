@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -13,7 +14,7 @@ using model::TaskState;
 const Error kAway{ErrorKind::unavailable, "the server does not answer"};
 
 TEST_CASE("a holder released during a restore stays released") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(create(world, {"cold", "nfs", {}, {}}));
@@ -41,7 +42,7 @@ TEST_CASE("a holder released during a restore stays released") {
 }
 
 TEST_CASE("a volume whose restore failed is not treated as lost") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));
@@ -80,7 +81,7 @@ TEST_CASE("a volume removed while its restore is failing is no longer waited for
 }
 
 TEST_CASE("an anonymous volume is not removed while its restore is failing") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "", "/own")});

@@ -4,6 +4,7 @@
 
 #include "daemon/agent/agent_db.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -37,7 +38,7 @@ std::vector<AssignedTask> two_running_tasks(World& world) {
 }
 
 TEST_CASE("a task that comes back while others are swept keeps its volume") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   const std::vector<AssignedTask> tasks = two_running_tasks(world);
   lose_tasks(world, tasks);
@@ -64,7 +65,7 @@ TEST_CASE("a task that comes back while others are swept keeps its volume") {
 }
 
 TEST_CASE("a busy volume does not block the sweep of others, and is swept later") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   const std::vector<AssignedTask> tasks = two_running_tasks(world);
   const auto containers = world.runtime.containers;
@@ -92,7 +93,7 @@ TEST_CASE("a busy volume does not block the sweep of others, and is swept later"
 
 TEST_CASE(
     "a task unassigned during a runtime crash holds its volume until its container is removed") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.lost.insert("create");
@@ -118,7 +119,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a task unassigned during a volume driver crash leaves no holder") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.local.lost["publish"] = Error{ErrorKind::plugin_lost, "its process died"};

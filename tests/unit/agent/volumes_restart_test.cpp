@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -18,7 +19,7 @@ void begin_create(World& world, const std::string& name) {
 }
 
 TEST_CASE("at startup each driver's volumes and holders are restored before any use") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -47,7 +48,7 @@ TEST_CASE("at startup each driver's volumes and holders are restored before any 
 }
 
 TEST_CASE("a restarted driver's volumes are restored with their current holders") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -136,7 +137,7 @@ TEST_CASE("a removal interrupted before or after the driver acted is finished") 
 }
 
 TEST_CASE("a task interrupted between volume and container setup resumes or releases the volume") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   for (const bool wanted : {true, false}) {
     World world;
     world.start_agent();
@@ -165,7 +166,7 @@ TEST_CASE("a task interrupted between volume and container setup resumes or rele
 }
 
 TEST_CASE("a lost database loses no data: volumes are adopted with their holders") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -183,7 +184,7 @@ TEST_CASE("a lost database loses no data: volumes are adopted with their holders
 }
 
 TEST_CASE("a holder whose container is unknown is released") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -207,7 +208,7 @@ TEST_CASE("a holder whose container is unknown is released") {
 }
 
 TEST_CASE("an orphaned container that can't be removed keeps its volumes") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -281,7 +282,7 @@ TEST_CASE("a volume that its driver has lost stays listed until a user decides")
 }
 
 TEST_CASE("volumes of a removed driver are listed and can only be removed by force") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "nfs", {}, {}}));

@@ -6,6 +6,7 @@
 
 #include "core/model/mounts.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -141,7 +142,7 @@ TEST_CASE("concurrent creates of the same volume yield one volume") {
 }
 
 TEST_CASE("a task holds its volumes as long as its container exists") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -207,7 +208,7 @@ TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
 }
 
 TEST_CASE("two tasks on a node share a volume, and each call lists the other holders") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -227,7 +228,7 @@ TEST_CASE("two tasks on a node share a volume, and each call lists the other hol
 }
 
 TEST_CASE("an anonymous volume is removed with its task") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task =
@@ -245,7 +246,7 @@ TEST_CASE("an anonymous volume is removed with its task") {
 }
 
 TEST_CASE("a permanent driver error rejects the task with the driver's name and reason") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   model::Mount mount = volume_at("data", "/data");
@@ -273,7 +274,7 @@ TEST_CASE("a permanent driver error rejects the task with the driver's name and 
 }
 
 TEST_CASE("an unavailable driver delays the task, is reported, and is retried") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.local.refusals["publish"] = Error{ErrorKind::unavailable, "the server does not answer"};
@@ -288,7 +289,7 @@ TEST_CASE("an unavailable driver delays the task, is reported, and is retried") 
 }
 
 TEST_CASE("a failed release is retried before the task is forgotten") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -306,7 +307,7 @@ TEST_CASE("a failed release is retried before the task is forgotten") {
 }
 
 TEST_CASE("a volume whose data is lost is not silently recreated") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
@@ -321,7 +322,7 @@ TEST_CASE("a volume whose data is lost is not silently recreated") {
 }
 
 TEST_CASE("binds need their source, and mounts are ordered by target") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   model::Mount bind;

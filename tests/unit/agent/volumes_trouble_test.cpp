@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -56,7 +57,7 @@ model::Mount volume_of_no_driver() {
 }
 
 TEST_CASE("a rejected task holds no volume, and its anonymous volumes are removed") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(
@@ -71,7 +72,7 @@ TEST_CASE("a rejected task holds no volume, and its anonymous volumes are remove
 }
 
 TEST_CASE("a task refused by its volume driver holds no volume and causes no event") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.local.refusals["publish"] = Error{ErrorKind::exhausted, "no loop device is free"};
@@ -90,7 +91,7 @@ TEST_CASE("a task refused by its volume driver holds no volume and causes no eve
 }
 
 TEST_CASE("a rejected task releases its volumes as soon as the driver and runtime allow") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.busy["remove"] = 2;
@@ -107,7 +108,7 @@ TEST_CASE("a rejected task releases its volumes as soon as the driver and runtim
 }
 
 TEST_CASE("a task stopped before it has a container holds no volume") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.busy["create"] = 1'000'000;
@@ -122,7 +123,7 @@ TEST_CASE("a task stopped before it has a container holds no volume") {
 }
 
 TEST_CASE("a stopped task doesn't wait for its volume to be populated") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.fills = true;
@@ -137,7 +138,7 @@ TEST_CASE("a stopped task doesn't wait for its volume to be populated") {
 }
 
 TEST_CASE("a mount is reported once, even if it took two attempts") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.local.refusals["publish"] = Error{ErrorKind::unavailable, "not now"};
@@ -152,7 +153,7 @@ TEST_CASE("a mount is reported once, even if it took two attempts") {
 }
 
 TEST_CASE("a task rejected after an agent restart leaves no container") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.busy["create"] = 1'000'000;
@@ -172,7 +173,7 @@ TEST_CASE("a task rejected after an agent restart leaves no container") {
 }
 
 TEST_CASE("a task stopped after an agent restart, before it has a container, holds no volume") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.lost.insert("create");  // created, but the reply is lost
@@ -193,7 +194,7 @@ TEST_CASE("a task stopped after an agent restart, before it has a container, hol
 }
 
 TEST_CASE("a terminated task's half-created container is also removed after a restart") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   world.runtime.lost.insert("create");
@@ -214,7 +215,7 @@ TEST_CASE("a terminated task's half-created container is also removed after a re
 }
 
 TEST_CASE("a terminated task keeps its fully created container across restarts") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -242,7 +243,7 @@ TEST_CASE("a terminated task keeps its fully created container across restarts")
 // --- another driver
 
 TEST_CASE("an unavailable volume driver does not delay freeing a task's address and namespace") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -262,7 +263,7 @@ TEST_CASE("an unavailable volume driver does not delay freeing a task's address 
 }
 
 TEST_CASE("an unavailable driver does not block the release of other drivers' volumes") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task =
@@ -296,7 +297,7 @@ TEST_CASE("a failed restore after a driver crash is retried before the volume is
 }
 
 TEST_CASE("after a lost database, no volume is hidden because its driver lists slowly") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.nfs.volumes["data"].data = "of nfs";
   world.nfs.refusals["list"] = Error{ErrorKind::unavailable, "the server does not answer"};
@@ -384,7 +385,7 @@ TEST_CASE("a volume whose row could not be deleted is removed on the next attemp
 }
 
 TEST_CASE("a holder that could not be persisted is not added") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   REQUIRE(create(world, {"data", "", {}, {}}));
@@ -402,7 +403,7 @@ TEST_CASE("a holder that could not be persisted is not added") {
 }
 
 TEST_CASE("a released holder is never dropped only in memory") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
@@ -446,7 +447,7 @@ TEST_CASE("a damaged volume row is reported by name") {
 
 TEST_CASE(
     "with a lost database and an unavailable runtime, nothing is restored without its holders") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});

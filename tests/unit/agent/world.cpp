@@ -382,10 +382,4 @@ std::string World::id(const AssignedTask& task) {
   return container_id_of(task.task.id);
 }
 
-bool can_run() {
-  if (geteuid() == 0) return true;
-  WARN("skipped: network namespaces need root");
-  return false;
-}
-
 }  // namespace skep::agent::test

@@ -162,9 +162,6 @@ class World {
   std::unique_ptr<Agent> agent;
 };
 
-// True if namespaces can be created. Otherwise prints why the test is skipped.
-bool can_run();
-
 }  // namespace skep::agent::test
 
 #include "tests/unit/agent/world_run.hpp"

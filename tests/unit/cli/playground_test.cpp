@@ -16,6 +16,7 @@
 #include "cli/playground/node.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/playground.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 using namespace skep::cli::playground;
@@ -79,10 +80,7 @@ TEST_CASE("if PID namespaces are unreadable, a node has only its init's descenda
 }
 
 TEST_CASE("a node does not start with mounts that it can't list") {
-  if (geteuid() != 0) {
-    WARN("skipped: namespaces need root");
-    return;
-  }
+  skep::testing::need_root();
   const skep::testing::TemporaryFolder folder;
   const Layout layout{{.dir = folder.path()}};
   CHECK(on_another_machine([&] {
@@ -93,10 +91,7 @@ TEST_CASE("a node does not start with mounts that it can't list") {
 }
 
 TEST_CASE("a playground that can't be inspected counts as up") {
-  if (geteuid() != 0) {
-    WARN("skipped: namespaces need root");
-    return;
-  }
+  skep::testing::need_root();
   const skep::testing::TemporaryFolder folder;
   std::filesystem::create_symlink("other", folder.file("other"));  // a symlink loop
   CHECK(on_another_machine([&] {

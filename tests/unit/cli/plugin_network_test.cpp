@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 #include <cstdlib>
 #include <string>
+#include "tests/unit/skip.hpp"
 
 namespace {
 
@@ -25,10 +26,7 @@ bool leaves_a_bridge(const std::string& option) {
 }  // namespace
 
 TEST_CASE("a network driver that is run by hand changes the machine's network only when told to") {
-  if (geteuid() != 0) {
-    WARN("skipped: network namespaces need root");
-    return;
-  }
+  skep::testing::need_root();
   CHECK_FALSE(leaves_a_bridge(""));
   CHECK(leaves_a_bridge("--this-network"));
 }

@@ -19,6 +19,7 @@
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/kit.hpp"
 #include "sdk/conformance/network/probe.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace {
@@ -112,10 +113,7 @@ TEST_CASE("one case in-process runs in the kit's own process, for a debugger") {
 
 // Regression: the kit took every interface down if /proc/1/ns/net was unreadable.
 TEST_CASE("the kit leaves its starting network unchanged in both modes") {
-  if (geteuid() != 0) {
-    WARN("skipped: network namespaces need root");
-    return;
-  }
+  skep::testing::need_root();
   REQUIRE(unshare(CLONE_NEWNET) == 0);  // this now simulates the machine's network
   const int machine = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   REQUIRE(std::system("ip link add machine0 type bridge && ip link set machine0 up") == 0);
@@ -205,10 +203,7 @@ TEST_CASE("nothing is left in the scratch folder, not even after a crash") {
 }
 
 TEST_CASE("nothing is removed where the list of mounts can't be read") {
-  if (geteuid() != 0) {
-    WARN("skipped: mounts need root");
-    return;
-  }
+  skep::testing::need_root();
   const Folder folder;
   const std::string scratch = folder.path() + "/case";
   const std::string precious = folder.path() + "/precious";

@@ -21,6 +21,7 @@
 #include "sdk/conformance/kinds.hpp"
 #include "sdk/conformance/kit.hpp"
 #include "tests/unit/conformance/rows.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace {
@@ -31,12 +32,6 @@ using namespace skep::conformance::test;
 
 std::string path_of(const std::string& fake) {
   return std::string(SKEP_TEST_WRONG) + "/wrong-" + fake + ".so";
-}
-
-bool can_run(const char* what) {
-  if (geteuid() == 0) return true;
-  WARN("skipped: " << what << " need root");
-  return false;
 }
 
 KitReport report_of(const std::string& fake, Mode mode, const std::string& look,
@@ -96,7 +91,7 @@ void check_group(const Group& group) {
 }
 
 void check_network_group(const Group& group) {
-  if (!can_run("network namespaces")) return;
+  skep::testing::need_root();
   for (const Row& row : group.rows) check_row(row, row.look.empty() ? group.look : row.look);
 }
 
@@ -139,7 +134,7 @@ class Containers {
 };
 
 void check_container_group(const Group& group) {
-  if (!can_run("control groups")) return;
+  skep::testing::need_root();
   for (const Row& row : group.rows) {
     const Containers containers;
     check_row(row, row.look.empty() ? group.look : row.look, containers.profile());
@@ -200,7 +195,7 @@ TEST_CASE("balancer mistakes are caught", "[lb]") {
 }
 
 TEST_CASE("a correct network driver passes everything in both modes", "[right-net]") {
-  if (!can_run("network namespaces")) return;
+  skep::testing::need_root();
   for (const Mode mode : {Mode::process, Mode::in_process}) {
     std::ostringstream out;
     const KitReport report = report_of("networks-nothing", mode, "", 0, out);
@@ -221,7 +216,7 @@ TEST_CASE("network mistakes around restarts are caught", "[network-restart]") {
 }
 
 TEST_CASE("a correct runtime driver passes everything in both modes", "[right-run]") {
-  if (!can_run("control groups")) return;
+  skep::testing::need_root();
   for (const Mode mode : {Mode::process, Mode::in_process}) {
     const Containers containers;
     std::ostringstream out;

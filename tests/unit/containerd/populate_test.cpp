@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "runtime-containerd/populate_record.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace {
 std::atomic<bool> readdir_fails = false;
@@ -50,6 +51,7 @@ using namespace std::chrono_literals;
 class Image {
  public:
   Image() {
+    skep::testing::need_root();  // to mount
     std::string pattern = (fs::temp_directory_path() / "skep-populate-XXXXXX").string();
     REQUIRE(mkdtemp(pattern.data()) != nullptr);
     folder = pattern;
@@ -133,12 +135,6 @@ class Image {
   fs::path folder;
 };
 
-bool can_run() {
-  if (geteuid() == 0) return true;
-  WARN("skipped: mounting needs root");
-  return false;
-}
-
 sdk::Failure failure_of(const Filling& filling) {
   try {
     populate(filling);
@@ -149,14 +145,12 @@ sdk::Failure failure_of(const Filling& filling) {
 }
 
 TEST_CASE("an empty volume gets an exact copy of the image's folder") {
-  if (!can_run()) return;
   const Image image;
   image.fill();
   image.check_whole();
 }
 
 TEST_CASE("a volume that holds anything is left alone") {
-  if (!can_run()) return;
   const Image image;
   image.write("volume/mine", "mine");
   image.fill();
@@ -166,7 +160,6 @@ TEST_CASE("a volume that holds anything is left alone") {
 }
 
 TEST_CASE("another node's unfinished copy neither keeps a shared volume empty nor is touched") {
-  if (!can_run()) return;
   const Image image;
   const fs::path foreign = image.at("volume/.skep-" + std::string(32, 'a'));
   fs::create_directory(foreign);
@@ -176,7 +169,6 @@ TEST_CASE("another node's unfinished copy neither keeps a shared volume empty no
 }
 
 TEST_CASE("a container's lock on its volume blocks nothing") {
-  if (!can_run()) return;
   const Image image;
   const int held = open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   REQUIRE(flock(held, LOCK_EX) == 0);
@@ -195,7 +187,6 @@ TEST_CASE("a container's lock on its volume blocks nothing") {
 }
 
 TEST_CASE("the copy works whichever descriptors are free") {
-  if (!can_run()) return;
   for (int lowest = 3; lowest < 13; ++lowest) {
     const Image image;
     std::vector<int> taken;
@@ -210,7 +201,6 @@ TEST_CASE("the copy works whichever descriptors are free") {
 }
 
 TEST_CASE("a folder that can't be read is an error, and not an empty folder") {
-  if (!can_run()) return;
   const Image image;
   image.write("volume/page", "mine");
   readdir_fails = true;
@@ -224,7 +214,6 @@ TEST_CASE("a folder that can't be read is an error, and not an empty folder") {
 }
 
 TEST_CASE("anything a container puts in its volume is treated as its data") {
-  if (!can_run()) return;
   const Image image;
   for (const std::string name : {".skep-populate", ".skep-populated", ".skep-1234"}) {
     SECTION("a folder " + name) {
@@ -245,7 +234,6 @@ TEST_CASE("anything a container puts in its volume is treated as its data") {
 }
 
 TEST_CASE("a copy interrupted at any stage is restarted or finished") {
-  if (!can_run()) return;
   const Image image;
   SECTION("half copied") {
     image.leave_half("gathering");
@@ -299,7 +287,6 @@ TEST_CASE("a copy interrupted at any stage is restarted or finished") {
 }
 
 TEST_CASE("data written to the volume meanwhile is never touched") {
-  if (!can_run()) return;
   const Image image;
   image.write("volume/page", "mine");
   SECTION("after a crash during the copy, only that data remains") {
@@ -328,7 +315,6 @@ TEST_CASE("data written to the volume meanwhile is never touched") {
 }
 
 TEST_CASE("an abandoned copy stops at once, and the next one is complete") {
-  if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
   filling.copier = image.copier("cp $2/page $3; echo $$ > $3/../pid; exec sleep 1000");
@@ -348,7 +334,6 @@ TEST_CASE("an abandoned copy stops at once, and the next one is complete") {
 }
 
 TEST_CASE("a caller waits for a concurrent copy until it gives up") {
-  if (!can_run()) return;
   const Image image;
   Filling slow = image.filling();
   slow.copier = image.copier("while [ ! -e " + image.at("outside/go").string() +
@@ -370,7 +355,6 @@ TEST_CASE("a caller waits for a concurrent copy until it gives up") {
 }
 
 TEST_CASE("a caller also waits for a non-empty volume that may still be filling") {
-  if (!can_run()) return;
   const Image image;
   image.write("volume/page", "new");  // the first copied file
   const Descriptor folder(open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -409,7 +393,6 @@ TEST_CASE("without no-replace renames, the target is checked first") {
 }
 
 TEST_CASE("a copy does not follow links planted by a container") {
-  if (!can_run()) return;
   const Image image;
   REQUIRE(mkfifo(image.at("outside/fifo").c_str(), 0666) == 0);
   const Descriptor reader(
@@ -424,7 +407,6 @@ TEST_CASE("a copy does not follow links planted by a container") {
 }
 
 TEST_CASE("a copy never escapes the volume, whatever is in its way") {
-  if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
   const std::string outside = image.at("outside").string();
@@ -441,7 +423,6 @@ TEST_CASE("a copy never escapes the volume, whatever is in its way") {
 }
 
 TEST_CASE("an image with many layers fills a volume") {
-  if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
   const std::string common = "a-folder-" + std::string(60, 'x') + ",with:marks";
@@ -455,7 +436,6 @@ TEST_CASE("an image with many layers fills a volume") {
 }
 
 TEST_CASE("a volume that is too small is reported and not left full") {
-  if (!can_run()) return;
   const Image image;
   image.write("upper/srv/site/page", std::string(1 << 20, 'x'));
   sdk::Failure failure(SKEP_OK, "");
@@ -476,7 +456,6 @@ TEST_CASE("a volume that is too small is reported and not left full") {
 
 TEST_CASE(
     "an image without the folder leaves the volume unchanged, and no link escapes the image") {
-  if (!can_run()) return;
   const Image image;
   image.fill("/nothing/here");
   image.fill("/srv/site/page");
@@ -489,7 +468,6 @@ TEST_CASE(
 }
 
 TEST_CASE("an image of one layer fills a volume too") {
-  if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
   filling.layers = {image.at("lower")};
@@ -498,7 +476,6 @@ TEST_CASE("an image of one layer fills a volume too") {
 }
 
 TEST_CASE("a missing volume or a failed copy gives an error that names the volume") {
-  if (!can_run()) return;
   const Image image;
   Filling filling = image.filling();
   filling.copier = image.copier("echo no, never >&2; exit 3");

@@ -6,15 +6,13 @@
 
 #include <catch2/catch.hpp>
 #include <fstream>
+#include "tests/unit/skip.hpp"
 
 using namespace skep::containerd;
 namespace fs = std::filesystem;
 
 TEST_CASE("a bundle without a shim and without a task is removed, one with a task stays") {
-  if (geteuid() != 0) {
-    WARN("skipped: containerd's folders are root's");
-    return;
-  }
+  skep::testing::need_root();
   Config config;
   config.space = "skep-test-" + std::to_string(getpid());
   const fs::path bundles = "/run/containerd/io.containerd.runtime.v2.task/" + config.space;

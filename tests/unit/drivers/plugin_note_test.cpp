@@ -16,6 +16,7 @@
 #include "daemon/drivers/plugin.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace {
@@ -120,7 +121,7 @@ TEST_CASE("owner, mode and links are checked up to the root") {
   chmod(folder.path().c_str(), 0755);
   REQUIRE(symlink(path.c_str(), (folder.path() + "/link.so").c_str()) == 0);
   CHECK(refusal(folder.path() + "/link.so") == "not_a_file");
-  if (geteuid() != 0) return;  // only root can give a file away
+  skep::testing::need_root();  // only root can give a file away
   REQUIRE(chown(path.c_str(), 12345, 0) == 0);
   CHECK(refusal(path) == "bad_owner");
 }

@@ -26,6 +26,7 @@
 #include "tests/fakes/plugins/keeper.h"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace {
 
@@ -178,8 +179,7 @@ TEST_CASE_METHOD(Supervised,
   INFO(row.way);
 #ifdef SKEP_SANITIZED
   if (row.way == std::string_view("memory_bomb")) {
-    std::cout << "SKIP: a sanitizer reserves terabytes of addresses, so no bomb can be limited\n";
-    return;
+    skep::testing::skip("a sanitizer reserves terabytes of addresses, so no bomb can be limited");
   }
 #endif
   open("fake-crashes");
@@ -210,7 +210,7 @@ TEST_CASE_METHOD(Supervised, "a driver that is killed serves again within 50 ms"
   CHECK(call(echo_call, "1") == Reply("1"));
   const auto took =
       std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - killed);
-  WARN("a killed driver served again after " << took.count() << " ms");
+  std::cout << "a killed driver served again after " << took.count() << " ms\n";
   CHECK(took < 500ms);  // 50 on an idle machine
 }
 

@@ -5,6 +5,7 @@
 
 #include "core/store/state_codec.hpp"
 #include "tests/unit/manager/managers.hpp"
+#include "tests/unit/skip.hpp"
 
 using namespace skep;
 using namespace skep::manager;
@@ -213,11 +214,9 @@ TEST_CASE("no new snapshot is taken while a follower is receiving the last one, 
     write();
     is_there = is_there && managers.queue(1).member().sending_snapshot();
   }
-  if (is_there) {
-    CHECK(index() == sent);
-  } else {
-    WARN("not checked: this machine stood still, so the third manager counted as away");
-  }
+  if (!is_there)
+    skep::testing::skip("this machine stood still, so the third manager counted as away");
+  CHECK(index() == sent);
   while (applied() < sent + 90) write();
   managers.run_until([&] { return index() > sent; });
   // Once chunks get through, it reaches the same state, from whichever snapshot.

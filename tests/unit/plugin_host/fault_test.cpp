@@ -6,6 +6,7 @@
 #include <iostream>
 
 #include "tests/unit/plugin_host/helper_driver.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace {
 
@@ -126,8 +127,8 @@ TEST_CASE("a recoverable fault becomes the call's error, and the helper keeps se
 
 #ifdef SKEP_SANITIZED
 TEST_CASE("a helper's memory has a limit") {
-  std::cout
-      << "SKIP: a sanitizer reserves terabytes of addresses, so a helper's can't be limited\n";
+  skep::testing::skip(
+      "a sanitizer reserves terabytes of addresses, so a helper's can't be limited");
 }
 #endif
 

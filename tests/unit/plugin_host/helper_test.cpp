@@ -270,12 +270,13 @@ TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent 
   options.limits.address_space_bytes = skep::host::kAddressSpaceMin;
   HelperDriver driver(plugin, options);
   driver.until_ready();
-  if (std::string(plugin) != "fake-behaviour") return;
-  for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
-    driver.begin(BEHAVIOUR(sleeps), "", key);
+  if (std::string(plugin) == "fake-behaviour") {  // the other one has no slow call
+    for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
+      driver.begin(BEHAVIOUR(sleeps), "", key);
+    }
+    CHECK(driver.turn_until([&] { return driver.ends.size() == 8; }));
+    for (const auto& [number, end] : driver.ends) CHECK(end.status == SKEP_OK);
   }
-  CHECK(driver.turn_until([&] { return driver.ends.size() == 8; }));
-  for (const auto& [number, end] : driver.ends) CHECK(end.status == SKEP_OK);
 }
 
 TEST_CASE("a stopped helper destroys its instance and exits cleanly") {

@@ -14,6 +14,7 @@
 #include <mutex>
 #include <thread>
 
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace skep::volume_local {
@@ -171,8 +172,7 @@ TEST_CASE("an undeletable file is reported, and the rest is deleted") {
   for (const char* tree : {"stays", "goes"}) fs::create_directories(folder.file(tree));
   const Immutable file(folder.file("stays/file"));
   if (!file.works()) {
-    WARN("skipped: no file here can be made immutable");
-    return;
+    skep::testing::skip("no file here can be made immutable");
   }
   Log log;
   Sweeper sweeper(log.heard());

@@ -1,0 +1,39 @@
+"""Tests the closing line of `./dev test` on what the runners print.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import pathlib
+import sys
+import unittest
+import xml.etree.ElementTree as ElementTree
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
+from count_tests import count_case
+
+
+def counted(output, status="run"):
+    case = ElementTree.Element("testcase", status=status)
+    ElementTree.SubElement(case, "system-out").text = output
+    return count_case(case)
+
+
+class Counts(unittest.TestCase):
+    def test_a_skipped_case_counts_once_and_not_as_passed(self):
+        skips = "SKIP: needs root [a]\nSKIP: needs root [a]\nSKIP: needs root [b]\n"
+        twice = ["needs root"] * 2
+        self.assertEqual(counted(skips + "All tests passed (9 assertions in 5 test cases)"), (3, 0, twice))
+        self.assertEqual(counted(skips + "test cases: 2 | 2 passed\nassertions: - none -"), (0, 0, twice))
+        self.assertEqual(counted(skips + "test cases: 5 | 4 passed | 1 failed", "fail"), (2, 1, twice))
+        self.assertEqual(counted(skips + "Ran 5 tests in 1.0s\n\nOK (skipped=2)"), (3, 0, twice))
+
+    def test_a_program_that_did_not_run_fails_unless_it_says_why(self):
+        self.assertEqual(counted("SKIP: no tmux\n", "notrun"), (0, 0, ["no tmux"]))
+        self.assertEqual(counted("Unable to find executable: x", "notrun"), (0, 1, []))
+
+    def test_the_conformance_kit_does_not_pass_without_root(self):
+        self.assertEqual(counted("skip  runtime.run    containers need root\n"), (0, 0, ["containers need root"]))
+        self.assertEqual(counted("skip  volume.size    the driver has no sizes\n"), (1, 0, []))
+
+
+if __name__ == "__main__":
+    unittest.main()
