@@ -1,8 +1,8 @@
 # Each folder with a CMakeLists.txt is a suite of its own. Catch2's main is compiled once.
 #
-# A test's label is its top folder: unit, script, sim, integration or endurance (long runs on real nodes, for `./dev
-# test --all`). `./dev` selects by label. The target skep_unit_tests builds only the unit suites. Test code is built
-# without optimisation, which halves its compile time; the modules under test are built as shipped.
+# A test's label is its top folder, and `./dev` selects by label: `endurance` is for `./dev test --all`, `release` and
+# `vm` for `--release`, and the rest for `./dev test`. The target skep_unit_tests builds only the unit suites. Test code
+# is built without optimisation, which halves its compile time; the modules under test are built as shipped.
 set(SKEP_HEADERS test)
 set(units ${SKEP_UNITS})
 add_compile_options(-O0)
@@ -26,12 +26,41 @@ function(skep_isolated_test name timeout_s)
     ENVIRONMENT "SKEP=$<TARGET_FILE:skep>;SKEP_FAULT_DISK=$<TARGET_FILE:skep_fault_disk>")
 endfunction()
 
+# skep_script_tests(timeout_s): each NAME_test.sh in the folder becomes the isolated test FOLDER_NAME. Those that call
+# `shared_playground` become one test, FOLDER_shared.
+function(skep_script_tests timeout_s)
+  cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME folder)
+  file(GLOB scripts CONFIGURE_DEPENDS *_test.sh)
+  set(sharing)
+  foreach(script ${scripts})
+    file(STRINGS ${script} shares REGEX "^shared_playground")
+    string(REGEX REPLACE ".*/(.*)_test\\.sh$" "\\1" name ${script})
+    if(shares)
+      list(APPEND sharing ${script})
+    else()
+      skep_isolated_test(${folder}_${name} ${timeout_s} bash ${script})
+    endif()
+  endforeach()
+  if(sharing)
+    skep_isolated_test(${folder}_shared ${timeout_s} bash ${CMAKE_SOURCE_DIR}/tests/integration/shared.sh ${sharing})
+  endif()
+endfunction()
+
+# skep_conformance_test(name kind driver mode): runs the kit over a shipped driver; see integration/conformance.
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
+function(skep_conformance_test name kind driver mode)
+  skep_isolated_test(${name} 600 ${Python3_EXECUTABLE}
+    ${CMAKE_SOURCE_DIR}/tests/integration/conformance/${kind}_conformance.py $<TARGET_FILE:skep-plugin-test>
+    $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:${driver}> ${mode})
+endfunction()
+
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   fakes/CMakeLists.txt
   fakes/*/CMakeLists.txt
   unit/*/CMakeLists.txt
   script/CMakeLists.txt
   sim/CMakeLists.txt
+  release/CMakeLists.txt
   fuzz/CMakeLists.txt
   bench/CMakeLists.txt
   integration/CMakeLists.txt
@@ -43,7 +72,7 @@ foreach(suite ${suites})
   get_filename_component(folder ${suite} DIRECTORY)
   string(REGEX REPLACE "/.*" "" CMAKE_DIRECTORY_LABELS ${folder})
   set(SKEP_UNITS OFF)
-  if(folder MATCHES "^(unit/|integration/|sim)")
+  if(folder MATCHES "^(unit/|integration/|sim|release)")
     set(SKEP_UNITS ${units})
   endif()
   add_subdirectory(${folder})
@@ -60,7 +89,6 @@ endforeach()
 unset(CMAKE_DIRECTORY_LABELS)
 
 # The project's style rules run as a test, and so does the test of the closing line.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
 add_test(NAME count_tests COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/unit/count_tests_test.py)
 set_tests_properties(tidy count_tests PROPERTIES LABELS tidy)

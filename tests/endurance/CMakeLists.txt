@@ -1,7 +1,10 @@
-# Tests that take minutes, for `./dev test --all`.
-skep_isolated_test(endurance_managers_chaos 1200 bash ${CMAKE_CURRENT_SOURCE_DIR}/managers_chaos_test.sh)
-set_tests_properties(endurance_managers_chaos PROPERTIES PROCESSORS 2)  # it would starve another cluster
+# Long runs on real nodes, for `./dev test --all`. A quicker test in tests/unit or tests/integration covers each feature.
+skep_script_tests(1200)
+# This holds skep to deadlines of a few seconds, so it gets the processors to itself.
+set_tests_properties(endurance_load PROPERTIES RUN_SERIAL ON)
+# These start containers as fast as they can, which would starve another cluster.
+set_tests_properties(endurance_chaos endurance_managers_chaos PROPERTIES PROCESSORS 2)
 
-# Downloads packages first, and then isolates itself.
-add_test(NAME endurance_package COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/package_test.sh)
-set_tests_properties(endurance_package PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200 RESOURCE_LOCK build_folder)
+# Every playground runs these drivers in process, and tests/integration runs the kit over them out of process.
+skep_conformance_test(runtime_conformance_in_process runtime runtime-containerd in-process)
+skep_conformance_test(network_conformance_in_process network net-bridge in-process)

@@ -18,7 +18,7 @@ status() { inside "$1" sed -n "s/^$2:\t//p" /proc/1/status /proc/self/status | x
 custom() { echo "Seccomp: {Mode: \"custom\", Profile: ($1 | @base64)}"; }
 inherited=$(sed -n 's/^Seccomp_filters:\t//p' /proc/self/status)
 
-playground_up --nodes 1 >/dev/null
+shared_playground
 
 run plain
 expect "$((inherited + 1)) $((inherited + 1))" status plain Seccomp_filters

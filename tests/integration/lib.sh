@@ -13,6 +13,7 @@ SKEP=${SKEP:-$tree/out/bin/skep}
 SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/tmp/skep-test}
 SKEP_PLAYGROUND_PREFIX=${SKEP_PLAYGROUND_PREFIX:-node}
 export SKEP SKEP_PLAYGROUND_DIR SKEP_PLAYGROUND_PREFIX
+export PYTHONPATH=$tree/tests/integration:$tree/tests/endurance PYTHONDONTWRITEBYTECODE=1
 
 # Prints why the test can't run here. ctest treats 77 as "skipped".
 skip() { echo "SKIP: $*"; exit 77; }
@@ -99,3 +100,9 @@ playground_up() {
   playground down >/dev/null
   playground up --hostname-prefix "$SKEP_PLAYGROUND_PREFIX" "$@"
 }
+
+# For a test that needs one node, breaks nothing and ignores other tests' services. ctest runs all of these in one
+# playground (shared.sh). Run by hand, the test makes its own.
+shared_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground_up --nodes 1 >/dev/null; }
+# For such a test that sets a trap of its own.
+leave_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground down >&2; }

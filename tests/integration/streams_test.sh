@@ -4,7 +4,7 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 
-playground_up --nodes 1 >/dev/null
+shared_playground
 at 1 service create -d --name talker busybox:1.28.3 \
   sh -c 'echo begin; head -c 40000 /dev/zero | tr "\0" x; echo; echo end; sleep 10000' >/dev/null
 says_end() { [[ $(at 1 logs "$(at 1 ps -q -f name=talker)") == *end ]]; }

@@ -4,4 +4,4 @@
 source "$(dirname "$0")/../integration/lib.sh"
 playground_up
 ulimit -n "$(ulimit -Hn)"
-PYTHONPATH=$tree/tests/integration python3 -u "$(dirname "$0")/mesh.py" "${1:-300}" "${2:-400}"
+python3 -u "$(dirname "$0")/mesh.py" "${1:-300}" "${2:-400}"

@@ -3,4 +3,4 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 playground_up
-PYTHONPATH=$tree/tests/integration python3 -u "$(dirname "$0")/network_faults.py" "${1:-600}" "${2:-${SKEP_SEED:-$RANDOM}}"
+python3 -u "$(dirname "$0")/network_faults.py" "${1:-600}" "${2:-${SKEP_SEED:-$RANDOM}}"

@@ -3,4 +3,4 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 playground_up --shared-volumes
-PYTHONPATH=$tree/tests/integration python3 -u "$(dirname "$0")/volumes.py" "${1:-50}" "${2:-$RANDOM}"
+python3 -u "$(dirname "$0")/volumes.py" "${1:-50}" "${2:-$RANDOM}"

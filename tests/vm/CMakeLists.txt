@@ -1,18 +1,14 @@
-# Tests that run in a guest kernel with IPVS and cgroup v2: see `run`.
+# Tests that run in a guest kernel with IPVS and cgroup v2, for `./dev test --release`: see `run`.
 
 # Whole nodes. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's own.
 # On a busy host one processor is faster than two, which wait for each other.
 foreach(name walkthrough swap apparmor)
-  add_test(NAME endurance_vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
+  add_test(NAME vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
     --timeout 1100 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
-  set_tests_properties(endurance_vm_${name} PROPERTIES
-    LABELS endurance SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
+  set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
 endforeach()
 
-# lb-ipvs with the network drivers alone: a few cases for `./dev test`, and all of them for `--all`.
-set(suite ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 800 python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ipvs_test.py)
-add_test(NAME integration_vm_ipvs COMMAND ${suite} -k every_node -k spread -k release_leaves)
-add_test(NAME endurance_vm_ipvs COMMAND ${suite})
-foreach(label integration endurance)
-  set_tests_properties(${label}_vm_ipvs PROPERTIES LABELS ${label} SKIP_RETURN_CODE 77 TIMEOUT 900)
-endforeach()
+# lb-ipvs with the network drivers alone.
+add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 800
+  python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ipvs_test.py)
+set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)

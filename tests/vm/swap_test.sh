@@ -4,4 +4,4 @@
 source "$(dirname "$0")/../integration/lib.sh"
 export SKEP_PLAYGROUND_NODES=2
 playground_up --nodes $SKEP_PLAYGROUND_NODES >/dev/null
-PYTHONPATH=$tree/tests/integration python3 -u "$(dirname "$0")/swap.py"
+python3 -u "$(dirname "$0")/swap.py"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # One manager, then three, and disks that fail, hang, tear and flip bits: see disk_faults.py and docs/storage.md.
 # SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/lib.sh"
+source "$(dirname "$0")/../integration/lib.sh"
 library=${SKEP_FAULT_DISK:-$tree/out/build/tests/fakes/disk/skep_fault_disk.so}
 [[ -e $library ]] || skip "$library is not built"
 playground_up

@@ -2,7 +2,7 @@
 # Tests the driver guide by running its commands out of tree against an installed SDK, in C and C++, with gcc and clang.
 # It goes from an empty folder to a driver that serves containers and is killed.
 # SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/lib.sh"
+source "$(dirname "$0")/../integration/lib.sh"
 clang=clang-16
 type -P $clang >/dev/null || clang=clang-19  # Debian 13
 for tool in cmake ninja python3 readelf patch gcc g++ $clang; do
@@ -26,7 +26,7 @@ get_sdk=$(sed -n '/^## 1\./,/^## 2\./ { /^```sh$/,/^```$/ { /^```/!p } }' "$guid
   fail "the SDK can't be had: $(tail -5 "$scratch/sdk.log")"
 follow() {
   env -u CC -u CXX -u CMAKE_PREFIX_PATH -u DOCKER_HOST -u SKEP_HOST -u SKEP_PLAYGROUND_DIR \
-    python3 "$tree/tests/integration/driver_guide.py" "$guide" "$@"
+    python3 "$tree/tests/release/driver_guide.py" "$guide" "$@"
 }
 for compiler in gcc clang; do
   for language in c cpp; do

@@ -20,7 +20,7 @@
 
 #include "sdk/conformance/kinds.hpp"
 #include "sdk/conformance/kit.hpp"
-#include "tests/unit/conformance/rows.hpp"
+#include "tests/release/conformance/rows.hpp"
 #include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 

@@ -5,7 +5,7 @@
 # installed conformance kit.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
-tree=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+tree=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 build=${SKEP_BUILD:-$tree/out/build}
 
 fail() { echo "FAIL: $*" >&2; exit 1; }

@@ -54,7 +54,7 @@ check_manual() {
   expect_match '^web$' inside "zsh -c 'words=(skep service update w); $zsh'"
 }
 
-# The next version is this one with a higher number. `./dev soak upgrade` tests real releases against each other.
+# The next version is this one with a higher number. upgrade_test.sh tests real releases against each other.
 upgrade() {
   local pid='systemctl show --value -p MainPID skepd' before
   before=$(inside "$pid")
@@ -83,6 +83,7 @@ boot
 follow Install
 expect enabled inside 'systemctl is-enabled skepd'
 expect 'skep 660' inside 'stat -c "%G %a" /run/skep/skep.sock'
+expect_match '^generic' inside 'skep plugin test --list /usr/lib/skep/plugins/volume-local.so'
 expect '' inside 'ldd /usr/bin/skep* /usr/lib/skep/plugins/*.so | sed -n "/not found/p"'
 follow Form
 wait_until 30 inside 'skep node ls | grep "Ready.*Leader"'
