@@ -24,6 +24,7 @@ option(SKEP_OPTIMIZE "optimise C++" ON)
 if(NOT SKEP_OPTIMIZE)
   string(APPEND CMAKE_CXX_COMPILE_OBJECT " -O0")
 endif()
+option(SKEP_TESTS "configure the tests and the SDK's examples, which need more packages" ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/bin CACHE PATH "programs")
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/lib/skep/plugins CACHE PATH "plugins")
 
@@ -41,9 +42,12 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
 foreach(folder sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
-    plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rexray tests)
+    plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rexray)
   add_subdirectory(${folder})
 endforeach()
+if(SKEP_TESTS)
+  add_subdirectory(tests)
+endif()
 
 include(sdk/cmake/install.cmake)
 include(packaging/package.cmake)

@@ -3,8 +3,8 @@
 # Only the messages of the containerd protos are generated, for protobuf's lite runtime, and the calls
 # go through gRPC's generic stub: the generated service stubs would cost minutes, and lite messages
 # register nothing globally, so that two copies of the driver may live in one process. The protos come
-# from Debian's golang-github-containerd-containerd-dev; options that protoc 3.21 cannot read are
-# stripped on the way, which does not change the wire.
+# from Debian's golang-github-containerd-containerd-dev, which `./dev` unpacks. Options that
+# protoc 3.21 cannot read are stripped on the way, which does not change the wire.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
@@ -12,7 +12,7 @@ find_program(SKEP_PROTOC protoc REQUIRED)
 
 set(containerd_api github.com/containerd/containerd/api)
 find_path(SKEP_CONTAINERD_PROTOS ${containerd_api}/services/tasks/v1/tasks.proto
-  PATHS /usr/share/gocode/src REQUIRED)
+  PATHS /usr/share/gocode/src ${CMAKE_SOURCE_DIR}/out/containerd-protos/usr/share/gocode/src NO_CACHE REQUIRED)
 
 set(proto_out ${CMAKE_CURRENT_BINARY_DIR}/proto)
 set(proto_sources)
