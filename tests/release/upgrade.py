@@ -1,26 +1,23 @@
-"""Upgrades three managers and a worker from the first release to the current build, node by node, under load.
+"""Upgrades three managers and a worker from 0.4 to the current build, node by node, under load.
 
-`upgrade.py FOLDER` takes the new programs from FOLDER. The users come from managers_chaos.py. They call managers of
-any version, and their acknowledged state is finally compared with the machines.
+`upgrade.py FOLDER` takes the new programs from FOLDER/bin and the new drivers from FOLDER/lib. The users come from
+managers_chaos.py. They call managers of any version, and their acknowledged state is finally compared with the machines.
 
-Then every daemon is restarted again, as in a future upgrade, and an untouched service must keep its processes. The
-first round can't require that: a first-release leader doesn't tell its successor which nodes are expected back
-(decisions/0006), so a daemon that is down for longer than a lease loses its tasks.
+In the first round the new daemons load the old drivers. In the second they restart with the new ones. An untouched
+service must keep its processes throughout.
 
-The feature level rises when the last manager is upgraded. Only then can a service's tasks be changed, and an old
-node can no longer become a manager. So the worker is upgraded last.
+The feature level rises when the last manager is upgraded. Only then can a service get the label skep.node-loss-grace,
+and an old node can no longer become a manager. So the worker is upgraded last.
 
 SPDX-License-Identifier: Apache-2.0
 """
+import glob
 import os
 import shutil
 import signal
 import subprocess
 import sys
 import time
-
-TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(TESTS, "integration"), os.path.join(TESTS, "endurance")]
 
 from chaos import complaint
 from managers_chaos import MANAGERS, PATIENCE_S, SETTLE_S, User, settle, tolerant
@@ -31,13 +28,11 @@ STEADY = 4  # replicas of the service that is left alone
 MIXED_S = 3  # load time for each mix of versions
 
 
-def install(programs):
+def install(paths, folder):
     """Replaces the files as a package does: a running process keeps its old file until it restarts."""
-    for name in ("skepd", "skep-dns", "skep-plugin-host", "skep-socket"):
-        if name == "skep-socket" and not os.path.exists(os.path.join(programs, name)):
-            continue  # 0.4 has none
-        target = os.path.join(DIR, "bin", name)
-        shutil.copy(os.path.join(programs, name), target + ".new")
+    for path in paths:
+        target = os.path.join(DIR, folder, os.path.basename(path))
+        shutil.copy(path, target + ".new")
         os.replace(target + ".new", target)
 
 
@@ -58,10 +53,10 @@ def accepted(status, answer):
 
 
 def refused(status, answer):
-    """A missing leader, which is briefly possible in an upgrade, doesn't count as a refusal."""
+    """Only a refusal that names the label counts: a leader may be missing for a moment."""
     if status < 400:
-        sys.exit("FAIL: the tasks of a service were changed though a manager has the old program")
-    if b"does not have a leader" in answer:
+        sys.exit("FAIL: a service got the new label though a manager has the old program")
+    if b"skep.node-loss-grace" not in answer:
         return answer
     print(f"refused: {answer.decode().strip()}", flush=True)
     return ""
@@ -110,11 +105,12 @@ def restart(node, users, wanted):
     print(f"node {node}: {wanted}, its daemon was away for {took:.1f} s", flush=True)
 
 
-def change_tasks(asked, name):
-    """Requests a change to the service's tasks. Returns (status, answer)."""
+def use_new_feature(asked, name):
+    """Requests a label that 0.4 doesn't know, and new tasks. Returns (status, answer)."""
     service = engine(asked).get(f"/services/{name}")
     spec = service["Spec"]
     spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["UPGRADED=yes"]
+    spec["Labels"] = {"skep.node-loss-grace": "1m"}
     return engine(asked, PATIENCE_S).exchange(
         "POST", f"/services/{service['ID']}/update?version={service['Version']['Index']}", spec)
 
@@ -131,23 +127,23 @@ def main():
         if status != 201:
             sys.exit(f"FAIL: creating a service: {status} {answer}")
     wait_until(60, "the steady service", steady_is_there)
+    steady = steady_processes()
     users = [User(number, "upgrade") for number in range(3)]
     for user in users:
         user.start()
-    install(sys.argv[1])
-    new = subprocess.run([os.path.join(sys.argv[1], "skepd"), "--version"], text=True, check=True,
+    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd", "skep-dns", "skep-plugin-host")], "bin")
+    new = subprocess.run([f"{sys.argv[1]}/bin/skepd", "--version"], text=True, check=True,
                          stdout=subprocess.PIPE).stdout.split()[-1]
     for node in MANAGERS:
-        # An old leader doesn't support the change. A new one refuses because old managers couldn't read it.
-        wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*change_tasks(MANAGERS[0], "changed"))))
+        # An old leader doesn't know the label. A new one refuses because old managers couldn't read it.
+        wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*use_new_feature(MANAGERS[0], "changed"))))
         restart(node, users, new)
-    wait_until(20, "a change of tasks", lambda: tolerant(lambda: accepted(*change_tasks(MANAGERS[0], "changed"))))
+    wait_until(20, "the new label", lambda: tolerant(lambda: accepted(*use_new_feature(MANAGERS[0], "changed"))))
     status, answer = promote(WORKER)
     if status != 503 or b"too old" not in answer:
         sys.exit(f"FAIL: promoting a node with the old program: {status} {answer}")
     restart(WORKER, users, new)
-    wait_until(60, "the steady service", steady_is_there)
-    steady = steady_processes()
+    install(glob.glob(f"{sys.argv[1]}/lib/skep/plugins/*"), "plugins")
     for node in (*MANAGERS, WORKER):
         restart(node, users, new)
     book = {"steady": STEADY, "changed": 1}

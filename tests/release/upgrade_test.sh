@@ -1,24 +1,31 @@
 #!/usr/bin/env bash
-# Upgrades a cluster from the release before feature levels, node by node, under load: see upgrade.py. The old programs
-# are built once from git history, in out/old. SKEP_OLD names an existing build instead: a folder with bin/ and lib/.
+# Upgrades a cluster from 0.4, node by node, under load: see upgrade.py. The old programs are built once from git
+# history, in out/old. SKEP_OLD names an existing build instead: a folder with bin/ and lib/.
 # SPDX-License-Identifier: Apache-2.0
 export SKEP_PLAYGROUND_NODES=4
 source "$(dirname "$0")/../integration/lib.sh"
-old_release=f9d2fc2
+old_release=6d4410e
 
 build_old() {
   local source=$tree/out/old/$old_release
   git -C "$tree" cat-file -e "$old_release^{commit}" 2>/dev/null ||
-    fail "the history does not reach back to $old_release, which is to be upgraded from"
+    skip "the history does not reach back to $old_release, which is to be upgraded from"
   mkdir -p "$source"
   git -C "$tree" archive "$old_release" | tar -x -C "$source"
   echo "building $old_release in $source, which takes some minutes"
-  (cd "$source" && ./dev build skep skepd skep-plugin-host $(printf '%sall ' plugins/*/)) >"$source.log" 2>&1 ||
-    fail "$old_release was not built: $source.log"
+  # Its own ./dev would install the packages that ours unpacks.
+  (
+    cd "$source"
+    export CPLUS_INCLUDE_PATH=$tree/out/valijson/usr/include
+    cmake --preset default -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF \
+      -DCMAKE_INCLUDE_PATH="$tree/out/containerd-protos/usr/share/gocode/src" &&
+      cmake --build out/build --parallel "$(nproc)" --target skep skepd skep-plugin-host $(printf '%sall ' plugins/*/)
+  ) >"$source.log" 2>&1 || fail "$old_release was not built: $source.log"
   SKEP_OLD=$source/out
 }
 
-new=$(dirname "$SKEP")
+((EUID == 0)) || skip "the playground needs root"
+new=$(dirname "$SKEP")/..
 [[ -n ${SKEP_OLD:-} ]] || build_old
 # Use the old release's playground, which installs that release's programs on all nodes.
 export SKEP=$SKEP_OLD/bin/skep
