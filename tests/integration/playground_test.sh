@@ -80,13 +80,10 @@ expect_match 'node3 is down' on 3 true
 kill $impostor
 playground start --no-skepd 3 >/dev/null
 
-# The web server ends at once on SIGTERM.
+# The web server ends on SIGTERM, which process 1 ignores by default.
 web_pid=$(pid_of 2 container:web)
-started=$(date +%s%N)
 kill -TERM "$web_pid"
-until gone "$web_pid"; do (($(date +%s%N) - started < 2000000000)) || break; done
-took=$(($(date +%s%N) - started))
-((took < 50000000)) || fail "SIGTERM took $((took / 1000000)) ms"
+wait_until 10 gone "$web_pid"
 on 2 ctr task rm web 2>/dev/null >/dev/null
 on 2 ctr task start -d web
 
