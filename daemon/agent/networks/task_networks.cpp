@@ -6,6 +6,7 @@
 
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -141,8 +142,7 @@ std::filesystem::path TaskNetworks::resolver_mark(const std::string& task) const
 Status TaskNetworks::use_resolver(model::TaskId task) {
   if (tasks_.at(task).endpoints.size() > 1) return {};
   const std::filesystem::path mark = resolver_mark(task.str());
-  std::error_code ignored;  // the next line fails too
-  std::filesystem::create_directories(mark.parent_path(), ignored);
+  SKEP_TRY(base::make_folder(mark.parent_path(), base::FolderMode::closed));
   if (!std::ofstream(mark)) return fail(ErrorKind::internal, "can't write " + mark.string());
   return {};
 }

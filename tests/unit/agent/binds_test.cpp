@@ -67,7 +67,7 @@ TEST_CASE("a bind on an unresponsive server blocks only its own task") {
 }
 
 TEST_CASE("a task reports whether its writable binds are only files") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const model::Mount file = bind_of("/dev/null");

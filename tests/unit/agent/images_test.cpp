@@ -4,6 +4,7 @@
 
 #include "core/model/base64.hpp"
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -14,7 +15,7 @@ const std::string kSha = "sha256:" + std::string(64, 'a');
 
 // Regression: a new build under the same tag was never deployed.
 TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a restart") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
@@ -26,7 +27,7 @@ TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a res
 }
 
 TEST_CASE("a digest or an id that the node has is never asked of the registry") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.runtime.images = {"docker.io/library/app:1@" + kSha, kSha};
   world.start_agent();
@@ -40,7 +41,7 @@ TEST_CASE("a digest or an id that the node has is never asked of the registry") 
 }
 
 TEST_CASE("the node's image runs, with a warning, when the registry fails or is silent") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.pull_silence_max = std::chrono::milliseconds(20);
   world.runtime.registry_hangs = GENERATE(false, true);
@@ -54,7 +55,7 @@ TEST_CASE("the node's image runs, with a warning, when the registry fails or is 
 
 TEST_CASE(
     "the tasks of one deploy share a pull, and another takes it over from one that is removed") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.runtime.registry_hangs = true;
   world.start_agent();
@@ -74,7 +75,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a service's login goes only to the registry that it is for") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   const std::string server = GENERATE("https://index.docker.io/v1/", "other.test");
@@ -91,7 +92,7 @@ TEST_CASE("a service's login goes only to the registry that it is for") {
 TEST_CASE(
     "an image's volumes, labels and ports reach its container, and outlast a restart of the "
     "agent") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.runtime.image_config =
       R"({"Volumes":{"/data/":{},"data":{},"/cache":{}},"Labels":{"a":"image","b":"image"},
@@ -123,7 +124,7 @@ TEST_CASE(
 }
 
 TEST_CASE("an image with a volume at the root is rejected") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.runtime.image_config = R"({"Volumes":{"/a/..":{}},"Labels":[],"Healthcheck":{"Test":1}})";
   world.start_agent();

@@ -243,7 +243,7 @@ TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a peer that never reads holds an ended task's network only so long") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   world.linger_max = std::chrono::milliseconds(300);
   start();
   tcp::socket peer(world.loop);
@@ -280,7 +280,7 @@ TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the d
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a node without networks guards the tunnels before its first task") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   task.task.addresses.clear();
   start();
   CHECK(overlay.networks.empty());

@@ -175,7 +175,7 @@ TEST_CASE("a task holds its volumes as long as its container exists") {
 
 // Regression: a stop-first update hung, because the new task mounted a disk that the old one still had.
 TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
-  if (!can_run()) return;
+  skep::testing::need_root();
   World world;
   world.start_agent();
   AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "disk", "/data")});
