@@ -194,7 +194,8 @@ struct NodeStatus {
   std::string address;  // as the managers see it
   // The daemon shut down cleanly and is expected back by this time. Zero: not set.
   WallTime away_until;
-  WallTime down_since;  // the leader's time when it declared the node down; zero in other states
+  // The leader's time when the node's lease ran out. Zero: it isn't down, or it left the cluster.
+  WallTime down_since;
   bool operator==(const NodeStatus&) const = default;
 };
 
@@ -506,8 +507,8 @@ struct TaskStatus {
   // The task's address on its node's local bridge, the target of published ports. None: they can't
   // reach the task.
   Ipv4 local_address;
-  // The node has, or may have, interfaces with Task::addresses. A terminated task keeps its
-  // addresses until the node clears this flag.
+  // The node has, or may have, the task's interfaces. A terminated task keeps its addresses, its
+  // row and its endpoints until the node clears this flag.
   bool holds_addresses = false;
   // The node found that the task's writable binds are all files or sockets, and none is a folder.
   bool binds_files_only = false;
