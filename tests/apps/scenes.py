@@ -129,6 +129,19 @@ def the_stack_survives_the_loss_of_a_node():
 
 
 @scene
+def the_database_outlasts_a_short_loss_of_its_link():
+    with Visitor() as visitor:
+        before = tasks()
+    playground("cut", 2)
+    wait_until(30, "node 2 down", lambda: differs(docker(f"node inspect -f {{{{.Status.State}}}} {PREFIX}2"), "down"))
+    playground("heal", 2)
+    wait_for_nodes()
+    wait_until_serving()
+    expect("the database's task", tasks()["site_db"], before["site_db"])
+    visitor.expect_notes_kept()
+
+
+@scene
 def removal_leaves_only_the_named_volumes():
     docker("stack rm site")
     for node, volumes in zip(NODES, ("site_cache", "site_db", "")):
