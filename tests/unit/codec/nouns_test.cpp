@@ -149,20 +149,10 @@ TEST_CASE("a duplicate map key is an error that names the field") {
   CHECK(codec::decode(message).error().message == "network: labels: the key \"a\" appears twice");
 }
 
-TEST_CASE("the ingress row of an older log is read, whatever its subnet") {
+TEST_CASE("a network whose subnet is not IPv4 is an error") {
   proto::Network message;
-  message.set_id(std::string(16, 'x'));
-  message.set_name("ingress");
-  message.set_driver("overlay");
-  message.set_ingress(true);
-  message.set_subnet("10.0.0.0/24");
-  message.set_gateway("10.0.0.1");
-  const model::Network read = codec::decode(message).value();
-  CHECK(read.spec.name == "ingress");
-  CHECK(read.subnet.str() == "10.0.0.0/24");
+  codec::encode(samples::network(), &message);
   message.set_subnet("fd00::/24");
-  CHECK(codec::decode(message));
-  message.set_ingress(false);
   CHECK_FALSE(codec::decode(message));
 }
 

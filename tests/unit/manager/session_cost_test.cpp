@@ -61,7 +61,7 @@ TEST_CASE("listing the managers for a session doesn't slow down with the number 
 TEST_CASE("finding the next lease to expire doesn't slow down with the number of nodes") {
   dispatcher::Leases leases(std::chrono::seconds(1));
   leases.renew(Managers::node_id(1), {});
-  const auto find = [&] { REQUIRE(leases.next_expiry()); };
+  const auto find = [&] { REQUIRE(leases.next_check()); };
   const int64_t with_one = fastest_run_ns(find);
   for (uint64_t n = 2; n <= kManyNodes; ++n) leases.renew(Managers::node_id(n), {});
   CHECK(fastest_run_ns(find) < kSlowdownMax * with_one);
