@@ -56,7 +56,8 @@ inline model::Node node() {
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
-  n.status = {model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}};
+  n.status = {
+      model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.role = model::NodeRole::manager;
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
   n.certificate_expires_at = {123};

@@ -40,8 +40,8 @@ struct HostileWorker : ManagerFixture {
     auto request = in_session<rpc::StatusRequest>();
     request.set_network_check(1);
     request.mutable_network_report()->add_findings()->set_text(finding);
-    CHECK(call(worker, Method::status, request));
-    until([&] { return reports.has_value(); });
+    // An answer that comes before the question is ignored. The check has a deadline of its own.
+    while (!reports) REQUIRE(call(worker, Method::status, request));
     return reports->value().at(0).findings.at(0).text;
   }
   template <class Request>
