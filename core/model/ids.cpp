@@ -21,9 +21,14 @@ int digit_value(char c) {
 
 std::string id_text(IdBits bits) {
   std::string text(kIdLength, '0');
-  uint128 rest = join(bits);
-  for (size_t i = kIdLength; i-- > 0; rest /= 36) {
-    text[i] = "0123456789abcdefghijklmnopqrstuvwxyz"[static_cast<size_t>(rest % 36)];
+  // Dividing 128 bits is slow, so it is done once for twelve digits, which fit 64 bits.
+  constexpr uint64_t kTwelveDigits = 4'738'381'338'321'616'896;
+  size_t end = kIdLength;
+  for (uint128 rest = join(bits); rest != 0; rest /= kTwelveDigits, end -= 12) {
+    size_t at = end;
+    for (auto group = static_cast<uint64_t>(rest % kTwelveDigits); group != 0; group /= 36) {
+      text[--at] = "0123456789abcdefghijklmnopqrstuvwxyz"[group % 36];
+    }
   }
   return text;
 }
