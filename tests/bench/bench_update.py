@@ -13,7 +13,7 @@ import statistics
 import sys
 import time
 
-from group import Engine, inside, machine, need_root, playground, wait_until_idle
+from group import DIR, SKEP, Engine, inside, machine, need_root, playground, wait_until_idle
 
 IMAGES = ("httpd:2.4.34", "httpd:2.4.35")
 POLL_S = 0.005
@@ -78,7 +78,7 @@ def measure(options):
     # With digests, as clients deploy them. A bare tag would be pulled at every update.
     images = [tag + "@" + engine.call("GET", f"/distribution/{tag}/json")["Descriptor"]["digest"] for tag in IMAGES]
     for tag, image in zip(IMAGES, images):  # on every node, before anything is timed
-        inside(1, f"skep pull -q {tag}")  # ctr needs the tag
+        inside(1, f"DOCKER_HOST=unix://{DIR}/node1/skep.sock {SKEP} pull -q {tag}")  # ctr needs the tag
         name = tag.replace(":", "-").replace(".", "-")
         engine.call("POST", "/services/create", {
             "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": image}},
