@@ -2,7 +2,7 @@
 //
 // State, Store, Draft and the codecs are generated from `Nouns`. They name a noun only if it has
 // its own index (tasks by service, slot and node; node names). A new noun needs a struct and an id
-// (core/model), a message and a codec (core/model/codec), a field in `Change` and a number in
+// (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
 // `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
 // needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
 // rows.
@@ -45,7 +45,6 @@ enum class Kind : uint8_t {
 // The traits of a noun T:
 //   kind             its table
 //   Message          its protobuf message, by which its field in a transaction is found
-//   heap_bytes(row)  size of its strings, lists and maps; bounds snapshot frames
 //   name(row)        only for nouns with unique names: the lookup key
 //   same_spec(a, b)  only for nouns that clients change by quoting a version: whether two states of
 //                    one row look the same to clients
@@ -56,7 +55,6 @@ template <>
 struct Noun<model::Cluster> {
   static constexpr Kind kKind = Kind::cluster;
   using Message = proto::Cluster;
-  static size_t heap_bytes(const model::Cluster& row);
   // Includes the trust state: new keys and tokens are prepared from its value at the given version.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
@@ -71,7 +69,6 @@ template <>
 struct Noun<model::Network> {
   static constexpr Kind kKind = Kind::network;
   using Message = proto::Network;
-  static size_t heap_bytes(const model::Network& row);
   static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
@@ -79,7 +76,6 @@ template <>
 struct Noun<model::Config> {
   static constexpr Kind kKind = Kind::config;
   using Message = proto::Config;
-  static size_t heap_bytes(const model::Config& row);
   static const std::string& name(const model::Config& row) { return row.spec.name; }
   static bool same_spec(const model::Config& a, const model::Config& b) { return a.spec == b.spec; }
 };
@@ -88,7 +84,6 @@ template <>
 struct Noun<model::Node> {
   static constexpr Kind kKind = Kind::node;
   using Message = proto::Node;
-  static size_t heap_bytes(const model::Node& row);
   static bool same_spec(const model::Node& a, const model::Node& b) { return a.spec == b.spec; }
 };
 
@@ -96,7 +91,6 @@ template <>
 struct Noun<model::Service> {
   static constexpr Kind kKind = Kind::service;
   using Message = proto::Service;
-  static size_t heap_bytes(const model::Service& row);
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
     return a.spec_version == b.spec_version;
@@ -107,7 +101,6 @@ template <>
 struct Noun<model::Task> {
   static constexpr Kind kKind = Kind::task;
   using Message = proto::Task;
-  static size_t heap_bytes(const model::Task& row);
 };
 
 template <class... T>

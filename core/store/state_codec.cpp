@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/state_codec.hpp"
 
+#include "core/model/codec/codec.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::store {
@@ -105,7 +106,7 @@ Status encode(const State& state, const Sink& sink) {
   });
   each_noun([&]<class T>() {
     state.rows<T>().each([&](const IdOf<T>&, const Row<T>& row) {
-      writer.add(Upsert<T>{row}, Noun<T>::heap_bytes(*row));
+      writer.add(Upsert<T>{row}, codec::heap_bytes(*row));
     });
   });
   state.answered.each([&](auto, const auto& request) { writer.add(request); });

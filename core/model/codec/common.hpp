@@ -1,5 +1,5 @@
-// Conversions shared by all object types: ids, maps, lists, times, enums, and errors that name the
-// field. It includes generated headers, so only codecs should include it. Codecs for other .proto
+// Conversions shared by all object types: ids, maps, lists, enums, and errors that name the field.
+// It includes generated headers, so only codecs should include it. Codecs for other .proto
 // files, such as the node protocol, may use it too.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -22,6 +22,9 @@ using Texts = google::protobuf::RepeatedPtrField<std::string>;
 using KeyValues = google::protobuf::RepeatedPtrField<proto::KeyValue>;
 
 inline constexpr size_t kIdBytes = 16;
+
+// The `invalid` error "FIELD: WHY", or "WHY" if the caller names the field itself.
+tl::unexpected<Error> bad_field(std::string_view field, std::string why);
 
 // 16 bytes, most significant first.
 std::string id_bytes(model::IdBits bits);
@@ -53,23 +56,6 @@ void encode(const std::map<std::string, std::string>& from, KeyValues* to);
 Result<std::map<std::string, std::string>> decode_map(const KeyValues& from,
                                                       std::string_view field);
 
-void encode(const model::Meta& from, proto::Meta* to);
-model::Meta decode_meta(const proto::Meta& from);
-void encode(const model::Resources& from, proto::Resources* to);
-model::Resources decode_resources(const proto::Resources& from);
-void encode(const model::Issuer& from, proto::Issuer* to);
-model::Issuer decode_issuer(const proto::Issuer& from);
-void encode(const model::Platform& from, proto::Platform* to);
-model::Platform decode_platform(const proto::Platform& from);
-void encode(model::Cidr from, proto::Cidr* to);
-Result<model::Cidr> decode(const proto::Cidr& from);
-void encode(const model::NetworkAddress& from, proto::NetworkAddress* to);
-Result<model::NetworkAddress> decode(const proto::NetworkAddress& from);
-void encode(model::Port from, proto::Port* to);
-Result<model::Port> decode(const proto::Port& from);
-// A number above 65535 is an error that names `field`.
-Result<uint16_t> decode_port_number(uint32_t from, std::string_view field);
-
 // An enum is converted by a table of pairs, so the numbers on disk never depend on the order of
 // the enumerators in C++.
 template <class Model, class Proto, size_t N>
@@ -89,26 +75,7 @@ Result<Model> decode_enum(const EnumTable<Model, Proto, N>& table, Proto value,
   for (const auto& [model_value, proto_value] : table) {
     if (proto_value == value) return model_value;
   }
-  return fail(ErrorKind::invalid,
-              std::string(field) + ": unknown value " + std::to_string(static_cast<int>(value)));
-}
-
-// Applies within(where) to the result's error, if it has one.
-template <class T>
-Result<T> within(Result<T> result, std::string_view where) {
-  if (!result) return fail(result.error().within(where));
-  return result;
-}
-
-// Decodes a list of any type that has a decode() here or in codec.hpp. Errors name `field`.
-template <class Model, class Message>
-Status decode_list(const google::protobuf::RepeatedPtrField<Message>& from, std::string_view field,
-                   std::vector<Model>* to) {
-  for (const Message& message : from) {
-    SKEP_TRY_ASSIGN(Model value, within(decode(message), field));
-    to->push_back(std::move(value));
-  }
-  return {};
+  return bad_field(field, "unknown value " + std::to_string(static_cast<int>(value)));
 }
 
 }  // namespace skep::codec

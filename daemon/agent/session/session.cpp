@@ -294,7 +294,7 @@ Status AgentSession::State::check_generation(const LinkPtr& link, raft::Generati
 }
 
 void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem& item) {
-  if (item.has_wanted_issuer()) wanted_issuer = codec::decode_issuer(item.wanted_issuer());
+  if (item.has_wanted_issuer()) wanted_issuer = codec::decode(item.wanted_issuer()).value();
   const transport::NodeCredentials& mine = options.credentials;
   if (!item.roots_pem().empty() && item.roots_pem() != mine.root_pem) {
     Result<transport::NodeCredentials> fresh =

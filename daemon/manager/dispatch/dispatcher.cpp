@@ -113,7 +113,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
                      read_description(request.description()));
-  const model::NodeTrust trust = codec::decode(request.trust());
+  SKEP_CO_TRY_ASSIGN(const model::NodeTrust trust, codec::decode(request.trust()));
   if (!queue_.leading()) {
     SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
     co_return fail(ErrorKind::unavailable, "this manager is not the leader");
@@ -183,7 +183,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
   if (request.has_trust()) {
     const model::NodeId node = caller.identity->node;
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
-    const model::NodeTrust trust = codec::decode(request.trust());
+    SKEP_CO_TRY_ASSIGN(const model::NodeTrust trust, codec::decode(request.trust()));
     Queue::Request note = [=](store::Draft& draft) {
       return planner::node_trusts(draft, node, trust);
     };

@@ -146,7 +146,8 @@ TEST_CASE("a duplicate map key is an error that names the field") {
   proto::Network message;
   codec::encode(samples::network(), &message);
   *message.mutable_spec()->add_labels() = message.spec().labels(0);
-  CHECK(codec::decode(message).error().message == "network: labels: the key \"a\" appears twice");
+  CHECK(codec::decode(message).error().message ==
+        "network: spec: labels: the key \"a\" appears twice");
 }
 
 TEST_CASE("a network whose subnet is not IPv4 is an error") {

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
+#include "core/model/codec/codec.hpp"
 #include "tests/unit/store/rows.hpp"
 
 using namespace skep;
@@ -19,9 +20,7 @@ TEST_CASE("the store frees a row as soon as it is replaced") {
 
 TEST_CASE("a row's size counts whichever field is large") {
   const std::string large(30'000, 'x');
-  const auto counts = [&]<class T>(const T& row) {
-    return store::Noun<T>::heap_bytes(row) >= large.size();
-  };
+  const auto counts = [&](const auto& row) { return codec::heap_bytes(row) >= large.size(); };
   CHECK(counts(model::Node{.description = {.hostname = large}}));
   CHECK(counts(model::Node{.description = {.engine_labels = {{"key", large}}}}));
   CHECK(counts(model::Node{.description = {.plugins = {{"Volume", large}}}}));

@@ -51,7 +51,7 @@ struct RenewalStage {
         [this](Caller caller, std::string payload, ItemSink& sink) -> asio::awaitable<Status> {
           rpc::SessionRequest request;
           if (!request.ParseFromString(payload)) co_return Status{};
-          told_first = codec::decode(request.trust());
+          told_first = codec::decode(request.trust()).value();
           ++sessions;
           while (!sink.closed()) {
             std::string item = row_of(*caller.identity);
@@ -81,7 +81,7 @@ struct RenewalStage {
                    [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
                      rpc::HeartbeatRequest request;
                      if (request.ParseFromString(payload) && request.has_trust()) {
-                       told.push_back(codec::decode(request.trust()));
+                       told.push_back(codec::decode(request.trust()).value());
                      }
                      co_return rpc::HeartbeatReply().SerializeAsString();
                    });

@@ -1,0 +1,119 @@
+// The number under which each enumerator of the model is stored and sent. Only tables.cpp includes it.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/codec/fields.hpp"
+#include "core/model/codec/node.pb.h"
+#include "core/model/codec/service.pb.h"
+#include "core/model/codec/task.pb.h"
+
+namespace skep::codec {
+
+template <>
+inline constexpr EnumTable<model::PortProtocol, proto::PortProtocol, 2>
+    kValues<model::PortProtocol> = {{
+        {model::PortProtocol::tcp, proto::PORT_PROTOCOL_TCP},
+        {model::PortProtocol::udp, proto::PORT_PROTOCOL_UDP},
+    }};
+template <>
+inline constexpr EnumTable<model::NodeRole, proto::NodeRole, 2> kValues<model::NodeRole> = {{
+    {model::NodeRole::worker, proto::NODE_ROLE_WORKER},
+    {model::NodeRole::manager, proto::NODE_ROLE_MANAGER},
+}};
+template <>
+inline constexpr EnumTable<model::NodeAvailability, proto::NodeAvailability, 3>
+    kValues<model::NodeAvailability> = {{
+        {model::NodeAvailability::active, proto::NODE_AVAILABILITY_ACTIVE},
+        {model::NodeAvailability::pause, proto::NODE_AVAILABILITY_PAUSE},
+        {model::NodeAvailability::drain, proto::NODE_AVAILABILITY_DRAIN},
+    }};
+template <>
+inline constexpr EnumTable<model::NodeState, proto::NodeState, 4> kValues<model::NodeState> = {{
+    {model::NodeState::unknown, proto::NODE_STATE_UNKNOWN},
+    {model::NodeState::down, proto::NODE_STATE_DOWN},
+    {model::NodeState::ready, proto::NODE_STATE_READY},
+    {model::NodeState::disconnected, proto::NODE_STATE_DISCONNECTED},
+}};
+template <>
+inline constexpr EnumTable<model::Reachability, proto::Reachability, 3>
+    kValues<model::Reachability> = {{
+        {model::Reachability::unknown, proto::REACHABILITY_UNKNOWN},
+        {model::Reachability::unreachable, proto::REACHABILITY_UNREACHABLE},
+        {model::Reachability::reachable, proto::REACHABILITY_REACHABLE},
+    }};
+template <>
+inline constexpr EnumTable<model::RestartCondition, proto::RestartCondition, 3>
+    kValues<model::RestartCondition> = {{
+        {model::RestartCondition::none, proto::RESTART_CONDITION_NONE},
+        {model::RestartCondition::on_failure, proto::RESTART_CONDITION_ON_FAILURE},
+        {model::RestartCondition::any, proto::RESTART_CONDITION_ANY},
+    }};
+template <>
+inline constexpr EnumTable<model::UpdateFailureAction, proto::UpdateFailureAction, 3>
+    kValues<model::UpdateFailureAction> = {{
+        {model::UpdateFailureAction::pause, proto::UPDATE_FAILURE_ACTION_PAUSE},
+        {model::UpdateFailureAction::proceed, proto::UPDATE_FAILURE_ACTION_PROCEED},
+        {model::UpdateFailureAction::rollback, proto::UPDATE_FAILURE_ACTION_ROLLBACK},
+    }};
+template <>
+inline constexpr EnumTable<model::UpdateOrder, proto::UpdateOrder, 2> kValues<model::UpdateOrder> =
+    {{
+        {model::UpdateOrder::stop_first, proto::UPDATE_ORDER_STOP_FIRST},
+        {model::UpdateOrder::start_first, proto::UPDATE_ORDER_START_FIRST},
+    }};
+template <>
+inline constexpr EnumTable<model::MountType, proto::MountType, 3> kValues<model::MountType> = {{
+    {model::MountType::bind, proto::MOUNT_TYPE_BIND},
+    {model::MountType::volume, proto::MOUNT_TYPE_VOLUME},
+    {model::MountType::tmpfs, proto::MOUNT_TYPE_TMPFS},
+}};
+template <>
+inline constexpr EnumTable<model::EndpointMode, proto::EndpointMode, 2>
+    kValues<model::EndpointMode> = {{
+        {model::EndpointMode::vip, proto::ENDPOINT_MODE_VIP},
+        {model::EndpointMode::dnsrr, proto::ENDPOINT_MODE_DNSRR},
+    }};
+template <>
+inline constexpr EnumTable<model::SeccompMode, proto::SeccompMode, 4> kValues<model::SeccompMode> =
+    {{
+        {model::SeccompMode::unset, proto::SECCOMP_MODE_UNSET},
+        {model::SeccompMode::builtin, proto::SECCOMP_MODE_BUILTIN},
+        {model::SeccompMode::unconfined, proto::SECCOMP_MODE_UNCONFINED},
+        {model::SeccompMode::custom, proto::SECCOMP_MODE_CUSTOM},
+    }};
+template <>
+inline constexpr EnumTable<model::AppArmorMode, proto::AppArmorMode, 3>
+    kValues<model::AppArmorMode> = {{
+        {model::AppArmorMode::unset, proto::APP_ARMOR_MODE_UNSET},
+        {model::AppArmorMode::builtin, proto::APP_ARMOR_MODE_BUILTIN},
+        {model::AppArmorMode::disabled, proto::APP_ARMOR_MODE_DISABLED},
+    }};
+template <>
+inline constexpr EnumTable<model::UpdateState, proto::UpdateState, 6> kValues<model::UpdateState> =
+    {{
+        {model::UpdateState::updating, proto::UPDATE_STATE_UPDATING},
+        {model::UpdateState::paused, proto::UPDATE_STATE_PAUSED},
+        {model::UpdateState::completed, proto::UPDATE_STATE_COMPLETED},
+        {model::UpdateState::rollback_started, proto::UPDATE_STATE_ROLLBACK_STARTED},
+        {model::UpdateState::rollback_paused, proto::UPDATE_STATE_ROLLBACK_PAUSED},
+        {model::UpdateState::rollback_completed, proto::UPDATE_STATE_ROLLBACK_COMPLETED},
+    }};
+template <>
+inline constexpr EnumTable<model::TaskState, proto::TaskState, 14> kValues<model::TaskState> = {{
+    {model::TaskState::fresh, proto::TASK_STATE_NEW},
+    {model::TaskState::pending, proto::TASK_STATE_PENDING},
+    {model::TaskState::assigned, proto::TASK_STATE_ASSIGNED},
+    {model::TaskState::accepted, proto::TASK_STATE_ACCEPTED},
+    {model::TaskState::preparing, proto::TASK_STATE_PREPARING},
+    {model::TaskState::ready, proto::TASK_STATE_READY},
+    {model::TaskState::starting, proto::TASK_STATE_STARTING},
+    {model::TaskState::running, proto::TASK_STATE_RUNNING},
+    {model::TaskState::complete, proto::TASK_STATE_COMPLETE},
+    {model::TaskState::shutdown, proto::TASK_STATE_SHUTDOWN},
+    {model::TaskState::failed, proto::TASK_STATE_FAILED},
+    {model::TaskState::rejected, proto::TASK_STATE_REJECTED},
+    {model::TaskState::remove, proto::TASK_STATE_REMOVE},
+    {model::TaskState::orphaned, proto::TASK_STATE_ORPHANED},
+}};
+
+}  // namespace skep::codec

@@ -1,0 +1,218 @@
+// The machinery behind the field tables of tables.cpp.
+//
+// A struct's table is a function `fields(visit, value)` that names each field once. Three visitors
+// walk it: Writer fills a message, Reader fills the struct, and HeapCounter adds up its memory. The
+// two C++ types of a field, in the struct and in the message, choose its conversion (put and get
+// below). A pair without a conversion doesn't compile.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <concepts>
+#include <optional>
+#include <type_traits>
+#include <utility>
+
+#include "core/model/codec/common.hpp"
+
+// The accessors that protoc generated for the field `name`.
+#define SKEP_WIRE(name)                                                                           \
+  ::skep::codec::wire(                                                                            \
+      #name, [](const auto& message) -> decltype(auto) { return message.name(); },                \
+      [](const auto& message) -> decltype(message.has_##name()) { return message.has_##name(); }, \
+      [](auto& message, const auto& from) {                                                       \
+        if constexpr (requires { message.mutable_##name(); }) {                                   \
+          put(from, *message.mutable_##name());                                                   \
+        } else {                                                                                  \
+          decltype(message.name()) number{};                                                      \
+          put(from, number);                                                                      \
+          message.set_##name(number);                                                             \
+        }                                                                                         \
+      })
+// A row of a table: a member of `value`, and its field in the message if that has another name.
+#define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
+#define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
+
+namespace skep::codec {
+
+// A `Model`, const or not.
+template <class T, class Model>
+concept Is = std::same_as<std::remove_const_t<T>, Model>;
+
+template <class Get, class Has, class Set>
+struct Wire {
+  std::string_view name;
+  Get get;
+  Has has;  // only for sub-messages and `optional` fields
+  Set set;
+};
+template <class Get, class Has, class Set>
+Wire<Get, Has, Set> wire(std::string_view name, Get get, Has has, Set set) {
+  return {name, get, has, set};
+}
+
+// Marks an id that may be "none": visit(OrNone{value.node}, SKEP_WIRE(node)).
+template <class Id>
+struct OrNone {
+  Id& id;
+};
+template <class Id>
+OrNone(Id&) -> OrNone<Id>;
+
+// An enum's EnumTable. One without a table is stored as its number.
+template <class Enum>
+inline constexpr auto kValues = nullptr;
+
+template <class T>
+concept ProtoMessage = std::derived_from<T, google::protobuf::MessageLite>;
+
+// --- writing
+
+template <class Message>
+struct Writer {
+  Message& to;
+
+  void operator()(const auto& from, auto field) { field.set(to, from); }
+  void operator()(const std::string& from, auto field) {
+    if (!from.empty()) field.set(to, from);
+  }
+  // An absent value stays absent: "use the default" differs from "set to today's default".
+  template <class T>
+  void operator()(const std::optional<T>& from, auto field) {
+    if (from) field.set(to, *from);
+  }
+};
+
+template <class From, class To>
+void put(const From& from, To& to) {
+  if constexpr (std::is_same_v<From, To>) {
+    to = from;
+  } else if constexpr (std::is_integral_v<From> && std::is_integral_v<To>) {
+    to = To{from};  // doesn't compile if it could lose bits
+  } else if constexpr (std::is_enum_v<From> && std::is_enum_v<To>) {
+    to = encode_enum(kValues<From>, from);
+  } else if constexpr (std::is_enum_v<From>) {
+    to = static_cast<std::underlying_type_t<From>>(from);
+  } else if constexpr (std::is_same_v<From, model::Nanoseconds>) {
+    to = from.count();
+  } else if constexpr (std::is_same_v<From, model::WallTime>) {
+    to = from.unix_ns;
+  } else if constexpr (std::is_same_v<From, model::Ipv4> && std::is_integral_v<To>) {
+    to = from.bits;
+  } else if constexpr (requires { encode_id(from); }) {
+    to = encode_id(from);
+  } else if constexpr (requires { OrNone{from.id}; } && std::is_same_v<To, std::string>) {
+    to = encode_id(from.id);
+  } else if constexpr (std::is_same_v<To, std::string>) {
+    to = from.str();  // an address or a subnet as text
+  } else if constexpr (std::is_same_v<To, KeyValues>) {
+    encode(from, &to);
+  } else if constexpr (ProtoMessage<To>) {
+    Writer<To> writer{to};
+    fields(writer, from);
+  } else {
+    for (const auto& element : from) put(element, *to.Add());
+  }
+}
+
+// --- reading
+
+template <class From, class To>
+Status get(const From& from, To& to);
+
+// Stops at the first error, which it keeps in `status`.
+template <class Message>
+struct Reader {
+  const Message& from;
+  Status status{};
+
+  template <class To>
+  void operator()(To&& to, auto field) {
+    if (!status) return;
+    if constexpr (requires { to.has_value(); }) {
+      if (field.has(from)) status = get(field.get(from), to.emplace());
+    } else {
+      status = get(field.get(from), to);
+    }
+    if (!status) status = fail(status.error().within(field.name));
+  }
+};
+
+// A rule that the types of a struct's fields don't express. tables.cpp specialises it.
+template <class Model>
+Status check(const Model&) {
+  return {};
+}
+
+template <class T>
+Status assign(Result<T> from, T& to) {
+  SKEP_TRY_ASSIGN(to, std::move(from));
+  return {};
+}
+
+template <class From, class To>
+Status get(const From& from, To& to) {
+  if constexpr (std::is_same_v<From, To>) {
+    to = from;
+  } else if constexpr (std::is_integral_v<From> && std::is_integral_v<To>) {
+    if (!std::in_range<To>(from)) {
+      return fail(ErrorKind::invalid, std::to_string(from) + " is out of range");
+    }
+    to = static_cast<To>(from);
+  } else if constexpr (std::is_enum_v<From> && std::is_enum_v<To>) {
+    return assign(decode_enum(kValues<To>, from, {}), to);
+  } else if constexpr (std::is_integral_v<From>) {
+    to = To{from};  // a duration, a time, an address, or an enum without a table
+  } else if constexpr (requires { encode_id(to); }) {
+    return assign(decode_id<To>(from, {}), to);
+  } else if constexpr (requires { OrNone{to.id}; } && std::is_same_v<From, std::string>) {
+    return assign(decode_id_or_none<std::remove_cvref_t<decltype(to.id)>>(from, {}), to.id);
+  } else if constexpr (std::is_same_v<From, std::string>) {
+    to = To::parse(from).value_or(To{});
+    if (!to) return fail(ErrorKind::invalid, "is not IPv4");
+  } else if constexpr (std::is_same_v<From, KeyValues>) {
+    return assign(decode_map(from, {}), to);
+  } else if constexpr (ProtoMessage<From>) {
+    Reader<From> reader{from};
+    fields(reader, to);
+    SKEP_TRY(reader.status);
+    return check(std::as_const(to));
+  } else {
+    to.clear();
+    to.reserve(static_cast<size_t>(from.size()));
+    for (const auto& element : from) SKEP_TRY(get(element, to.emplace_back()));
+  }
+  return {};
+}
+
+// --- counting
+
+struct HeapCounter {
+  size_t bytes = 0;
+
+  void operator()(const auto& value, auto) { add(value); }
+
+  template <class T>
+  void add(const T& value) {
+    if constexpr (std::is_same_v<T, std::string>) {
+      bytes += value.size();
+    } else if constexpr (std::is_same_v<T, model::Labels>) {
+      constexpr size_t kNodeBytes = 4 * sizeof(void*) + sizeof(model::Labels::value_type);
+      for (const auto& [key, text] : value) bytes += kNodeBytes + key.size() + text.size();
+    } else if constexpr (requires { value.has_value(); }) {
+      if (value) add(*value);
+    } else if constexpr (requires { value.capacity(); }) {
+      bytes += value.size() * sizeof(typename T::value_type);
+      for (const auto& element : value) add(element);
+    } else if constexpr (!std::is_trivially_destructible_v<T>) {
+      fields(*this, value);
+    }
+  }
+};
+
+// Whether a visitor fills the struct. For a field that is computed from several members.
+template <class Visit>
+inline constexpr bool kReads = requires(Visit visit) {
+  visit.status;
+};
+
+}  // namespace skep::codec

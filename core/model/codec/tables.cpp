@@ -1,0 +1,450 @@
+// The field table of each struct in the model: which member is which field of its message.
+//
+// A new field is one row here, beside its line in the struct and in the .proto file. Encoding,
+// decoding and the count of its memory follow from the row (fields.hpp).
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/codec/cluster.pb.h"
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/config.pb.h"
+#include "core/model/codec/enums.hpp"
+#include "core/model/codec/fields.hpp"
+#include "core/model/codec/network.pb.h"
+
+namespace skep::codec {
+
+// --- shared
+
+void fields(auto& visit, Is<model::Meta> auto& value) {
+  SKEP_FIELD(version);
+  SKEP_FIELD(same_spec_since);
+  SKEP_FIELD_AS(created_at, created_at_unix_ns);
+  SKEP_FIELD_AS(updated_at, updated_at_unix_ns);
+}
+
+void fields(auto& visit, Is<model::Resources> auto& value) {
+  SKEP_FIELD(nano_cpus);
+  SKEP_FIELD(memory_bytes);
+  SKEP_FIELD(pids);
+}
+
+void fields(auto& visit, Is<model::Issuer> auto& value) {
+  SKEP_FIELD(subject_der);
+  SKEP_FIELD(public_key_der);
+}
+
+void fields(auto& visit, Is<model::Platform> auto& value) {
+  SKEP_FIELD(architecture);
+  SKEP_FIELD(os);
+}
+
+void fields(auto& visit, Is<model::Cidr> auto& value) {
+  SKEP_FIELD(address);
+  SKEP_FIELD(prefix);
+}
+
+template <>
+Status check(const model::Cidr& value) {
+  if (value.prefix > 32) return fail(ErrorKind::invalid, "prefix: more than 32 bits");
+  return {};
+}
+
+void fields(auto& visit, Is<model::NetworkAddress> auto& value) {
+  SKEP_FIELD(network);
+  SKEP_FIELD(address);
+}
+
+void fields(auto& visit, Is<model::Port> auto& value) {
+  SKEP_FIELD(number);
+  SKEP_FIELD(protocol);
+}
+
+// --- cluster
+
+void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(task_history_limit);
+  SKEP_FIELD_AS(heartbeat_period, heartbeat_period_ns);
+  SKEP_FIELD_AS(node_cert_expiry, node_cert_expiry_ns);
+  SKEP_FIELD(snapshot_interval);
+  SKEP_FIELD(log_entries_for_slow_followers);
+  SKEP_FIELD(default_log_driver);
+  SKEP_FIELD(force_rotate);
+  SKEP_FIELD(auto_lock_managers);
+}
+
+void fields(auto& visit, Is<model::RootRotation> auto& value) {
+  SKEP_FIELD(certificate_pem);
+  SKEP_FIELD(key_pem);
+  SKEP_FIELD(cross_signed_pem);
+  SKEP_FIELD(issuer);
+  SKEP_FIELD(worker_token);
+  SKEP_FIELD(manager_token);
+}
+
+void fields(auto& visit, Is<model::BlockedNode> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD_AS(until, until_unix_ns);
+}
+
+void fields(auto& visit, Is<model::Cluster> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(ca_certificate_pem);
+  SKEP_FIELD(ca_key_pem);
+  SKEP_FIELD(worker_token);
+  SKEP_FIELD(manager_token);
+  SKEP_FIELD(address_pools);
+  SKEP_FIELD(subnet_size);
+  SKEP_FIELD(last_raft_id);
+  SKEP_FIELD(data_path_port);
+  SKEP_FIELD(last_subnet);
+  SKEP_FIELD(last_vxlan_id);
+  SKEP_FIELD(last_published_port);
+  SKEP_FIELD(blocked_nodes);
+  SKEP_FIELD(root_rotation);
+  SKEP_FIELD(unlock_key);
+  SKEP_FIELD(feature_level);
+}
+
+template <>
+Status check(const model::Cluster& value) {
+  if (value.feature_level <= model::kNewestFeatureLevel) return {};
+  const auto text = [](auto level) { return std::to_string(static_cast<uint32_t>(level)); };
+  return fail(ErrorKind::unimplemented, "the cluster's feature level is " +
+                                            text(value.feature_level) + ", this skep reads up to " +
+                                            text(model::kNewestFeatureLevel));
+}
+
+// --- node
+
+void fields(auto& visit, Is<model::NodeSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(role);
+  SKEP_FIELD(availability);
+}
+
+void fields(auto& visit, Is<model::EnginePlugin> auto& value) {
+  SKEP_FIELD(type);
+  SKEP_FIELD(name);
+}
+
+void fields(auto& visit, Is<model::NodeDescription> auto& value) {
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(platform);
+  SKEP_FIELD(resources);
+  SKEP_FIELD(engine_version);
+  SKEP_FIELD(engine_labels);
+  SKEP_FIELD(plugins);
+  SKEP_FIELD(trouble);
+  SKEP_FIELD(takes_no_tasks);
+  SKEP_FIELD(feature_level);
+  SKEP_FIELD(routes);
+  SKEP_FIELD(ports_in_use);
+}
+
+void fields(auto& visit, Is<model::NodeStatus> auto& value) {
+  SKEP_FIELD(state);
+  SKEP_FIELD(message);
+  SKEP_FIELD(address);
+  SKEP_FIELD_AS(away_until, away_until_unix_ns);
+  SKEP_FIELD_AS(down_since, down_since_unix_ns);
+}
+
+void fields(auto& visit, Is<model::ManagerStatus> auto& value) {
+  SKEP_FIELD(raft_id);
+  SKEP_FIELD(address);
+  SKEP_FIELD(reachability);
+}
+
+void fields(auto& visit, Is<model::NodeTrust> auto& value) {
+  SKEP_FIELD(roots_pem);
+  SKEP_FIELD(issuer);
+}
+
+void fields(auto& visit, Is<model::Node> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(description);
+  SKEP_FIELD(status);
+  SKEP_FIELD(role);
+  SKEP_FIELD(manager);
+  SKEP_FIELD_AS(certificate_expires_at, certificate_expires_at_unix_ns);
+  SKEP_FIELD(trust);
+}
+
+// --- service
+
+void fields(auto& visit, Is<model::Ulimit> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(soft);
+  SKEP_FIELD(hard);
+}
+
+void fields(auto& visit, Is<model::DnsConfig> auto& value) {
+  SKEP_FIELD(nameservers);
+  SKEP_FIELD(search);
+  SKEP_FIELD(options);
+}
+
+void fields(auto& visit, Is<model::VolumeDriverConfig> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(options);
+}
+
+void fields(auto& visit, Is<model::VolumeOptions> auto& value) {
+  SKEP_FIELD(no_copy);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(driver);
+}
+
+void fields(auto& visit, Is<model::BindOptions> auto& value) {
+  SKEP_FIELD(propagation);
+}
+
+void fields(auto& visit, Is<model::TmpfsOptions> auto& value) {
+  SKEP_FIELD(size_bytes);
+  SKEP_FIELD(mode);
+}
+
+void fields(auto& visit, Is<model::Mount> auto& value) {
+  SKEP_FIELD(type);
+  SKEP_FIELD(source);
+  SKEP_FIELD(target);
+  SKEP_FIELD(read_only);
+  SKEP_FIELD(consistency);
+  SKEP_FIELD(bind);
+  SKEP_FIELD(volume);
+  SKEP_FIELD(tmpfs);
+}
+
+void fields(auto& visit, Is<model::Privileges> auto& value) {
+  SKEP_FIELD(seccomp);
+  SKEP_FIELD(seccomp_profile);
+  SKEP_FIELD(apparmor);
+  SKEP_FIELD(no_new_privileges);
+}
+
+void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
+  SKEP_FIELD(image);
+  SKEP_FIELD(command);
+  SKEP_FIELD(args);
+  SKEP_FIELD(env);
+  SKEP_FIELD(working_dir);
+  SKEP_FIELD(user);
+  SKEP_FIELD(groups);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(tty);
+  SKEP_FIELD(stdin_open);
+  SKEP_FIELD(read_only);
+  SKEP_FIELD(init);
+  SKEP_FIELD(stop_signal);
+  SKEP_FIELD_AS(stop_grace_period, stop_grace_period_ns);
+  SKEP_FIELD(hosts);
+  SKEP_FIELD(dns);
+  SKEP_FIELD(sysctls);
+  SKEP_FIELD(capability_add);
+  SKEP_FIELD(capability_drop);
+  SKEP_FIELD(ulimits);
+  SKEP_FIELD(isolation);
+  SKEP_FIELD(oom_score_adj);
+  SKEP_FIELD(mounts);
+  SKEP_FIELD(privileges);
+}
+
+void fields(auto& visit, Is<model::RestartPolicy> auto& value) {
+  SKEP_FIELD(condition);
+  SKEP_FIELD_AS(delay, delay_ns);
+  SKEP_FIELD(max_attempts);
+  SKEP_FIELD_AS(window, window_ns);
+}
+
+void fields(auto& visit, Is<model::Placement> auto& value) {
+  SKEP_FIELD(constraints);
+  SKEP_FIELD(spread_over);
+  SKEP_FIELD(max_replicas_per_node);
+  SKEP_FIELD(platforms);
+}
+
+void fields(auto& visit, Is<model::LogDriver> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(options);
+}
+
+void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
+  SKEP_FIELD(target);
+  SKEP_FIELD(aliases);
+}
+
+void fields(auto& visit, Is<model::TaskSpec> auto& value) {
+  SKEP_FIELD(container);
+  SKEP_FIELD(limits);
+  SKEP_FIELD(reservations);
+  SKEP_FIELD(restart);
+  SKEP_FIELD(placement);
+  SKEP_FIELD(log_driver);
+  SKEP_FIELD(networks);
+  SKEP_FIELD(force_update);
+  SKEP_FIELD(runtime);
+  SKEP_FIELD(registry_auth);
+}
+
+void fields(auto& visit, Is<model::UpdateConfig> auto& value) {
+  SKEP_FIELD(parallelism);
+  SKEP_FIELD_AS(delay, delay_ns);
+  SKEP_FIELD(failure_action);
+  SKEP_FIELD_AS(monitor, monitor_ns);
+  SKEP_FIELD(max_failure_ratio);
+  SKEP_FIELD(order);
+}
+
+void fields(auto& visit, Is<model::PortConfig> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(target);
+  model::Port published{value.published, value.protocol};
+  visit(published, SKEP_WIRE(published));
+  if constexpr (kReads<decltype(visit)>) {
+    value.published = published.number;
+    value.protocol = published.protocol;
+  }
+}
+
+void fields(auto& visit, Is<model::EndpointSpec> auto& value) {
+  SKEP_FIELD(mode);
+  SKEP_FIELD(ports);
+}
+
+void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(task);
+  SKEP_FIELD(replicas);
+  SKEP_FIELD(update);
+  SKEP_FIELD(rollback);
+  SKEP_FIELD(endpoint);
+  SKEP_FIELD(as_given);
+}
+
+void fields(auto& visit, Is<model::UpdateStatus> auto& value) {
+  SKEP_FIELD(state);
+  SKEP_FIELD_AS(started_at, started_at_unix_ns);
+  SKEP_FIELD_AS(completed_at, completed_at_unix_ns);
+  SKEP_FIELD(message);
+  SKEP_FIELD(slots);
+  SKEP_FIELD(failures);
+  SKEP_FIELD(reached);
+}
+
+void fields(auto& visit, Is<model::Service> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(name);
+  SKEP_FIELD(spec_version);
+  SKEP_FIELD(previous_spec_version);
+  SKEP_FIELD(update_status);
+  SKEP_FIELD(ports);
+  SKEP_FIELD(virtual_ips);
+}
+
+// --- task
+
+void fields(auto& visit, Is<model::ContainerStatus> auto& value) {
+  SKEP_FIELD(container_id);
+  SKEP_FIELD(pid);
+  SKEP_FIELD(exit_code);
+}
+
+void fields(auto& visit, Is<model::TaskStatus> auto& value) {
+  SKEP_FIELD(state);
+  SKEP_FIELD_AS(timestamp, timestamp_unix_ns);
+  SKEP_FIELD_AS(applied_at, applied_at_unix_ns);
+  SKEP_FIELD(message);
+  SKEP_FIELD(error);
+  SKEP_FIELD(container);
+  SKEP_FIELD(local_address);
+  SKEP_FIELD(holds_addresses);
+  SKEP_FIELD(binds_files_only);
+}
+
+void fields(auto& visit, Is<model::Task> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(service);
+  SKEP_FIELD(service_name);
+  SKEP_FIELD(slot);
+  SKEP_FIELD(spec_version);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(desired);
+  SKEP_FIELD(status);
+  SKEP_FIELD_AS(start_at, start_at_unix_ns);
+  visit(OrNone{value.start_after}, SKEP_WIRE(start_after));
+  SKEP_FIELD(by_update);
+  SKEP_FIELD(outgoing);
+  SKEP_FIELD(is_restart);
+  SKEP_FIELD(lost_node);
+  SKEP_FIELD(addresses);
+}
+
+// --- network
+
+void fields(auto& visit, Is<model::NetworkSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(options);
+  SKEP_FIELD(attachable);
+  SKEP_FIELD(subnet);
+  SKEP_FIELD(ip_range);
+  SKEP_FIELD(gateway);
+}
+
+void fields(auto& visit, Is<model::Network> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(ingress);
+  SKEP_FIELD(subnet);
+  SKEP_FIELD(gateway);
+  SKEP_FIELD(vxlan_id);
+  SKEP_FIELD(last_address);
+}
+
+// --- config
+
+void fields(auto& visit, Is<model::ConfigSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(data);
+  SKEP_FIELD(templating);
+}
+
+void fields(auto& visit, Is<model::Config> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+}
+
+// --- the functions of codec.hpp
+
+#define SKEP_DEFINE_CODEC(Type, name)                                                     \
+  void encode(const model::Type& from, proto::Type* to) {                                 \
+    to->Clear();                                                                          \
+    put(from, *to);                                                                       \
+  }                                                                                       \
+  Result<model::Type> decode(const proto::Type& from) {                                   \
+    model::Type to;                                                                       \
+    if (const Status read = get(from, to); !read) return fail(read.error().within(name)); \
+    return to;                                                                            \
+  }                                                                                       \
+  size_t heap_bytes(const model::Type& value) {                                           \
+    HeapCounter counter;                                                                  \
+    counter.add(value);                                                                   \
+    return counter.bytes;                                                                 \
+  }
+SKEP_ENCODED_TYPES(SKEP_DEFINE_CODEC)
+
+}  // namespace skep::codec
