@@ -26,19 +26,15 @@ enum class FeatureLevel : uint32_t {
 // The highest level that this binary supports, and a new cluster's initial level.
 inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::node_loss_grace;
 
-struct FeatureLevelInfo {
-  std::string_view what;   // "WHAT needs all managers to run ..."
-  std::string_view since;  // the first version of skep that reads it
-};
-
-constexpr FeatureLevelInfo info(FeatureLevel level) {
+// The first version of skep that reads the level.
+constexpr std::string_view first_version(FeatureLevel level) {
   switch (level) {
     case FeatureLevel::base:
-      return {"this", "0.4"};
+      return "0.4";
     case FeatureLevel::node_loss_grace:
-      return {"the label skep.node-loss-grace", "0.5"};
+      return "0.5";
   }
-  return {"this", "(a newer version than this one)"};
+  return "(a newer version than this one)";
 }
 
 }  // namespace skep::model

@@ -49,7 +49,7 @@ std::string described(const model::Node& node) {
   return "node " + (name.empty() ? node.id.str() : name);
 }
 
-Status needs_level(const store::View& view, FeatureLevel level) {
+Status needs_level(const store::View& view, FeatureLevel level, std::string_view what) {
   const store::Row<model::Cluster> cluster = view.cluster();
   if (!cluster || cluster->feature_level >= level) return {};
   std::string old;
@@ -59,15 +59,14 @@ Status needs_level(const store::View& view, FeatureLevel level) {
     several = !old.empty();
     old += (several ? ", " : "") + described(*node);
   });
-  const model::FeatureLevelInfo wanted = model::info(level);
   if (old.empty()) {
     return fail(ErrorKind::unavailable,
-                std::string(wanted.what) +
+                std::string(what) +
                     " will be possible in a moment: the last manager has just been upgraded");
   }
-  return fail(ErrorKind::precondition, std::string(wanted.what) +
-                                           " needs all managers to run skep " +
-                                           std::string(wanted.since) + " or newer; " + old +
+  return fail(ErrorKind::precondition, std::string(what) + " needs all managers to run skep " +
+                                           std::string(model::first_version(level)) +
+                                           " or newer; " + old +
                                            (several ? " don't yet" : " doesn't yet"));
 }
 
@@ -78,7 +77,7 @@ Status can_manage(const store::View& view, FeatureLevel program, std::string_vie
               std::string(who) +
                   " can't be a manager of this cluster: its skep is too old to read "
                   "what the managers write; upgrade it to " +
-                  std::string(model::info(cluster->feature_level).since) + " or newer first");
+                  std::string(model::first_version(cluster->feature_level)) + " or newer first");
 }
 
 }  // namespace skep::planner

@@ -26,9 +26,10 @@ class FeatureLevels final : public Module {
   std::map<model::NodeId, model::FeatureLevel> managers_;
 };
 
-// Guards requests whose changes only managers at `level` can read. Errors: precondition (lists the
-// managers that are too old), unavailable (none is too old and the level is about to rise).
-Status needs_level(const store::View& view, model::FeatureLevel level);
+// Guards requests whose changes only managers at `level` can read. `what` names the change
+// in errors: precondition (lists the managers that are too old), unavailable (none is too old and
+// the level is about to rise).
+Status needs_level(const store::View& view, model::FeatureLevel level, std::string_view what);
 
 // Checks whether a binary at level `program` can be a manager in this cluster. Errors:
 // precondition, naming the version that `who` ("node web-1") must run.

@@ -9,6 +9,7 @@
 #include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
+#include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
@@ -173,8 +174,8 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 }
 
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec) {
-  if (!spec.labels.contains(std::string(model::kNodeLossGraceLabel))) return {};
-  return needs_level(view, model::FeatureLevel::node_loss_grace);
+  const model::RequiredLevel required = model::required_level(spec);
+  return needs_level(view, required.managers, required.what);
 }
 
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version) {

@@ -85,7 +85,8 @@ TEST_CASE("new features may be written once the last manager is upgraded") {
   for (uint64_t number : {3u, 1u}) {
     REQUIRE(managers.submit(1, runs(number, model::kNewestFeatureLevel)));
     CHECK(level(1) == FeatureLevel::base);
-    CHECK_FALSE(planner::needs_level(managers.queue(1).store(), model::kNewestFeatureLevel));
+    CHECK_FALSE(
+        planner::needs_level(managers.queue(1).store(), model::kNewestFeatureLevel, "this"));
     REQUIRE(managers.put_service(1, "web-" + std::to_string(number)));
   }
   REQUIRE(managers.submit(1, runs(2, model::kNewestFeatureLevel)));

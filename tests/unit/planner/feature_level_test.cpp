@@ -54,7 +54,7 @@ FeatureLevel level(const World& world) {
 TEST_CASE("a new cluster begins with the newest level") {
   World world(1);
   CHECK(level(world) == model::kNewestFeatureLevel);
-  CHECK(planner::needs_level(world.store(), model::kNewestFeatureLevel));
+  CHECK(planner::needs_level(world.store(), model::kNewestFeatureLevel, "this"));
 }
 
 TEST_CASE("the level rises in the entry that records the last manager's upgrade") {
@@ -65,17 +65,17 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   runs(world, 0, kNew);
   runs(world, 1, kNew);
   CHECK(level(world) == kOld);
-  const Status refused = planner::needs_level(world.store(), kNew);
+  const Status refused = planner::needs_level(world.store(), kNew, "this");
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
-      "the label skep.node-loss-grace needs all managers to run skep 0.5 or newer; node "));
+      "this needs all managers to run skep 0.5 or newer; node "));
   CHECK(refused.error().message.ends_with(" doesn't yet"));
   const uint64_t before = world.entries();
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
   CHECK(world.entries() == before + 1);
   CHECK(level(world) == kNew);
-  CHECK(planner::needs_level(world.store(), kNew));
+  CHECK(planner::needs_level(world.store(), kNew, "this"));
 }
 
 TEST_CASE("a refusal names every manager that is too old") {
@@ -84,10 +84,8 @@ TEST_CASE("a refusal names every manager that is too old") {
   set_role(world, 1, model::NodeRole::manager);
   runs(world, 0, kOld);
   runs(world, 1, kOld);
-  CHECK(planner::needs_level(world.store(), kNew).error().message ==
-        "the label skep.node-loss-grace needs all managers to run skep 0.5 or newer; node host-0, "
-        "node "
-        "host-1 don't yet");
+  CHECK(planner::needs_level(world.store(), kNew, "this").error().message ==
+        "this needs all managers to run skep 0.5 or newer; node host-0, node host-1 don't yet");
 }
 
 TEST_CASE("an old manager that is down holds the level back until it is demoted") {

@@ -1,0 +1,42 @@
+// The table of settings that are newer than the first release.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/required_level.hpp"
+
+#include <algorithm>
+
+#include "core/model/validate.hpp"
+
+namespace skep::model {
+namespace {
+
+enum class ReadBy : uint8_t { managers, all_nodes };
+
+struct NewSetting {
+  std::string_view what;
+  FeatureLevel level;
+  ReadBy read_by;
+  bool (*is_set)(const ServiceSpec&);
+};
+
+constexpr NewSetting kNewSettings[] = {
+    {"the label skep.node-loss-grace", FeatureLevel::node_loss_grace, ReadBy::managers,
+     [](const ServiceSpec& s) { return s.labels.contains(std::string(kNodeLossGraceLabel)); }},
+};
+
+}  // namespace
+
+RequiredLevel required_level(const ServiceSpec& spec) {
+  RequiredLevel required;
+  for (const NewSetting& setting : kNewSettings) {
+    if (!setting.is_set(spec)) continue;
+    if (setting.level > required.managers) {
+      required.managers = setting.level;
+      required.what = setting.what;
+    }
+    if (setting.read_by == ReadBy::all_nodes)
+      required.nodes = std::max(required.nodes, setting.level);
+  }
+  return required;
+}
+
+}  // namespace skep::model
