@@ -64,6 +64,9 @@ Status resolve(Run& run) {
   SKEP_TRY_ASSIGN(const std::string image, pullable(run, *driver));
   if (!driver->has(runtime_images("resolve"))) return run.skip("the driver resolves no tags");
   const json named{{"image", image}};
+  if (driver->call(runtime_images("inspect"), named).ok()) {
+    return run.skip("the image is already here, so a download wouldn't show");
+  }
   SKEP_TRY(run.ok(driver->call(runtime_images("resolve"), named)));
   return run.fails(driver->call(runtime_images("inspect"), named), {SKEP_E_NOTFOUND});
 }
