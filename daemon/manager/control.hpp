@@ -1,7 +1,7 @@
 // The API's interface to the cluster. It is the same for every node role.
 //
 // Everything runs and resumes on the daemon's loop (one thread). A write returns once it is
-// committed along with its consequences: `create_service` returns when the service, its tasks and
+// committed along with its consequences: `CreateService` returns when the service, its tasks and
 // their placements are durable. Reads use store() directly.
 //
 // Errors: ErrorKind::precondition, with Docker's message, if the node isn't in a cluster or isn't a
@@ -22,6 +22,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/store/store.hpp"
+#include "daemon/manager/writes/writes.hpp"
 #include "daemon/netcheck/report.hpp"
 #include "daemon/storage/nameless_file.hpp"
 
@@ -133,20 +134,10 @@ class Control {
 
   virtual asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
                                                  TokenRotation rotate) = 0;
-  virtual asio::awaitable<Status> update_node(model::NodeId id, uint64_t version,
-                                              model::NodeSpec spec) = 0;
-  virtual asio::awaitable<Status> remove_node(model::NodeId id, bool force) = 0;
-  // Generates a name if spec.name is empty.
-  virtual asio::awaitable<Result<model::ServiceId>> create_service(model::ServiceSpec spec) = 0;
-  virtual asio::awaitable<Status> update_service(model::ServiceId id, uint64_t version,
-                                                 model::ServiceSpec spec) = 0;
-  // precondition: there is no previous spec.
-  virtual asio::awaitable<Status> rollback_service(model::ServiceId id, uint64_t version) = 0;
-  virtual asio::awaitable<Status> remove_service(model::ServiceId id) = 0;
+  // Has the leader perform any other write. Returns what perform() returns (writes/writes.hpp).
+  // Errors: those of the write's request in core/planner.
+  virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
-  // Errors: see core/planner/network_requests.hpp.
-  virtual asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) = 0;
-  virtual asio::awaitable<Status> remove_network(model::NetworkId id) = 0;
   // Makes these nodes audit their networks and start repairs. A non-manager reports only on itself.
   // Errors: unavailable without a leader.
   virtual asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) = 0;

@@ -115,7 +115,7 @@ asio::awaitable<Result<model::NodeId>> NodeControl::restore_snapshot(
   return recovery_.restore_snapshot(std::move(request));
 }
 
-asio::awaitable<Result<std::string>> NodeControl::submit(manager::Write write) {
+asio::awaitable<Result<std::string>> NodeControl::write(manager::Write write) {
   SKEP_CO_TRY(manager_.require());
   co_return co_await manager_->write(std::move(write));
 }
@@ -125,67 +125,13 @@ asio::awaitable<Status> NodeControl::update_cluster(uint64_t version, model::Clu
   SKEP_CO_TRY(manager_.require());
   const store::Row<model::Cluster> present = manager_->queue().store().cluster();
   if (!present) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
-  manager::UpdateCluster write{present->id, version, spec, {}};
-  SKEP_CO_TRY_ASSIGN(write.trust,
+  manager::UpdateCluster update{present->id, version, spec, {}};
+  SKEP_CO_TRY_ASSIGN(update.trust,
                      manager::prepare_trust_change(*present, spec, rotate, base::wall_now()));
-  const bool changes_lock = write.trust.unlock_key.has_value() ||
+  const bool changes_lock = update.trust.unlock_key.has_value() ||
                             present->spec.auto_lock_managers != spec.auto_lock_managers;
-  SKEP_CO_TRY(co_await submit(std::move(write)));
+  SKEP_CO_TRY(co_await write(std::move(update)));
   if (changes_lock) co_await lock_.wait_until_in_sync();
-  co_return Status{};
-}
-
-asio::awaitable<Status> NodeControl::update_node(model::NodeId id, uint64_t version,
-                                                 model::NodeSpec spec) {
-  manager::UpdateNode write{id, version, std::move(spec)};
-  SKEP_CO_TRY(co_await submit(std::move(write)));
-  co_return Status{};
-}
-
-asio::awaitable<Status> NodeControl::remove_node(model::NodeId id, bool force) {
-  manager::RemoveNode write{id, force};
-  SKEP_CO_TRY(co_await submit(write));
-  co_return Status{};
-}
-
-asio::awaitable<Result<model::ServiceId>> NodeControl::create_service(model::ServiceSpec spec) {
-  manager::CreateService write{std::move(spec)};
-  SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
-  const auto id = model::ServiceId::parse(made);
-  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is not a service id");
-  co_return *id;
-}
-
-asio::awaitable<Status> NodeControl::update_service(model::ServiceId id, uint64_t version,
-                                                    model::ServiceSpec spec) {
-  manager::UpdateService write{id, version, std::move(spec)};
-  SKEP_CO_TRY(co_await submit(std::move(write)));
-  co_return Status{};
-}
-
-asio::awaitable<Status> NodeControl::rollback_service(model::ServiceId id, uint64_t version) {
-  manager::RollbackService write{id, version};
-  SKEP_CO_TRY(co_await submit(write));
-  co_return Status{};
-}
-
-asio::awaitable<Status> NodeControl::remove_service(model::ServiceId id) {
-  manager::RemoveService write{id};
-  SKEP_CO_TRY(co_await submit(write));
-  co_return Status{};
-}
-
-asio::awaitable<Result<model::NetworkId>> NodeControl::create_network(model::NetworkSpec spec) {
-  manager::CreateNetwork write{std::move(spec)};
-  SKEP_CO_TRY_ASSIGN(const std::string made, co_await submit(std::move(write)));
-  const auto id = model::NetworkId::parse(made);
-  if (!id) co_return fail(ErrorKind::internal, "the leader's answer is not a network id");
-  co_return *id;
-}
-
-asio::awaitable<Status> NodeControl::remove_network(model::NetworkId id) {
-  manager::RemoveNetwork write{id};
-  SKEP_CO_TRY(co_await submit(write));
   co_return Status{};
 }
 

@@ -40,23 +40,12 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Status> unlock(std::string key) override;
   asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
                                          manager::TokenRotation rotate) override;
-  asio::awaitable<Status> update_node(model::NodeId id, uint64_t version,
-                                      model::NodeSpec spec) override;
-  asio::awaitable<Status> remove_node(model::NodeId id, bool force) override;
-  asio::awaitable<Result<model::ServiceId>> create_service(model::ServiceSpec spec) override;
-  asio::awaitable<Status> update_service(model::ServiceId id, uint64_t version,
-                                         model::ServiceSpec spec) override;
-  asio::awaitable<Status> rollback_service(model::ServiceId id, uint64_t version) override;
-  asio::awaitable<Status> remove_service(model::ServiceId id) override;
-  asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override;
-  asio::awaitable<Status> remove_network(model::NetworkId id) override;
+  asio::awaitable<Result<std::string>> write(manager::Write write) override;
   asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;
 
  private:
-  asio::awaitable<Result<std::string>> submit(manager::Write write);
-
   const State& state_;
   const AddressBook& addresses_;
   TaskHost& host_;

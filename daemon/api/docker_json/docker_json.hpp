@@ -188,7 +188,7 @@ struct NetworkCreate {
 };
 Result<NetworkCreate> parse_network_create(std::string_view json);
 // Responses of POST /networks/create and POST /networks/prune.
-std::string created_network_to_json(model::NetworkId id);
+std::string created_network_to_json(std::string_view id);
 std::string pruned_networks_to_json(const std::vector<std::string>& names);
 
 // --- volume

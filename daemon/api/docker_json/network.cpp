@@ -150,8 +150,8 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   return request;
 }
 
-std::string created_network_to_json(model::NetworkId id) {
-  return document_text(Json{{"Id", id.str()}, {"Warning", ""}});
+std::string created_network_to_json(std::string_view id) {
+  return document_text(Json{{"Id", id}, {"Warning", ""}});
 }
 std::string pruned_networks_to_json(const std::vector<std::string>& names) {
   return document_text(Json{{"NetworksDeleted", names}});

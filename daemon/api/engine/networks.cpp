@@ -179,8 +179,8 @@ asio::awaitable<Result<Response>> create_network(Context& context, const Request
     co_return fail(ErrorKind::conflict,
                    "the ingress network already exists and cannot be replaced");
   }
-  SKEP_CO_TRY_ASSIGN(const model::NetworkId id,
-                     co_await context.control.create_network(std::move(asked.spec)));
+  manager::CreateNetwork create{std::move(asked.spec)};
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(docker_json::created_network_to_json(id), 201);
 }
 
@@ -193,7 +193,8 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
   }
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Network> network, find_network(*store, view.id));
-  SKEP_CO_TRY(co_await context.control.remove_network(network->id));
+  const manager::RemoveNetwork remove{network->id};
+  SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(204);
 }
 
@@ -233,7 +234,8 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
                      co_await prunable_networks(context, request));
   std::vector<std::string> names;
   for (const model::Network& network : networks) {
-    const Status removed = co_await context.control.remove_network(network.id);
+    const manager::RemoveNetwork remove{network.id};
+    const Result<std::string> removed = co_await context.control.write(remove);
     if (removed) {
       names.push_back(network.spec.name);
       continue;

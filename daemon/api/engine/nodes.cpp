@@ -60,7 +60,8 @@ asio::awaitable<Result<Response>> update_node(Context& context, const Request& r
   SKEP_CO_TRY(model::validate_node_spec(spec));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
-  SKEP_CO_TRY(co_await context.control.update_node(node->id, version, spec));
+  const manager::UpdateNode update{node->id, version, spec};
+  SKEP_CO_TRY(co_await context.control.write(update));
   co_return Response::empty(200);
 }
 
@@ -68,7 +69,8 @@ asio::awaitable<Result<Response>> remove_node(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
-  SKEP_CO_TRY(co_await context.control.remove_node(node->id, request.query_flag("force")));
+  const manager::RemoveNode remove{node->id, request.query_flag("force")};
+  SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(200);
 }
 

@@ -46,9 +46,9 @@ asio::awaitable<Result<Response>> create_service(Context& context, const Request
   spec.task.registry_auth = request.registry_auth.value_or("");
   const std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
-  SKEP_CO_TRY_ASSIGN(const model::ServiceId id,
-                     co_await context.control.create_service(std::move(spec)));
-  co_return Response::json(with_warnings(docker_json::created_to_json(id.str()), warnings), 201);
+  manager::CreateService create{std::move(spec)};
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
+  co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201);
 }
 
 Result<List> select_services(const store::View& store, const Request& request) {
@@ -131,7 +131,8 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
                      find_service(*store, request.parameter("id")));
   const std::string_view rollback = request.query_value("rollback");
   if (rollback == "previous") {  // the body only echoes what the client saw
-    SKEP_CO_TRY(co_await context.control.rollback_service(service->id, version));
+    const manager::RollbackService roll_back{service->id, version};
+    SKEP_CO_TRY(co_await context.control.write(roll_back));
     co_return Response::json("{\"Warnings\":null}");
   }
   if (!rollback.empty() && rollback != "none") {
@@ -155,7 +156,8 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   const std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   keep_template(before->task, after);
-  SKEP_CO_TRY(co_await context.control.update_service(service->id, version, std::move(after)));
+  manager::UpdateService update{service->id, version, std::move(after)};
+  SKEP_CO_TRY(co_await context.control.write(std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));
 }
 
@@ -164,7 +166,8 @@ asio::awaitable<Result<Response>> remove_service(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
-  SKEP_CO_TRY(co_await context.control.remove_service(service->id));
+  const manager::RemoveService remove{service->id};
+  SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(200);
 }
 

@@ -26,8 +26,6 @@ Error not_here() {
 
 class FakeControl final : public manager::Control {
  public:
-  using ServiceResult = Result<model::ServiceId>;
-
   explicit FakeControl(FakeCluster& cluster) : cluster_(cluster) {}
 
   manager::Membership membership() const override { return cluster_.membership; }
@@ -54,28 +52,20 @@ class FakeControl final : public manager::Control {
                                          manager::TokenRotation) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Status> update_node(model::NodeId, uint64_t, model::NodeSpec) override {
-    co_return fail(not_here());
-  }
-  asio::awaitable<Status> remove_node(model::NodeId, bool) override { co_return fail(not_here()); }
-  asio::awaitable<ServiceResult> create_service(model::ServiceSpec) override {
-    co_return fail(not_here());
-  }
-  asio::awaitable<Status> update_service(model::ServiceId, uint64_t,
-                                         model::ServiceSpec spec) override {
-    cluster_.updated_service = std::move(spec);
-    co_return Status();
-  }
-  asio::awaitable<Status> rollback_service(model::ServiceId, uint64_t) override {
-    co_return fail(not_here());
-  }
-  asio::awaitable<Status> remove_service(model::ServiceId) override { co_return fail(not_here()); }
-  asio::awaitable<Result<model::NetworkId>> create_network(model::NetworkSpec spec) override {
-    cluster_.created_network = std::move(spec);
-    co_return cluster_.next_network;
-  }
-  asio::awaitable<Status> remove_network(model::NetworkId) override {
-    co_return cluster_.network_removal;
+  asio::awaitable<Result<std::string>> write(manager::Write write) override {
+    if (auto* update = std::get_if<manager::UpdateService>(&write)) {
+      cluster_.updated_service = std::move(update->spec);
+      co_return "";
+    }
+    if (auto* create = std::get_if<manager::CreateNetwork>(&write)) {
+      cluster_.created_network = std::move(create->spec);
+      SKEP_CO_TRY_ASSIGN(const model::NetworkId id,
+                         Result<model::NetworkId>(cluster_.next_network));
+      co_return id.str();
+    }
+    if (!std::holds_alternative<manager::RemoveNetwork>(write)) co_return fail(not_here());
+    SKEP_CO_TRY(Status(cluster_.network_removal));
+    co_return "";
   }
   asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice) override {
     co_return fail(not_here());
