@@ -21,10 +21,11 @@ namespace skep::model {
 enum class FeatureLevel : uint32_t {
   base = 3,             // 0.4, the first release
   node_loss_grace = 4,  // tasks with data wait for a silent node
+  stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::node_loss_grace;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::stacks;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -33,6 +34,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.4";
     case FeatureLevel::node_loss_grace:
       return "0.5";
+    case FeatureLevel::stacks:
+      return "0.6";
   }
   return "(a newer version than this one)";
 }

@@ -299,6 +299,18 @@ struct Privileges {
   bool operator==(const Privileges&) const = default;
 };
 
+// A command that tells whether a container works. A field that is empty or zero takes the image's
+// value, or else Docker's default.
+struct HealthCheck {
+  std::vector<std::string> test;  // {"NONE"}, {"CMD", ARGUMENTS...} or {"CMD-SHELL", COMMAND}
+  Nanoseconds interval{0};
+  Nanoseconds timeout{0};
+  Nanoseconds start_period{0};    // failures this soon after the start don't count
+  Nanoseconds start_interval{0};  // the interval during the start period
+  int64_t retries = 0;            // this many failures in a row make it unhealthy
+  bool operator==(const HealthCheck&) const = default;
+};
+
 struct ContainerSpec {
   std::string image;
   std::vector<std::string> command;  // replaces the image's entrypoint
@@ -325,6 +337,7 @@ struct ContainerSpec {
   int64_t oom_score_adj = 0;
   std::vector<Mount> mounts;
   Privileges privileges;
+  std::optional<HealthCheck> health_check;  // absent: the image's
   bool operator==(const ContainerSpec&) const = default;
 };
 
@@ -512,6 +525,10 @@ struct TaskStatus {
   bool holds_addresses = false;
   // The node found that the task's writable binds are all files or sockets, and none is a folder.
   bool binds_files_only = false;
+  // The task has a health check, its own or its image's. It gets no traffic while it is starting.
+  bool health_checked = false;
+  // Its health check has failed, and its node is stopping it. It gets no new connections.
+  bool unhealthy = false;
   bool operator==(const TaskStatus&) const = default;
 };
 

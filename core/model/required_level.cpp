@@ -21,6 +21,8 @@ struct NewSetting {
 constexpr NewSetting kNewSettings[] = {
     {"the label skep.node-loss-grace", FeatureLevel::node_loss_grace, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kNodeLossGraceLabel)); }},
+    {"a health check", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.task.container.health_check.has_value(); }},
 };
 
 }  // namespace

@@ -228,6 +228,15 @@ void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(no_new_privileges);
 }
 
+void fields(auto& visit, Is<model::HealthCheck> auto& value) {
+  SKEP_FIELD(test);
+  SKEP_FIELD_AS(interval, interval_ns);
+  SKEP_FIELD_AS(timeout, timeout_ns);
+  SKEP_FIELD_AS(start_period, start_period_ns);
+  SKEP_FIELD_AS(start_interval, start_interval_ns);
+  SKEP_FIELD(retries);
+}
+
 void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(image);
   SKEP_FIELD(command);
@@ -254,6 +263,7 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(oom_score_adj);
   SKEP_FIELD(mounts);
   SKEP_FIELD(privileges);
+  SKEP_FIELD(health_check);
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {
@@ -368,6 +378,8 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(local_address);
   SKEP_FIELD(holds_addresses);
   SKEP_FIELD(binds_files_only);
+  SKEP_FIELD(health_checked);
+  SKEP_FIELD(unhealthy);
 }
 
 void fields(auto& visit, Is<model::Task> auto& value) {

@@ -92,6 +92,9 @@ inline model::ContainerSpec container_spec() {
   c.ulimits = {{"nofile", 1024, -1}};
   c.isolation = "default";
   c.oom_score_adj = -500;
+  using model::Nanoseconds;
+  c.health_check = model::HealthCheck{{"CMD", "true"}, Nanoseconds(1), Nanoseconds(2),
+                                      Nanoseconds(3),  Nanoseconds(4), 5};
   c.mounts.resize(3);
   c.mounts[0].type = model::MountType::bind;
   c.mounts[0].source = "/etc/ssl";
@@ -172,6 +175,8 @@ inline model::Task task() {
   t.is_restart = true;
   t.lost_node = true;
   t.status.binds_files_only = true;
+  t.status.health_checked = true;
+  t.status.unhealthy = true;
   t.status.local_address = {0xac110002};
   t.status.holds_addresses = true;
   t.addresses = {kAddress};

@@ -14,7 +14,7 @@ using skep::test::World;
 namespace {
 
 constexpr FeatureLevel kOld = FeatureLevel::base;
-constexpr FeatureLevel kNew = FeatureLevel::node_loss_grace;
+constexpr FeatureLevel kNew = FeatureLevel::stacks;
 
 // Simulates a cluster created by the first release. Node 0 is already a manager.
 void begin_old(World& world) {
@@ -69,7 +69,7 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
-      "this needs all managers to run skep 0.5 or newer; node "));
+      "this needs all managers to run skep 0.6 or newer; node "));
   CHECK(refused.error().message.ends_with(" doesn't yet"));
   const uint64_t before = world.entries();
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
@@ -85,7 +85,7 @@ TEST_CASE("a refusal names every manager that is too old") {
   runs(world, 0, kOld);
   runs(world, 1, kOld);
   CHECK(planner::needs_level(world.store(), kNew, "this").error().message ==
-        "this needs all managers to run skep 0.5 or newer; node host-0, node host-1 don't yet");
+        "this needs all managers to run skep 0.6 or newer; node host-0, node host-1 don't yet");
 }
 
 TEST_CASE("an old manager that is down holds the level back until it is demoted") {
@@ -106,7 +106,7 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 0.5 or newer first");
+        "write; upgrade it to 0.6 or newer first");
 }
 
 TEST_CASE("a new leader recounts the managers") {
