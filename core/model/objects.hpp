@@ -9,8 +9,6 @@
 // one. Defaults are Docker's. They are filled in when a spec is created, so a stored spec is
 // complete.
 //
-// Not implemented yet, but planned for: secrets, config references, job modes.
-//
 // The rules: docs/semantics.md#task-states
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -299,6 +297,18 @@ struct Privileges {
   bool operator==(const Privileges&) const = default;
 };
 
+// A config or a secret that a container sees as a file. Its data is never part of a spec, because
+// nodes store specs on their disks.
+struct FileReference {
+  std::string id;      // of the config or secret, as text
+  std::string name;    // its name
+  std::string target;  // the file; a relative path starts at /run/secrets, or at / for a config
+  std::string uid;     // the owner, as a number; empty: 0
+  std::string gid;     // likewise
+  uint32_t mode = 0;   // permission bits
+  bool operator==(const FileReference&) const = default;
+};
+
 // A command that tells whether a container works. A field that is empty or zero takes the image's
 // value, or else Docker's default.
 struct HealthCheck {
@@ -338,6 +348,8 @@ struct ContainerSpec {
   std::vector<Mount> mounts;
   Privileges privileges;
   std::optional<HealthCheck> health_check;  // absent: the image's
+  std::vector<FileReference> configs;
+  std::vector<FileReference> secrets;
   bool operator==(const ContainerSpec&) const = default;
 };
 
@@ -601,22 +613,26 @@ struct Network {
   bool operator==(const Network&) const = default;
 };
 
-// --- config
+// --- configs and secrets
 
 // A small file that the cluster keeps for its services. Only the labels ever change.
-struct ConfigSpec {
+struct FileSpec {
   std::string name;
   Labels labels;
-  std::string data;        // 1 byte to kConfigDataBytesMax
+  std::string data;        // at least 1 byte; core/model/files.hpp has the limits
   std::string templating;  // "" or "golang": the driver that expands the data for a task
-  bool operator==(const ConfigSpec&) const = default;
+  bool operator==(const FileSpec&) const = default;
 };
 
-struct Config {
-  ConfigId id;
+// Configs and secrets differ in one thing: the API never shows a secret's data.
+template <class FileId>
+struct File {
+  FileId id;
   Meta meta;
-  ConfigSpec spec;
-  bool operator==(const Config&) const = default;
+  FileSpec spec;
+  bool operator==(const File&) const = default;
 };
+using Config = File<ConfigId>;
+using Secret = File<SecretId>;
 
 }  // namespace skep::model

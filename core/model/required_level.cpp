@@ -23,6 +23,10 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kNodeLossGraceLabel)); }},
     {"a health check", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.container.health_check.has_value(); }},
+    {"a config", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return !s.task.container.configs.empty(); }},
+    {"a secret", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return !s.task.container.secrets.empty(); }},
 };
 
 }  // namespace

@@ -318,7 +318,7 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
   return {};
 }
 
-Status validate_config_spec(const ConfigSpec& spec) {
+Status validate_config_spec(const FileSpec& spec) {
   const std::string& name = spec.name;
   const bool good = !name.empty() && name.size() <= kConfigNameLengthMax &&
                     is_letter_or_digit(name.front()) && is_letter_or_digit(name.back()) &&

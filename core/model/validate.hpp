@@ -57,6 +57,6 @@ Status validate_cluster_networking(const Cluster& cluster);
 Status validate_node_spec(const NodeSpec& spec);
 Status validate_cluster_spec(const ClusterSpec& spec);
 // A name of 1 to 64 letters, digits, '.', '-' and '_' that begins and ends with a letter or digit.
-Status validate_config_spec(const ConfigSpec& spec);
+Status validate_config_spec(const FileSpec& spec);
 
 }  // namespace skep::model

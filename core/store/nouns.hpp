@@ -25,6 +25,7 @@ class Cluster;
 class Config;
 class Network;
 class Node;
+class Secret;
 class Service;
 class Task;
 }  // namespace skep::proto
@@ -40,6 +41,7 @@ enum class Kind : uint8_t {
   network = 5,
   spec = 6,
   config = 7,
+  secret = 8,
 };
 
 // The traits of a noun T:
@@ -72,12 +74,22 @@ struct Noun<model::Network> {
   static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
+template <class File>
+struct FileNoun {
+  static const std::string& name(const File& row) { return row.spec.name; }
+  static bool same_spec(const File& a, const File& b) { return a.spec == b.spec; }
+};
+
 template <>
-struct Noun<model::Config> {
+struct Noun<model::Config> : FileNoun<model::Config> {
   static constexpr Kind kKind = Kind::config;
   using Message = proto::Config;
-  static const std::string& name(const model::Config& row) { return row.spec.name; }
-  static bool same_spec(const model::Config& a, const model::Config& b) { return a.spec == b.spec; }
+};
+
+template <>
+struct Noun<model::Secret> : FileNoun<model::Secret> {
+  static constexpr Kind kKind = Kind::secret;
+  using Message = proto::Secret;
 };
 
 template <>
@@ -108,8 +120,8 @@ struct NounList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
-using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Node, model::Service,
-                       model::Task>;
+using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
+                       model::Service, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

@@ -23,7 +23,7 @@
   X(Cidr, "subnet")                 \
   X(Cluster, "cluster")             \
   X(Config, "config")               \
-  X(ConfigSpec, "config spec")      \
+  X(FileSpec, "spec")               \
   X(Issuer, "issuer")               \
   X(Network, "network")             \
   X(NetworkAddress, "address")      \
@@ -34,6 +34,7 @@
   X(NodeTrust, "trust")             \
   X(Port, "port")                   \
   X(PortConfig, "port")             \
+  X(Secret, "secret")               \
   X(Service, "service")             \
   X(ServiceSpec, "service spec")    \
   X(Task, "task")                   \

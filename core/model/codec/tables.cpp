@@ -5,9 +5,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
-#include "core/model/codec/config.pb.h"
 #include "core/model/codec/enums.hpp"
 #include "core/model/codec/fields.hpp"
+#include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
 
 namespace skep::codec {
@@ -228,6 +228,15 @@ void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(no_new_privileges);
 }
 
+void fields(auto& visit, Is<model::FileReference> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(name);
+  SKEP_FIELD(target);
+  SKEP_FIELD(uid);
+  SKEP_FIELD(gid);
+  SKEP_FIELD(mode);
+}
+
 void fields(auto& visit, Is<model::HealthCheck> auto& value) {
   SKEP_FIELD(test);
   SKEP_FIELD_AS(interval, interval_ns);
@@ -264,6 +273,8 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(mounts);
   SKEP_FIELD(privileges);
   SKEP_FIELD(health_check);
+  SKEP_FIELD(configs);
+  SKEP_FIELD(secrets);
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {
@@ -425,16 +436,18 @@ void fields(auto& visit, Is<model::Network> auto& value) {
   SKEP_FIELD(last_address);
 }
 
-// --- config
+// --- configs and secrets
 
-void fields(auto& visit, Is<model::ConfigSpec> auto& value) {
+void fields(auto& visit, Is<model::FileSpec> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(labels);
   SKEP_FIELD(data);
   SKEP_FIELD(templating);
 }
 
-void fields(auto& visit, Is<model::Config> auto& value) {
+template <class File>
+requires Is<File, model::Config> || Is<File, model::Secret>
+void fields(auto& visit, File& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
   SKEP_FIELD(spec);

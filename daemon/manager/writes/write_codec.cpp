@@ -119,7 +119,7 @@ Result<model::ConfigId> config_id(const std::string& bytes) {
 
 Result<Write> decode_config(const rpc::UpdateConfigWrite& from) {
   SKEP_TRY_ASSIGN(const model::ConfigId id, config_id(from.config()));
-  SKEP_TRY_ASSIGN(model::ConfigSpec spec, codec::decode(from.spec()));
+  SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.spec()));
   return UpdateConfig{id, from.version(), std::move(spec)};
 }
 
@@ -176,7 +176,7 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
       return RemoveNetwork{id};
     }
     case rpc::ForwardRequest::kCreateConfig: {
-      SKEP_TRY_ASSIGN(model::ConfigSpec spec, codec::decode(from.create_config().spec()));
+      SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.create_config().spec()));
       return CreateConfig{std::move(spec)};
     }
     case rpc::ForwardRequest::kUpdateConfig:

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/planner/config_requests.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
 

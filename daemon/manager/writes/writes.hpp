@@ -63,12 +63,12 @@ struct RemoveNetwork {
   model::NetworkId network;
 };
 struct CreateConfig {
-  model::ConfigSpec spec;
+  model::FileSpec spec;
 };
 struct UpdateConfig {
   model::ConfigId config;
   uint64_t version = 0;
-  model::ConfigSpec spec;
+  model::FileSpec spec;
 };
 struct RemoveConfig {
   model::ConfigId config;

@@ -61,7 +61,7 @@ struct Load {
 };
 
 std::string write_request(Load& load) {
-  skep::model::ConfigSpec spec;
+  skep::model::FileSpec spec;
   spec.name = "config-" + std::to_string(load.options.first + load.next++);
   spec.data = std::string(load.options.bytes, 'v');
   skep::rpc::ForwardRequest request;

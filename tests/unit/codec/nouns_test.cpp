@@ -4,7 +4,7 @@
 
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
-#include "core/model/codec/config.pb.h"
+#include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"

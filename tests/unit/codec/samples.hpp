@@ -95,6 +95,8 @@ inline model::ContainerSpec container_spec() {
   using model::Nanoseconds;
   c.health_check = model::HealthCheck{{"CMD", "true"}, Nanoseconds(1), Nanoseconds(2),
                                       Nanoseconds(3),  Nanoseconds(4), 5};
+  c.configs = {{"c", "site.conf", "/etc/site.conf", "1", "2", 0644}};
+  c.secrets = {{"s", "password", "db", "3", "4", 0400}};
   c.mounts.resize(3);
   c.mounts[0].type = model::MountType::bind;
   c.mounts[0].source = "/etc/ssl";

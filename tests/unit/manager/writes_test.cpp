@@ -98,7 +98,7 @@ TEST_CASE("every write round-trips through the wire format") {
   node.availability = model::NodeAvailability::drain;
   const NodeId id{{5, 6}};
   const model::ServiceId service_id{{7, 8}};
-  model::ConfigSpec config;
+  model::FileSpec config;
   config.name = "nginx.conf";
   config.data = std::string("\0worker", 7);
   config.labels = {{"a", "b"}};
@@ -264,7 +264,7 @@ TEST_CASE("a manager is removed only after it was demoted") {
 
 TEST_CASE("a config is created once, keeps its data, and is removed") {
   Group group;
-  model::ConfigSpec spec;
+  model::FileSpec spec;
   spec.name = "nginx.conf";
   spec.data = "worker_processes 1;";
   const Result<std::string> made = group.ask(CreateConfig{spec});
@@ -274,7 +274,7 @@ TEST_CASE("a config is created once, keeps its data, and is removed") {
   CHECK(group.store.config(*id)->spec == spec);
   CHECK(group.ask(CreateConfig{spec}).error().kind == ErrorKind::conflict);
   const uint64_t version = group.store.config(*id)->meta.version;
-  model::ConfigSpec other = spec;
+  model::FileSpec other = spec;
   other.data = "worker_processes 2;";
   CHECK(group.ask(UpdateConfig{*id, version, other}).error().kind == ErrorKind::invalid);
   other = spec;

@@ -1,6 +1,6 @@
 // Tests creating, relabelling and removing configs, and invalid requests.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/config_requests.hpp"
+#include "core/planner/file_requests.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -12,16 +12,16 @@ using test::World;
 
 namespace {
 
-model::ConfigSpec spec(const std::string& name, size_t bytes = 3) {
+model::FileSpec spec(const std::string& name, size_t bytes = 3) {
   return {name, {{"a", "b"}}, std::string(bytes, 'x'), ""};
 }
 
-Result<model::ConfigId> create(World& world, const model::ConfigSpec& wanted) {
+Result<model::ConfigId> create(World& world, const model::FileSpec& wanted) {
   return world.ask(
       [&](store::Draft& draft) { return planner::create_config(draft, wanted, world.ids()); });
 }
 
-Status update(World& world, model::ConfigId id, const model::ConfigSpec& wanted) {
+Status update(World& world, model::ConfigId id, const model::FileSpec& wanted) {
   return world.ask([&](store::Draft& draft) {
     return planner::update_config(draft, id, draft.config(id)->meta.version, wanted);
   });
@@ -67,7 +67,7 @@ TEST_CASE("a config needs a valid name and 1 byte to 1000 KiB of data") {
   for (const char* name : {"", "-a", "a.", "a b", "a/b"}) CHECK_FALSE(create(world, spec(name)));
   CHECK(create(world, spec(std::string(64, 'a'))));
   CHECK_FALSE(create(world, spec(std::string(65, 'a'))));
-  model::ConfigSpec labelled = spec("labelled", model::kConfigDataBytesMax);
+  model::FileSpec labelled = spec("labelled", model::kConfigDataBytesMax);
   labelled.labels["long"] = std::string(20'000, 'l');
   CHECK(create(world, labelled).error().kind == ErrorKind::too_large);
 }
@@ -78,7 +78,7 @@ TEST_CASE("only a config's labels can change, and resending its data is no chang
   const uint64_t before = world.entries();
   CHECK(update(world, id, spec("a")));
   CHECK(world.entries() == before);
-  model::ConfigSpec labelled = spec("a");
+  model::FileSpec labelled = spec("a");
   labelled.labels = {{"c", "d"}};
   CHECK(update(world, id, labelled));
   CHECK(world.store().config(id)->spec == labelled);

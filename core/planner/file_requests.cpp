@@ -1,6 +1,6 @@
 // Config requests. Each is fully validated before the row is written.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/config_requests.hpp"
+#include "core/planner/file_requests.hpp"
 
 #include "core/store/transaction_codec.hpp"
 
@@ -21,7 +21,7 @@ tl::unexpected<Error> no_config(model::ConfigId id) {
 
 }  // namespace
 
-Result<model::ConfigId> create_config(store::Draft& draft, model::ConfigSpec spec,
+Result<model::ConfigId> create_config(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids) {
   SKEP_TRY(model::validate_config_spec(spec));
   if (draft.config_by_name(spec.name)) {
@@ -38,7 +38,7 @@ Result<model::ConfigId> create_config(store::Draft& draft, model::ConfigSpec spe
 }
 
 Status update_config(store::Draft& draft, model::ConfigId id, uint64_t version,
-                     model::ConfigSpec spec) {
+                     model::FileSpec spec) {
   const store::Row<model::Config> config = draft.config(id);
   if (!config) return no_config(id);
   if (!config->meta.has_spec_of(version)) {

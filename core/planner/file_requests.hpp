@@ -16,11 +16,11 @@ namespace skep::planner {
 inline constexpr size_t kConfigRowBytesMax = model::kConfigDataBytesMax + 16 * 1024;
 
 // Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).
-Result<model::ConfigId> create_config(store::Draft& draft, model::ConfigSpec spec,
+Result<model::ConfigId> create_config(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids);
 // Only the labels may change. Unchanged data is accepted, because `stack deploy` sends it.
 Status update_config(store::Draft& draft, model::ConfigId id, uint64_t version,
-                     model::ConfigSpec spec);
+                     model::FileSpec spec);
 Status remove_config(store::Draft& draft, model::ConfigId id);
 
 }  // namespace skep::planner
