@@ -184,7 +184,7 @@ Status validate_container(const ContainerSpec& container) {
   }
   const Status mounts = validate_mounts(container.mounts);
   if (!mounts) return fail(mounts.error().within(std::string(kField) + ".Mounts"));
-  return {};
+  return validate_file_references(container);
 }
 
 Status validate_log_driver(const LogDriver& driver) {
@@ -318,9 +318,9 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
   return {};
 }
 
-Status validate_config_spec(const FileSpec& spec) {
+Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {
   const std::string& name = spec.name;
-  const bool good = !name.empty() && name.size() <= kConfigNameLengthMax &&
+  const bool good = !name.empty() && name.size() <= kFileNameLengthMax &&
                     is_letter_or_digit(name.front()) && is_letter_or_digit(name.back()) &&
                     std::all_of(name.begin(), name.end(), [](char c) {
                       return is_letter_or_digit(c) || c == '.' || c == '-' || c == '_';
@@ -332,8 +332,8 @@ Status validate_config_spec(const FileSpec& spec) {
                       "letter or digit at either end");
   }
   SKEP_TRY(validate_labels("Labels", spec.labels, false));
-  if (spec.data.empty() || spec.data.size() > kConfigDataBytesMax) {
-    return refuse("Data", "must be 1 to " + std::to_string(kConfigDataBytesMax) + " bytes");
+  if (spec.data.empty() || spec.data.size() > kind.data_bytes_max) {
+    return refuse("Data", "must be 1 to " + std::to_string(kind.data_bytes_max) + " bytes");
   }
   if (!spec.templating.empty() && spec.templating != "golang") {
     return refuse("Templating.Name", "the one known driver is \"golang\"");

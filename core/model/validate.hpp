@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "core/model/files.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 
@@ -31,8 +32,6 @@ inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
 // to tasks that keep data on the node; others are replaced at once.
 inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
 inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
-inline constexpr size_t kConfigNameLengthMax = 64;
-inline constexpr size_t kConfigDataBytesMax = 1000 * 1024;
 
 // Letters and digits, with '-' and '_' inside, up to 63 characters. Errors start with `field`.
 Status validate_name(std::string_view field, std::string_view name);
@@ -57,6 +56,6 @@ Status validate_cluster_networking(const Cluster& cluster);
 Status validate_node_spec(const NodeSpec& spec);
 Status validate_cluster_spec(const ClusterSpec& spec);
 // A name of 1 to 64 letters, digits, '.', '-' and '_' that begins and ends with a letter or digit.
-Status validate_config_spec(const FileSpec& spec);
+Status validate_file_spec(const FileKind& kind, const FileSpec& spec);
 
 }  // namespace skep::model

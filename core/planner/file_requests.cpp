@@ -1,64 +1,119 @@
-// Config requests. Each is fully validated before the row is written.
+// Each request is fully validated before the row is written. The messages are Docker's.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/file_requests.hpp"
 
+#include <algorithm>
+
+#include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
 namespace {
 
-Status fits_an_entry(const model::Config& config) {
-  const size_t size = store::encoded_bytes(store::upsert(config));
-  if (size <= kConfigRowBytesMax) return {};
-  return fail(ErrorKind::too_large, "a config of " + std::to_string(size) +
-                                        " bytes with its labels is over the limit of " +
-                                        std::to_string(kConfigRowBytesMax));
+constexpr size_t kUsersNamedMax = 10;
+
+template <class File>
+Status put_file(store::Draft& draft, File file) {
+  SKEP_TRY(model::validate_file_spec(model::kKindOf<File>, file.spec));
+  const size_t size = store::encoded_bytes(store::upsert(file));
+  if (size > kFileRowBytesMax) {
+    return fail(ErrorKind::too_large, "a " + std::string(model::kKindOf<File>.noun) + " of " +
+                                          std::to_string(size) +
+                                          " bytes with its labels is over the limit of " +
+                                          std::to_string(kFileRowBytesMax));
+  }
+  draft.put(std::move(file));
+  return {};
 }
 
-tl::unexpected<Error> no_config(model::ConfigId id) {
-  return fail(ErrorKind::not_found, "config " + id.str() + " not found");
+template <class File>
+Result<File> stored_file(const store::View& view, store::IdOf<File> id) {
+  if (const store::Row<File> file = view.get(id)) return *file;
+  return fail(ErrorKind::not_found,
+              std::string(model::kKindOf<File>.noun) + " " + id.str() + " not found");
+}
+
+// Whether the service may still start a task with the file: from its spec, from that of a task that
+// an update hasn't replaced yet, or from the one that a failing update would return to.
+bool uses_file(const store::View& view, const model::Service& service, const model::FileKind& kind,
+               const std::string& id) {
+  const auto named_in = [&](uint64_t version) {
+    const store::Row<model::ServiceSpec> spec = view.spec({service.id, version});
+    return spec && std::ranges::count(spec->task.container.*kind.references, id,
+                                      &model::FileReference::id) > 0;
+  };
+  if (named_in(service.spec_version)) return true;
+  if (!service.update_status || service.update_status->completed_at) return false;
+  const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
+  const bool may_roll_back = service.update_status->state == model::UpdateState::updating &&
+                             update &&
+                             update->failure_action == model::UpdateFailureAction::rollback;
+  bool used = may_roll_back && named_in(service.previous_spec_version);
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    used = used || (task->wanted() && !task->ended() && named_in(task->spec_version));
+  });
+  return used;
 }
 
 }  // namespace
 
-Result<model::ConfigId> create_config(store::Draft& draft, model::FileSpec spec,
+Status kind_is_readable(const store::View& view, const model::FileKind& kind) {
+  return needs_level(view, kind.level, "a " + std::string(kind.noun));
+}
+
+template <class File>
+Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids) {
-  SKEP_TRY(model::validate_config_spec(spec));
-  if (draft.config_by_name(spec.name)) {
+  const model::FileKind& kind = model::kKindOf<File>;
+  SKEP_TRY(kind_is_readable(draft, kind));
+  if (draft.by_name<File>(spec.name)) {
     return fail(ErrorKind::conflict,
-                "name conflicts with an existing object: config " + spec.name + " already exists");
+                "name conflicts with an existing object: " + std::string(kind.noun) + " " +
+                    spec.name + " already exists");
   }
-  model::Config config;
-  config.id = model::ConfigId{ids.next()};
-  config.spec = std::move(spec);
-  SKEP_TRY(fits_an_entry(config));
-  const model::ConfigId id = config.id;
-  draft.put(std::move(config));
+  const store::IdOf<File> id{ids.next()};
+  SKEP_TRY(put_file(draft, File{id, {}, std::move(spec)}));
   return id;
 }
 
-Status update_config(store::Draft& draft, model::ConfigId id, uint64_t version,
-                     model::FileSpec spec) {
-  const store::Row<model::Config> config = draft.config(id);
-  if (!config) return no_config(id);
-  if (!config->meta.has_spec_of(version)) {
-    return fail(ErrorKind::conflict, "update out of sequence");
-  }
-  SKEP_TRY(model::validate_config_spec(spec));
-  model::Config updated = *config;
-  updated.spec.labels = spec.labels;
-  if (updated.spec != spec) {
-    return fail(ErrorKind::invalid, "only the labels of a config can be changed");
-  }
-  SKEP_TRY(fits_an_entry(updated));
-  draft.put(std::move(updated));
-  return {};
+template <class File>
+Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
+                   model::FileSpec spec) {
+  SKEP_TRY_ASSIGN(File file, stored_file<File>(draft, id));
+  if (!file.meta.has_spec_of(version)) return fail(ErrorKind::conflict, "update out of sequence");
+  if (spec.data.empty()) spec.data = file.spec.data;
+  file.spec.labels = spec.labels;
+  if (file.spec != spec) return fail(ErrorKind::invalid, "only updates to Labels are allowed");
+  return put_file(draft, std::move(file));
 }
 
-Status remove_config(store::Draft& draft, model::ConfigId id) {
-  if (!draft.config(id)) return no_config(id);
+template <class File>
+Status remove_file(store::Draft& draft, store::IdOf<File> id) {
+  const model::FileKind& kind = model::kKindOf<File>;
+  SKEP_TRY_ASSIGN(const File file, stored_file<File>(draft, id));
+  const std::string id_text = id.str();
+  std::string names;
+  size_t users = 0;
+  draft.each_service([&](const store::Row<model::Service>& service) {
+    if (!uses_file(draft, *service, kind, id_text) || ++users > kUsersNamedMax) return;
+    names += (users > 1 ? ", " : "") + service->name;
+  });
+  if (users > kUsersNamedMax) names += " and " + std::to_string(users - kUsersNamedMax) + " more";
+  if (users > 0) {
+    return fail(ErrorKind::invalid, std::string(kind.noun) + " '" + file.spec.name +
+                                        "' is in use by the following service" +
+                                        (users > 1 ? "s: " : ": ") + names);
+  }
   draft.erase(id);
   return {};
 }
+
+#define SKEP_FILE_REQUESTS(File)                                                                  \
+  template Result<store::IdOf<File>> create_file<File>(store::Draft&, model::FileSpec,            \
+                                                       model::IdSource&);                         \
+  template Status update_file<File>(store::Draft&, store::IdOf<File>, uint64_t, model::FileSpec); \
+  template Status remove_file<File>(store::Draft&, store::IdOf<File>)
+SKEP_FILE_REQUESTS(model::Config);
+SKEP_FILE_REQUESTS(model::Secret);
 
 }  // namespace skep::planner

@@ -1,7 +1,9 @@
-// Config requests, implemented as changes to a draft.
+// Requests for configs and secrets, implemented as changes to a draft. `File` is either of them.
 //
 // Each function validates the request against the draft and either applies it or returns an error
-// with the draft unchanged. Service specs can't refer to configs yet, so a config is never in use.
+// with the draft unchanged.
+//
+// The rules: docs/secrets.md
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,14 +15,26 @@
 namespace skep::planner {
 
 // A config's data can nearly fill a raft entry (1 MiB); its labels must fit in the rest.
-inline constexpr size_t kConfigRowBytesMax = model::kConfigDataBytesMax + 16 * 1024;
+inline constexpr size_t kFileRowBytesMax = model::kConfigs.data_bytes_max + 16 * 1024;
 
-// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).
-Result<model::ConfigId> create_config(store::Draft& draft, model::FileSpec spec,
+// Whether all managers can store this kind. Errors: those of needs_level().
+Status kind_is_readable(const store::View& view, const model::FileKind& kind);
+
+// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored), and those
+// of kind_is_readable().
+template <class File>
+Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids);
-// Only the labels may change. Unchanged data is accepted, because `stack deploy` sends it.
-Status update_config(store::Draft& draft, model::ConfigId id, uint64_t version,
-                     model::FileSpec spec);
-Status remove_config(store::Draft& draft, model::ConfigId id);
+
+// Only the labels may change. The data may be the same, as `stack deploy` sends it, or left out,
+// since clients can't read a secret's. Errors: not_found, conflict (a stale version), invalid.
+template <class File>
+Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
+                   model::FileSpec spec);
+
+// Doesn't wait for tasks that are being stopped. Errors: not_found; invalid, naming the services,
+// if one of them may still start a task with the file.
+template <class File>
+Status remove_file(store::Draft& draft, store::IdOf<File> id);
 
 }  // namespace skep::planner

@@ -13,6 +13,7 @@
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
+#include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
@@ -123,6 +124,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(store::files_exist(draft, spec.task.container));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
@@ -155,6 +157,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(store::files_exist(draft, spec.task.container));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
   // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).

@@ -6,6 +6,7 @@
 
 #include "core/allocator/ports.hpp"
 #include "core/model/networks.hpp"
+#include "core/store/files.hpp"
 
 namespace skep::update {
 
@@ -22,6 +23,9 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
     if (draft.network(model::network_of(attachment))) continue;
     return fail(ErrorKind::not_found,
                 "network " + attachment.target + " of the previous spec was removed");
+  }
+  if (const Status files = store::files_exist(draft, previous->task.container); !files) {
+    return fail(files.error().within("the previous spec can't run any more"));
   }
   model::Service changed = service;
   SKEP_TRY_ASSIGN(changed.ports, allocator::allocate_ports(draft, service.id, *previous));

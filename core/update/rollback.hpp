@@ -20,7 +20,8 @@ enum class Afterwards : uint8_t { swapped, nothing };
 
 // Sets the service to "rollback started" with `message`. The rolling update does the rest and
 // records the start time. Errors: precondition (there is no previous spec), not_found (one of its
-// networks was removed), invalid or exhausted (one of its ports is taken).
+// networks was removed), invalid (one of its configs or secrets was), invalid or exhausted (one of
+// its ports is taken).
 Status roll_back(store::Draft& draft, const model::Service& service, Afterwards afterwards,
                  std::string message);
 

@@ -9,6 +9,9 @@
 namespace skep::manager {
 namespace {
 
+template <class File>
+constexpr bool kIsSecret = std::is_same_v<File, model::Secret>;
+
 struct Encoder {
   rpc::ForwardRequest* to;
 
@@ -57,17 +60,22 @@ struct Encoder {
   void operator()(const RemoveNetwork& from) {
     to->mutable_remove_network()->set_network(codec::encode_id(from.network));
   }
-  void operator()(const CreateConfig& from) {
-    codec::encode(from.spec, to->mutable_create_config()->mutable_spec());
+  template <class File>
+  void operator()(const CreateFile<File>& from) {
+    auto* out = kIsSecret<File> ? to->mutable_create_secret() : to->mutable_create_config();
+    codec::encode(from.spec, out->mutable_spec());
   }
-  void operator()(const UpdateConfig& from) {
-    rpc::UpdateConfigWrite* out = to->mutable_update_config();
-    out->set_config(codec::encode_id(from.config));
+  template <class File>
+  void operator()(const UpdateFile<File>& from) {
+    auto* out = kIsSecret<File> ? to->mutable_update_secret() : to->mutable_update_config();
+    out->set_id(codec::encode_id(from.id));
     out->set_version(from.version);
     codec::encode(from.spec, out->mutable_spec());
   }
-  void operator()(const RemoveConfig& from) {
-    to->mutable_remove_config()->set_config(codec::encode_id(from.config));
+  template <class File>
+  void operator()(const RemoveFile<File>& from) {
+    auto* out = kIsSecret<File> ? to->mutable_remove_secret() : to->mutable_remove_config();
+    out->set_id(codec::encode_id(from.id));
   }
   void operator()(const AdmitNode& from) {
     model::Node row;
@@ -113,14 +121,23 @@ Result<Write> decode_service(const rpc::UpdateServiceWrite& from) {
   return UpdateService{id, from.version(), std::move(spec)};
 }
 
-Result<model::ConfigId> config_id(const std::string& bytes) {
-  return codec::decode_id<model::ConfigId>(bytes, "forward: config");
+template <class File>
+Result<Write> decode_file(const rpc::CreateFileWrite& from) {
+  SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.spec()));
+  return CreateFile<File>{std::move(spec)};
 }
 
-Result<Write> decode_config(const rpc::UpdateConfigWrite& from) {
-  SKEP_TRY_ASSIGN(const model::ConfigId id, config_id(from.config()));
+template <class File>
+Result<Write> decode_file(const rpc::UpdateFileWrite& from) {
+  SKEP_TRY_ASSIGN(const auto id, codec::decode_id<store::IdOf<File>>(from.id(), "forward: id"));
   SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.spec()));
-  return UpdateConfig{id, from.version(), std::move(spec)};
+  return UpdateFile<File>{id, from.version(), std::move(spec)};
+}
+
+template <class File>
+Result<Write> decode_file(const rpc::RemoveFileWrite& from) {
+  SKEP_TRY_ASSIGN(const auto id, codec::decode_id<store::IdOf<File>>(from.id(), "forward: id"));
+  return RemoveFile<File>{id};
 }
 
 Result<Write> decode_admitted(const rpc::AdmitNodeWrite& from) {
@@ -175,16 +192,18 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
                                          from.remove_network().network(), "forward: network"));
       return RemoveNetwork{id};
     }
-    case rpc::ForwardRequest::kCreateConfig: {
-      SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.create_config().spec()));
-      return CreateConfig{std::move(spec)};
-    }
+    case rpc::ForwardRequest::kCreateConfig:
+      return decode_file<model::Config>(from.create_config());
     case rpc::ForwardRequest::kUpdateConfig:
-      return decode_config(from.update_config());
-    case rpc::ForwardRequest::kRemoveConfig: {
-      SKEP_TRY_ASSIGN(const model::ConfigId id, config_id(from.remove_config().config()));
-      return RemoveConfig{id};
-    }
+      return decode_file<model::Config>(from.update_config());
+    case rpc::ForwardRequest::kRemoveConfig:
+      return decode_file<model::Config>(from.remove_config());
+    case rpc::ForwardRequest::kCreateSecret:
+      return decode_file<model::Secret>(from.create_secret());
+    case rpc::ForwardRequest::kUpdateSecret:
+      return decode_file<model::Secret>(from.update_secret());
+    case rpc::ForwardRequest::kRemoveSecret:
+      return decode_file<model::Secret>(from.remove_secret());
     case rpc::ForwardRequest::kAdmitNode:
       return decode_admitted(from.admit_node());
     case rpc::ForwardRequest::kJoinGroup: {

@@ -87,15 +87,18 @@ struct Performer {
   Result<std::string> operator()(const RemoveNetwork& write) {
     return nothing(planner::remove_network(draft, write.network));
   }
-  Result<std::string> operator()(const CreateConfig& write) {
-    SKEP_TRY_ASSIGN(const model::ConfigId made, planner::create_config(draft, write.spec, ids));
+  template <class File>
+  Result<std::string> operator()(const CreateFile<File>& write) {
+    SKEP_TRY_ASSIGN(const auto made, planner::create_file<File>(draft, write.spec, ids));
     return made.str();
   }
-  Result<std::string> operator()(const UpdateConfig& write) {
-    return nothing(planner::update_config(draft, write.config, write.version, write.spec));
+  template <class File>
+  Result<std::string> operator()(const UpdateFile<File>& write) {
+    return nothing(planner::update_file<File>(draft, write.id, write.version, write.spec));
   }
-  Result<std::string> operator()(const RemoveConfig& write) {
-    return nothing(planner::remove_config(draft, write.config));
+  template <class File>
+  Result<std::string> operator()(const RemoveFile<File>& write) {
+    return nothing(planner::remove_file<File>(draft, write.id));
   }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,
@@ -163,6 +166,9 @@ Status readable_by_all(const Write& write, const store::View& view) {
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
     return planner::spec_is_readable(view, update->spec);
+  }
+  if (std::holds_alternative<CreateFile<model::Secret>>(write)) {
+    return planner::kind_is_readable(view, model::kSecrets);
   }
   return {};
 }

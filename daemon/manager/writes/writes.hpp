@@ -62,16 +62,20 @@ struct CreateNetwork {
 struct RemoveNetwork {
   model::NetworkId network;
 };
-struct CreateConfig {
+// `File` is model::Config or model::Secret.
+template <class File>
+struct CreateFile {
   model::FileSpec spec;
 };
-struct UpdateConfig {
-  model::ConfigId config;
+template <class File>
+struct UpdateFile {
+  store::IdOf<File> id;
   uint64_t version = 0;
   model::FileSpec spec;
 };
-struct RemoveConfig {
-  model::ConfigId config;
+template <class File>
+struct RemoveFile {
+  store::IdOf<File> id;
 };
 struct AdmitNode {
   model::NodeId node;
@@ -92,9 +96,11 @@ struct LeaveGroup {
   model::NodeId node;
 };
 
-using Write = std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService,
-                           RemoveService, CreateConfig, UpdateConfig, RemoveConfig, AdmitNode,
-                           JoinGroup, LeaveGroup, RollbackService, CreateNetwork, RemoveNetwork>;
+using Write =
+    std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
+                 CreateFile<model::Config>, UpdateFile<model::Config>, RemoveFile<model::Config>,
+                 AdmitNode, JoinGroup, LeaveGroup, RollbackService, CreateNetwork, RemoveNetwork,
+                 CreateFile<model::Secret>, UpdateFile<model::Secret>, RemoveFile<model::Secret>>;
 
 // The leader's state that isn't in the rows.
 struct GroupFacts {
@@ -103,7 +109,7 @@ struct GroupFacts {
 };
 
 // Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created
-// service, network or config, the raft id for JoinGroup, and otherwise an empty string.
+// object, the raft id for JoinGroup, and otherwise an empty string.
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 

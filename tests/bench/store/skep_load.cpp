@@ -66,7 +66,7 @@ std::string write_request(Load& load) {
   spec.data = std::string(load.options.bytes, 'v');
   skep::rpc::ForwardRequest request;
   request.set_request_id(skep::codec::encode_id(skep::model::RequestId{load.random.next()}));
-  skep::manager::encode(skep::manager::CreateConfig{std::move(spec)}, &request);
+  skep::manager::encode(skep::manager::CreateFile<skep::model::Config>{std::move(spec)}, &request);
   return request.SerializeAsString();
 }
 

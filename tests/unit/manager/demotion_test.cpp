@@ -27,7 +27,7 @@ TEST_CASE_METHOD(ManagerFixture,
   put_node(2, Role::worker);
   rpc::ForwardRequest check;
   check.mutable_network_check();
-  const auto write = numbered_write(1, CreateConfig{{.name = "a", .data = "b"}});
+  const auto write = numbered_write(1, CreateFile<model::Config>{{.name = "a", .data = "b"}});
   CHECK(failed_with(ErrorKind::denied, call(client, Method::get_config, read)));
   CHECK(failed_with(ErrorKind::denied, call(client, Method::forward, check)));
   CHECK(failed_with(ErrorKind::denied, call(client, Method::forward, write)));

@@ -110,15 +110,18 @@ TEST_CASE("every write round-trips through the wire format") {
       CreateService{service},
       UpdateService{service_id, 42, service},
       RemoveService{service_id},
-      CreateConfig{config},
-      UpdateConfig{config_id, 43, config},
-      RemoveConfig{config_id},
+      CreateFile<model::Config>{config},
+      UpdateFile<model::Config>{config_id, 43, config},
+      RemoveFile<model::Config>{config_id},
       AdmitNode{id, NodeRole::manager, model::NodeAvailability::pause, {99}, {"subject", "key"}},
       JoinGroup{id, "10.0.0.9:2377", RaftId{3}, model::FeatureLevel{5}},
       LeaveGroup{id},
       RollbackService{service_id, 44},
       CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}},
-      RemoveNetwork{{{11, 12}}}};
+      RemoveNetwork{{{11, 12}}},
+      CreateFile<model::Secret>{config},
+      UpdateFile<model::Secret>{{{13, 14}}, 45, config},
+      RemoveFile<model::Secret>{{{13, 14}}}};
   REQUIRE(writes.size() == std::variant_size_v<Write>);
   for (size_t i = 0; i < writes.size(); ++i) {
     CHECK(writes[i].index() == i);
@@ -267,21 +270,22 @@ TEST_CASE("a config is created once, keeps its data, and is removed") {
   model::FileSpec spec;
   spec.name = "nginx.conf";
   spec.data = "worker_processes 1;";
-  const Result<std::string> made = group.ask(CreateConfig{spec});
+  const Result<std::string> made = group.ask(CreateFile<model::Config>{spec});
   REQUIRE(made);
   const auto id = model::ConfigId::parse(*made);
   REQUIRE(id);
   CHECK(group.store.config(*id)->spec == spec);
-  CHECK(group.ask(CreateConfig{spec}).error().kind == ErrorKind::conflict);
+  CHECK(group.ask(CreateFile<model::Config>{spec}).error().kind == ErrorKind::conflict);
   const uint64_t version = group.store.config(*id)->meta.version;
   model::FileSpec other = spec;
   other.data = "worker_processes 2;";
-  CHECK(group.ask(UpdateConfig{*id, version, other}).error().kind == ErrorKind::invalid);
+  CHECK(group.ask(UpdateFile<model::Config>{*id, version, other}).error().kind ==
+        ErrorKind::invalid);
   other = spec;
   other.labels = {{"a", "b"}};
-  CHECK(group.ask(UpdateConfig{*id, version, other}));
+  CHECK(group.ask(UpdateFile<model::Config>{*id, version, other}));
   CHECK(group.store.config(*id)->spec == other);
-  CHECK(group.ask(RemoveConfig{*id}));
+  CHECK(group.ask(RemoveFile<model::Config>{*id}));
   CHECK_FALSE(group.store.config(*id));
-  CHECK(group.ask(RemoveConfig{*id}).error().kind == ErrorKind::not_found);
+  CHECK(group.ask(RemoveFile<model::Config>{*id}).error().kind == ErrorKind::not_found);
 }

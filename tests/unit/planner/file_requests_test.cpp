@@ -17,13 +17,14 @@ model::FileSpec spec(const std::string& name, size_t bytes = 3) {
 }
 
 Result<model::ConfigId> create(World& world, const model::FileSpec& wanted) {
-  return world.ask(
-      [&](store::Draft& draft) { return planner::create_config(draft, wanted, world.ids()); });
+  return world.ask([&](store::Draft& draft) {
+    return planner::create_file<model::Config>(draft, wanted, world.ids());
+  });
 }
 
 Status update(World& world, model::ConfigId id, const model::FileSpec& wanted) {
   return world.ask([&](store::Draft& draft) {
-    return planner::update_config(draft, id, draft.config(id)->meta.version, wanted);
+    return planner::update_file<model::Config>(draft, id, draft.config(id)->meta.version, wanted);
   });
 }
 
@@ -37,7 +38,8 @@ TEST_CASE("a config is created, found by name, and removed") {
   CHECK(world.store().config(*id)->meta.version == world.entries());
   CHECK(world.store().config_by_name("SITE.CONF")->id == *id);
   const auto remove = [&] {
-    return world.ask([&](store::Draft& draft) { return planner::remove_config(draft, *id); });
+    return world.ask(
+        [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, *id); });
   };
   REQUIRE(remove());
   CHECK(world.store().config_by_name("site.conf") == nullptr);
@@ -52,22 +54,22 @@ TEST_CASE("a duplicate config name is refused, even within one batch") {
   CHECK(again.error() == Error{ErrorKind::conflict,
                                "name conflicts with an existing object: config A already exists"});
   world.ask([&](store::Draft& draft) {
-    CHECK(planner::create_config(draft, spec("b"), world.ids()));
-    CHECK_FALSE(planner::create_config(draft, spec("b"), world.ids()));
+    CHECK(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
+    CHECK_FALSE(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
     return 0;
   });
 }
 
 TEST_CASE("a config needs a valid name and 1 byte to 1000 KiB of data") {
   World world(1);
-  CHECK(create(world, spec("largest", model::kConfigDataBytesMax)));
-  CHECK(create(world, spec("larger", model::kConfigDataBytesMax + 1)).error().kind ==
+  CHECK(create(world, spec("largest", model::kConfigs.data_bytes_max)));
+  CHECK(create(world, spec("larger", model::kConfigs.data_bytes_max + 1)).error().kind ==
         ErrorKind::invalid);
   CHECK(create(world, spec("empty", 0)).error().kind == ErrorKind::invalid);
   for (const char* name : {"", "-a", "a.", "a b", "a/b"}) CHECK_FALSE(create(world, spec(name)));
   CHECK(create(world, spec(std::string(64, 'a'))));
   CHECK_FALSE(create(world, spec(std::string(65, 'a'))));
-  model::FileSpec labelled = spec("labelled", model::kConfigDataBytesMax);
+  model::FileSpec labelled = spec("labelled", model::kConfigs.data_bytes_max);
   labelled.labels["long"] = std::string(20'000, 'l');
   CHECK(create(world, labelled).error().kind == ErrorKind::too_large);
 }
@@ -84,8 +86,9 @@ TEST_CASE("only a config's labels can change, and resending its data is no chang
   CHECK(world.store().config(id)->spec == labelled);
   CHECK(update(world, id, spec("a", 4)).error().kind == ErrorKind::invalid);
   CHECK(update(world, id, spec("b")).error().kind == ErrorKind::invalid);
-  const Status late = world.ask(
-      [&](store::Draft& draft) { return planner::update_config(draft, id, before, spec("a")); });
+  const Status late = world.ask([&](store::Draft& draft) {
+    return planner::update_file<model::Config>(draft, id, before, spec("a"));
+  });
   CHECK(late.error().message == "update out of sequence");
 }
 

@@ -1,0 +1,72 @@
+// Where a container sees its configs and secrets, and which references are valid.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/files.hpp"
+
+#include <charconv>
+#include <map>
+
+#include "core/model/mounts.hpp"
+
+namespace skep::model {
+namespace {
+
+// Why the reference can't work; empty if it can.
+std::string flaw_of(const FileKind& kind, const FileReference& reference) {
+  if (reference.target.empty()) return "needs a file name";
+  if (reference.target.find('\0') != std::string::npos || target_path(kind, reference) == "/") {
+    return "has an invalid file name";
+  }
+  for (const std::string& owner : {reference.uid, reference.gid}) {
+    if (!owner_number(owner))
+      return "has the owner '" + owner + "', but uid and gid must be numbers";
+  }
+  if (reference.mode > 07777) return "has a mode above 07777";
+  return "";
+}
+
+}  // namespace
+
+std::string target_path(const FileKind& kind, const FileReference& reference) {
+  const std::string& target = reference.target;
+  return clean_path(target.starts_with('/') ? target : std::string(kind.folder) + "/" + target);
+}
+
+std::optional<uint32_t> owner_number(std::string_view text) {
+  if (text.empty()) return 0;
+  uint32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  // To chown, the highest number means "leave it unchanged".
+  if (error != std::errc() || end != text.data() + text.size() || number == UINT32_MAX) {
+    return std::nullopt;
+  }
+  return number;
+}
+
+Status validate_file_references(const ContainerSpec& container) {
+  std::map<std::string, std::string> targets;  // each with what is mounted there
+  for (const Mount& mount : container.mounts) targets[clean_path(mount.target)] = "a mount";
+  for (const FileKind* kind : kFileKinds) {
+    const auto refuse = [&](const std::string& why) {
+      return fail(ErrorKind::invalid,
+                  "TaskTemplate.ContainerSpec." + std::string(kind->field) + ": " + why);
+    };
+    const std::vector<FileReference>& references = container.*kind->references;
+    if (references.size() > kMountsMax) return refuse("more than " + std::to_string(kMountsMax));
+    for (const FileReference& reference : references) {
+      const std::string noun(kind->noun);
+      if (reference.id.empty() || reference.name.empty()) {
+        return refuse("a reference needs the " + noun + "'s id and its name");
+      }
+      const std::string what = noun + " " + reference.name;
+      if (const std::string flaw = flaw_of(*kind, reference); !flaw.empty()) {
+        return refuse(what + " " + flaw);
+      }
+      const auto [place, is_free] = targets.emplace(target_path(*kind, reference), what);
+      if (is_free) continue;
+      return refuse(place->second + " and " + what + " have a conflicting target: " + place->first);
+    }
+  }
+  return {};
+}
+
+}  // namespace skep::model

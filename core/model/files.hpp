@@ -1,0 +1,56 @@
+// Configs and secrets: the two kinds of file that the cluster keeps for its services.
+//
+// All code for them is written once, and takes what differs from the FileKind. Pure; any thread.
+//
+// The rules: docs/secrets.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::model {
+
+struct FileKind {
+  std::string_view noun;    // in messages and events
+  std::string_view field;   // the API's name for the references
+  std::string_view folder;  // in the container; a relative target starts there
+  size_t data_bytes_max;    // Docker's limit
+  bool confidential;        // the API never shows the data
+  FeatureLevel level;       // that can store it
+  std::vector<FileReference> ContainerSpec::*references;
+};
+
+inline constexpr FileKind kConfigs = {
+    "config", "Configs", "/", 1000 * 1024, false, FeatureLevel::base, &ContainerSpec::configs};
+inline constexpr FileKind kSecrets = {"secret",
+                                      "Secrets",
+                                      "/run/secrets",
+                                      500 * 1024,
+                                      true,
+                                      FeatureLevel::stacks,
+                                      &ContainerSpec::secrets};
+inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
+
+// The kind of Config or of Secret.
+template <class File>
+inline constexpr const FileKind& kKindOf = std::is_same_v<File, Secret> ? kSecrets : kConfigs;
+
+inline constexpr size_t kFileNameLengthMax = 64;
+
+// The absolute, normalised path of the file in the container.
+std::string target_path(const FileKind& kind, const FileReference& reference);
+
+// A reference's uid or gid as a number; "" is 0. nullopt if it is no number, such as a user's name.
+std::optional<uint32_t> owner_number(std::string_view text);
+
+// Checks a container's references, but not that the files exist. Errors: invalid, starting with
+// the API's name of the field.
+Status validate_file_references(const ContainerSpec& container);
+
+}  // namespace skep::model

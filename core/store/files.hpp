@@ -1,0 +1,17 @@
+// Follows a container's references to the configs and secrets in the store.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/files.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::store {
+
+// The file that a reference of this kind names. Null unless both its id and its name match.
+Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
+                             const model::FileReference& reference);
+
+// Errors: invalid, with Docker's "secret not found: NAME" for the first one that is missing.
+Status files_exist(const View& view, const model::ContainerSpec& container);
+
+}  // namespace skep::store
