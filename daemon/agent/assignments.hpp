@@ -13,7 +13,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -23,11 +25,17 @@
 
 namespace skep::agent {
 
+// Configs and secrets with their data, by id. They are kept in memory only.
+using AssignedFiles = std::map<std::string, std::shared_ptr<const model::FileSpec>>;
+
 // A task assigned to this node, with everything needed to run it.
 struct AssignedTask {
   model::Task task;                             // includes desired state; status may be stale
   std::shared_ptr<const model::TaskSpec> spec;  // never null; shared by tasks of one spec version
   model::Labels service_labels;                 // of the task's service
+  // Those that its spec refers to, while the task is wanted. Absent for a task that was read from
+  // agent.db and that no manager has confirmed yet.
+  std::optional<AssignedFiles> files{};
 };
 
 struct AssignmentSet {

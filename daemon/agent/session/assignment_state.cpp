@@ -7,6 +7,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/files.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/topic_pages.hpp"
 
@@ -19,10 +20,24 @@ Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
                     " arrived while generation " + std::to_string(generation_) + " is current");
   }
   SKEP_TRY(apply_topics(item));
+  SKEP_TRY(apply_files(item));
   if (item.full() || item.upsert_size() > 0 || item.remove_size() > 0) SKEP_TRY(apply_tasks(item));
   generation_ = item.generation();
   has_full_ = true;
   more_ = item.more();
+  return {};
+}
+
+Status AssignmentState::apply_files(const rpc::AssignmentsItem& item) {
+  AssignedFiles added;
+  for (const rpc::AssignedFile& from : item.files()) {
+    SKEP_TRY_ASSIGN(model::FileSpec spec, codec::decode(from.spec()));
+    added[from.id()] = std::make_shared<const model::FileSpec>(std::move(spec));
+  }
+  if (item.full()) files_.clear();
+  for (const std::string& id : item.remove_files()) files_.erase(id);
+  tasks_changed_ = tasks_changed_ || !added.empty() || item.remove_files_size() > 0;
+  files_.merge(added);
   return {};
 }
 
@@ -103,7 +118,13 @@ AssignmentSet AssignmentState::set() const {
   set.tasks.reserve(tasks_.size());
   for (const auto& [id, task] : tasks_) {
     const SharedSpec& shared = specs_.at(model::SpecKey{task.service, task.spec_version});
-    set.tasks.push_back(AssignedTask{task, shared.spec, shared.service_labels});
+    AssignedFiles files;
+    for (const model::FileKind* kind : model::kFileKinds) {
+      for (const model::FileReference& reference : shared.spec->container.*kind->references) {
+        if (const auto file = files_.find(reference.id); file != files_.end()) files.insert(*file);
+      }
+    }
+    set.tasks.push_back(AssignedTask{task, shared.spec, shared.service_labels, std::move(files)});
   }
   return set;
 }

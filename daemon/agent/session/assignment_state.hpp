@@ -41,6 +41,7 @@ class AssignmentState {
   using Specs = std::map<model::SpecKey, SharedSpec>;
 
   Status apply_tasks(const rpc::AssignmentsItem& item);
+  Status apply_files(const rpc::AssignmentsItem& item);
   Status apply_topics(const rpc::AssignmentsItem& item);
 
   uint64_t generation_ = 0;
@@ -48,6 +49,7 @@ class AssignmentState {
   bool more_ = false;  // more items of this state will follow
   Tasks tasks_;
   Specs specs_;
+  AssignedFiles files_;
   bool tasks_changed_ = false;
   bool topics_changed_ = false;
   std::map<endpoints::Topic, uint64_t> topics_;  // each with its generation

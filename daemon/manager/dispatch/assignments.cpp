@@ -6,12 +6,16 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/store/files.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
 
-AssignmentFeed::Sent AssignmentFeed::sent_of(const model::Task& task) {
-  return {task.desired, {task.service, task.spec_version}, task.addresses};
+AssignmentFeed::Sent AssignmentFeed::sent_of(const model::Task& task) const {
+  const model::SpecKey key{task.service, task.spec_version};
+  const auto spec = sent_specs_.find(key);
+  const bool has_files = spec != sent_specs_.end() && !spec->second.empty();
+  return {task.desired, key, task.addresses, has_files && task.wanted() && !task.ended()};
 }
 
 bool AssignmentFeed::follow(const store::RowChange& change) {
@@ -35,7 +39,7 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
   }
   const bool tasks_changed = item.full() || !dirty_.empty();
-  topics_stale_ = topics_stale_ || tasks_changed;
+  needs_stale_ = needs_stale_ || tasks_changed;
   size_t bytes = 0;
   while (!dirty_.empty() && bytes < kItemBytes) {
     const model::TaskId id = *dirty_.begin();
@@ -51,19 +55,46 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
   if (item.remove_size() > 0) forget_unused_specs();
   // Topics are read only after all tasks are sent, and no page is sent after its topic is closed.
   if (dirty_.empty() && pages_.empty()) {
-    if (std::exchange(topics_stale_, false)) choose_topics(endpoints.ingress(), item);
+    if (std::exchange(needs_stale_, false)) {
+      choose_files(item);
+      choose_topics(endpoints.ingress(), item);
+    }
     for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
   }
   if (!tasks_changed && !more_ && pages_.empty()) return std::nullopt;
+  while (!needs_stale_ && !unsent_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
   for (; !pages_.empty() && bytes < kItemBytes; pages_.pop_front()) {
     item.add_topic_pages(*pages_.front());
     bytes += pages_.front()->size();
   }
-  more_ = topics_stale_ || !pages_.empty();
+  more_ = needs_stale_ || !unsent_files_.empty() || !pages_.empty();
   item.set_more(more_);
   item.set_base(generation_);
   item.set_generation(++generation_);
   return item.SerializeAsString();
+}
+
+void AssignmentFeed::choose_files(rpc::AssignmentsItem& item) {
+  unsent_files_.clear();
+  for (const auto& [id, sent] : sent_) {
+    const Files& files = sent_specs_.at(sent.spec);
+    if (sent.needs_files) unsent_files_.insert(files.begin(), files.end());
+  }
+  std::erase_if(sent_files_, [&](const std::string& id) {
+    const bool needed = unsent_files_.erase(id) != 0;
+    if (!needed) item.add_remove_files(id);
+    return !needed;
+  });
+}
+
+// Sends the next unsent file, and returns the number of bytes added.
+size_t AssignmentFeed::add_file(rpc::AssignmentsItem& item) {
+  const auto next = unsent_files_.extract(unsent_files_.begin());
+  rpc::AssignedFile* out = item.add_files();
+  out->set_id(next.key());
+  codec::encode(*next.mapped(), out->mutable_spec());
+  sent_files_.insert(next.key());
+  return out->ByteSizeLong();
 }
 
 void AssignmentFeed::choose_topics(endpoints::Topic ingress, rpc::AssignmentsItem& item) {
@@ -86,17 +117,19 @@ size_t AssignmentFeed::add_task(const store::View& view, const store::Row<model:
                                 rpc::AssignmentsItem& item) {
   size_t bytes = 0;
   const model::SpecKey key{task->service, task->spec_version};
-  if (sent_specs_.insert(key).second) {
+  if (const auto [known, is_new] = sent_specs_.try_emplace(key); is_new) {
     const store::Row<model::ServiceSpec> spec = view.spec(key);
     SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
     rpc::AssignedSpec* out = item.add_specs();
     out->set_service(codec::id_bytes(key.service.bits));
     out->set_version(key.version);
     codec::encode(spec->task, out->mutable_spec());
-    for (const auto& [name, value] : spec->labels) {
-      proto::KeyValue* label = out->add_service_labels();
-      label->set_key(name);
-      label->set_value(value);
+    codec::encode(spec->labels, out->mutable_service_labels());
+    for (const model::FileKind* kind : model::kFileKinds) {
+      for (const model::FileReference& reference : spec->task.container.*kind->references) {
+        // The file of a task that has ended may be gone.
+        if (auto file = store::file_of(view, *kind, reference)) known->second[reference.id] = file;
+      }
     }
     bytes += out->ByteSizeLong();
   }
@@ -107,8 +140,9 @@ size_t AssignmentFeed::add_task(const store::View& view, const store::Row<model:
 }
 
 void AssignmentFeed::forget_unused_specs() {
-  sent_specs_.clear();
-  for (const auto& [id, sent] : sent_) sent_specs_.insert(sent.spec);
+  std::set<model::SpecKey> used;
+  for (const auto& [id, sent] : sent_) used.insert(sent.spec);
+  std::erase_if(sent_specs_, [&](const auto& spec) { return !used.contains(spec.first); });
 }
 
 }  // namespace skep::manager

@@ -2,7 +2,8 @@
 //
 // The first item is the full state, followed by deltas. Only changes that matter to the node are
 // sent; its own status reports are not echoed, since it can't act on them. Large updates are split
-// across items. This is pure bookkeeping over the store, and the caller does the sending.
+// across items. A node has a config or a secret only while one of its tasks may still start or run
+// with it. This is pure bookkeeping over the store, and the caller does the sending.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,23 +42,30 @@ class AssignmentFeed {
   size_t add_task(const store::View& view, const store::Row<model::Task>& task,
                   rpc::AssignmentsItem& item);
   void forget_unused_specs();
+  void choose_files(rpc::AssignmentsItem& item);
+  size_t add_file(rpc::AssignmentsItem& item);
   void choose_topics(endpoints::Topic ingress, rpc::AssignmentsItem& item);
 
   struct Sent {
     model::TaskState desired;
     model::SpecKey spec;
     std::vector<model::NetworkAddress> addresses;
+    bool needs_files = false;
     bool operator==(const Sent&) const = default;
   };
-  static Sent sent_of(const model::Task& task);
+  Sent sent_of(const model::Task& task) const;
+  using Files = std::map<std::string, store::Row<model::FileSpec>>;  // by id
 
   model::NodeId node_;
   uint64_t generation_ = 0;  // 0: the full state was not sent yet
   bool more_ = false;        // the last item promised another
   std::map<model::TaskId, Sent> sent_;
-  std::set<model::SpecKey> sent_specs_;  // those of the tasks in sent_: the node drops all others
+  // Those of the tasks in sent_, with the files that they refer to. The node drops all others.
+  std::map<model::SpecKey, Files> sent_specs_;
+  std::set<std::string> sent_files_;
+  Files unsent_files_;
   std::set<model::TaskId> dirty_;
-  bool topics_stale_ = true;                     // sent_ has changed since they were chosen
+  bool needs_stale_ = true;  // sent_ has changed since files and topics were chosen
   std::map<endpoints::Topic, uint64_t> topics_;  // each with the generation that was read
   std::deque<EndpointFeed::Page> pages_;         // read, and not sent yet
 };
