@@ -68,12 +68,13 @@ std::span<const Route> exec_routes();
 std::span<const Route> image_routes();
 std::span<const Route> event_routes();
 std::span<const Route> network_routes();
+std::span<const Route> file_routes();
 std::span<const Route> net_routes();
 std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
 std::span<const Route> docker_plugin_routes();
-// Docker's other endpoints: 404 for lookups by name, empty lists, and 501 for the rest.
+// Docker's other endpoints, which answer 501.
 std::span<const Route> absent_routes();
 
 // The committed state, or Docker's 503 when this node is not a manager. For single rows only: whatever

@@ -18,6 +18,10 @@ std::optional<std::string_view> type_name(manager::Control::ClusterEvent::Kind k
       return "service";
     case Kind::network:
       return "network";
+    case Kind::config:
+      return "config";
+    case Kind::secret:
+      return "secret";
     case Kind::task:
       return std::nullopt;  // Docker has no task events
   }

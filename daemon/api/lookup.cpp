@@ -66,13 +66,24 @@ Result<store::Row<model::Node>> find_node(const store::View& store, std::string_
       [&](model::NodeId from, const auto& visit) { store.walk_nodes(from, visit); });
 }
 
+template <store::Named T>
+Result<store::Row<T>> find_named(const store::View& store, std::string_view noun,
+                                 std::string_view reference) {
+  const auto id = store::IdOf<T>::parse(reference);
+  return choose<T>(noun, reference, id ? store.get(*id) : nullptr,
+                   one_or_none(store.by_name<T>(reference)),
+                   [&](store::IdOf<T> from, const auto& visit) { store.walk(from, visit); });
+}
+template Result<store::Row<model::Config>> find_named<model::Config>(const store::View&,
+                                                                     std::string_view,
+                                                                     std::string_view);
+template Result<store::Row<model::Secret>> find_named<model::Secret>(const store::View&,
+                                                                     std::string_view,
+                                                                     std::string_view);
+
 Result<store::Row<model::Service>> find_service(const store::View& store,
                                                 std::string_view reference) {
-  const auto id = model::ServiceId::parse(reference);
-  return choose<model::Service>(
-      "service", reference, id ? store.service(*id) : nullptr,
-      one_or_none(store.service_by_name(reference)),
-      [&](model::ServiceId from, const auto& visit) { store.walk_services(from, visit); });
+  return find_named<model::Service>(store, "service", reference);
 }
 
 Result<store::Row<model::Task>> find_task(const store::View& store, std::string_view reference) {
@@ -85,11 +96,7 @@ Result<store::Row<model::Task>> find_task(const store::View& store, std::string_
 
 Result<store::Row<model::Network>> find_network(const store::View& store,
                                                 std::string_view reference) {
-  const auto id = model::NetworkId::parse(reference);
-  return choose<model::Network>(
-      "network", reference, id ? store.network(*id) : nullptr,
-      one_or_none(store.network_by_name(reference)),
-      [&](model::NetworkId from, const auto& visit) { store.walk_networks(from, visit); });
+  return find_named<model::Network>(store, "network", reference);
 }
 
 docker_json::TrustView trust_view(const Context& context) {

@@ -13,6 +13,10 @@
 
 namespace skep::api {
 
+// For any type with unique names. `noun` is the type's name in errors.
+template <store::Named T>
+Result<store::Row<T>> find_named(const store::View& store, std::string_view noun,
+                                 std::string_view reference);
 Result<store::Row<model::Node>> find_node(const store::View& store, std::string_view reference);
 Result<store::Row<model::Service>> find_service(const store::View& store,
                                                 std::string_view reference);

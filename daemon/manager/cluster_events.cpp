@@ -96,6 +96,16 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
     return Control::ClusterEvent{Kind::network, action(*network), row.id.str(), row.spec.name, {},
                                  time};
   }
+  const auto file_event = [&](Kind kind, const auto& file) {
+    const auto& row = file.after ? *file.after : *file.before;
+    return Control::ClusterEvent{kind, action(file), row.id.str(), row.spec.name, {}, time};
+  };
+  if (const auto* config = std::get_if<store::Replaced<model::Config>>(&change)) {
+    return file_event(Kind::config, *config);
+  }
+  if (const auto* secret = std::get_if<store::Replaced<model::Secret>>(&change)) {
+    return file_event(Kind::secret, *secret);
+  }
   return std::nullopt;
 }
 

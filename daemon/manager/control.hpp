@@ -144,7 +144,7 @@ class Control {
 
   // Called on the loop with each commit's changes. Returns an id for unsubscribing.
   struct ClusterEvent {
-    enum class Kind : uint8_t { node, service, network, task } kind;
+    enum class Kind : uint8_t { node, service, network, config, secret, task } kind;
     enum class Action : uint8_t { create, update, remove } action;
     std::string id;
     std::string name;

@@ -191,6 +191,17 @@ Result<NetworkCreate> parse_network_create(std::string_view json);
 std::string created_network_to_json(std::string_view id);
 std::string pruned_networks_to_json(const std::vector<std::string>& names);
 
+// --- configs and secrets
+
+struct FileView {
+  std::string id;
+  model::Meta meta;
+  model::FileSpec spec;  // a secret's has no data
+};
+
+Result<model::FileSpec> parse_file_spec(std::string_view json);
+std::string file_to_json(const FileView& file);
+
 // --- volume
 
 // A volume of this node.

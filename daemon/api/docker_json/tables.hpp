@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/files.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/field_table.hpp"
 
@@ -136,6 +137,10 @@ Field<T> updated_row() {
   return field<T, [](auto& o) -> auto& { return std::invoke(GetMeta, o).updated_at; }>("UpdatedAt");
   // clang-format on
 }
+
+// A container's "Configs" or "Secrets".
+template <const model::FileKind& kind>
+Field<model::ContainerSpec> references_row();
 
 // Fails with `unimplemented`, naming the first key that is set in `json` and listed in
 // unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...

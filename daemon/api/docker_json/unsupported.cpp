@@ -38,6 +38,8 @@ struct Unsupported {
 };
 
 constexpr std::array kUnsupported = {
+    Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
+    Unsupported{"FileSpec", "Driver"},
     Unsupported{"Mount", "Source", Refuse::templates},
     Unsupported{"Mount", "Target", Refuse::templates},
     Unsupported{"Mount", "VolumeOptions.Labels", Refuse::templates},
@@ -64,8 +66,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"NetworkAttachment", "DriverOpts"},
     Unsupported{"Port", "PublishMode", Refuse::host_mode},
     Unsupported{"Port", "Protocol", Refuse::sctp},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Secrets"},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Configs"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Healthcheck"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},

@@ -1,8 +1,6 @@
 // Docker endpoints that skep doesn't implement (yet). Each returns a message saying so.
 //
-// `docker inspect NAME` probes secrets and configs in turn and continues only after a proper 404,
-// so those don't return 501. Lists of unsupported objects are empty. Any other path is not a Docker
-// endpoint and gets "page not found".
+// Any other path is not a Docker endpoint and gets "page not found".
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/context.hpp"
 
@@ -10,23 +8,6 @@ namespace skep::api {
 namespace {
 
 using Answer = asio::awaitable<Result<Response>>;
-
-// Secrets and configs are cluster objects, so a non-manager returns the usual error for cluster
-// endpoints.
-Answer empty_cluster_list(Context& context, const Request&, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
-  co_return Response::json("[]");
-}
-
-Answer no_such_secret(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
-  co_return fail(ErrorKind::not_found, "secret " + request.parameter("name") + " not found");
-}
-
-Answer no_such_config(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
-  co_return fail(ErrorKind::not_found, "config " + request.parameter("name") + " not found");
-}
 
 Answer not_yet(Context&, const Request& request, Exchange&) {
   co_return fail(ErrorKind::unimplemented,
@@ -42,17 +23,7 @@ Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
 
 std::span<const Route> absent_routes() {
   static const Route routes[] = {
-      {"GET", "/secrets", &empty_cluster_list},
-      {"GET", "/secrets/{name}", &no_such_secret},
-      {"GET", "/configs", &empty_cluster_list},
-      {"GET", "/configs/{name}", &no_such_config},
       {"PUT", "/volumes/{name}", &no_cluster_volumes},
-      {"POST", "/secrets/create", &not_yet},
-      {"POST", "/secrets/{name}/update", &not_yet},
-      {"DELETE", "/secrets/{name}", &not_yet},
-      {"POST", "/configs/create", &not_yet},
-      {"POST", "/configs/{name}/update", &not_yet},
-      {"DELETE", "/configs/{name}", &not_yet},
       {"POST", "/networks/{id}/connect", &not_yet},
       {"POST", "/networks/{id}/disconnect", &not_yet},
       {"GET", "/services/{id}/logs", &not_yet},

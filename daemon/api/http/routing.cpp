@@ -128,8 +128,8 @@ Dispatcher::Dispatcher() {
   for (const std::span<const Route> routes :
        {system_routes(), swarm_routes(), node_routes(), service_routes(), task_routes(),
         container_routes(), exec_routes(), image_routes(), event_routes(), network_routes(),
-        net_routes(), volume_routes(), snapshot_routes(), plugin_routes(), docker_plugin_routes(),
-        absent_routes()}) {
+        file_routes(), net_routes(), volume_routes(), snapshot_routes(), plugin_routes(),
+        docker_plugin_routes(), absent_routes()}) {
     for (const Route& route : routes) patterns_.push_back({split(route.pattern), route});
   }
 }

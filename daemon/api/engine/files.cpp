@@ -1,0 +1,106 @@
+// Configs and secrets: create, list, inspect, update, remove. `File` is either of them.
+//
+// file_json() is the only way from a row to an answer, and it leaves out a secret's data.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/validate.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/filters.hpp"
+#include "daemon/api/lookup.hpp"
+
+namespace skep::api {
+namespace {
+
+template <class File>
+std::string file_json(const File& file) {
+  docker_json::FileView view{file.id.str(), file.meta, file.spec};
+  if (model::kKindOf<File>.confidential) view.spec.data.clear();
+  return docker_json::file_to_json(view);
+}
+
+template <class File>
+Result<store::Row<File>> file_in_path(const Context& context, const Request& request) {
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  return find_named<File>(*store, model::kKindOf<File>.noun, request.parameter("id"));
+}
+
+template <class File>
+Result<List> select_files(const store::View& store, const Request& request) {
+  SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"id", "label", "name", "names"}));
+  std::vector<const File*> files;
+  store.each<File>([&](const store::Row<File>& file) {
+    const model::FileSpec& spec = file->spec;
+    if (filters.allows_prefix("id", file->id.str()) && filters.allows_label("label", spec.labels) &&
+        filters.allows_prefix("name", spec.name) && filters.allows_equal("names", spec.name)) {
+      files.push_back(file.get());
+    }
+  });
+  return list_of(std::move(files), [](const File* file) { return file_json(*file); });
+}
+
+template <class File>
+asio::awaitable<Result<Response>> list_files(Context& context, const Request& request,
+                                             Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto select = [&] { return select_files<File>(*store, request); };
+  co_return co_await read.send(exchange, select);
+}
+
+template <class File>
+asio::awaitable<Result<Response>> inspect_file(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
+  co_return Response::json(file_json(*file));
+}
+
+template <class File>
+asio::awaitable<Result<Response>> create_file(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  manager::CreateFile<File> create;
+  SKEP_CO_TRY_ASSIGN(create.spec, docker_json::parse_file_spec(request.body));
+  SKEP_CO_TRY(model::validate_file_spec(model::kKindOf<File>, create.spec));
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
+  co_return Response::json(docker_json::created_to_json(id), 201);
+}
+
+template <class File>
+asio::awaitable<Result<Response>> update_file(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
+  manager::UpdateFile<File> update;
+  update.id = file->id;
+  SKEP_CO_TRY_ASSIGN(update.version, need_version(request));
+  SKEP_CO_TRY_ASSIGN(update.spec, docker_json::parse_file_spec(request.body));
+  SKEP_CO_TRY(co_await context.control.write(std::move(update)));
+  co_return Response::empty(200);
+}
+
+template <class File>
+asio::awaitable<Result<Response>> remove_file(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
+  const manager::RemoveFile<File> remove{file->id};
+  SKEP_CO_TRY(co_await context.control.write(remove));
+  co_return Response::empty(204);
+}
+
+}  // namespace
+
+std::span<const Route> file_routes() {
+  using model::Config;
+  using model::Secret;
+  static const Route routes[] = {
+      {"GET", "/configs", &list_files<Config>, Fresh::required},
+      {"POST", "/configs/create", &create_file<Config>},
+      {"GET", "/configs/{id}", &inspect_file<Config>, Fresh::required},
+      {"POST", "/configs/{id}/update", &update_file<Config>, Fresh::required},
+      {"DELETE", "/configs/{id}", &remove_file<Config>, Fresh::required},
+      {"GET", "/secrets", &list_files<Secret>, Fresh::required},
+      {"POST", "/secrets/create", &create_file<Secret>},
+      {"GET", "/secrets/{id}", &inspect_file<Secret>, Fresh::required},
+      {"POST", "/secrets/{id}/update", &update_file<Secret>, Fresh::required},
+      {"DELETE", "/secrets/{id}", &remove_file<Secret>, Fresh::required},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
