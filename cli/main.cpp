@@ -24,6 +24,7 @@ int main(int argc, char** argv) {
   add_network_commands(root, session);
   add_net_commands(root, session);
   add_volume_commands(root, session);
+  add_file_commands(root, session);
   add_plugin_commands(root, session);
   add_inspect_commands(root, session);
   add_event_commands(root, session);
@@ -45,8 +46,8 @@ int main(int argc, char** argv) {
       "update";
   containers.leave_to_docker(of_containers + " prune");
   root.leave_to_docker(of_containers +
-                       " build builder buildx checkpoint compose config context history import "
-                       "load login logout manifest push save search secret stack system tag trust");
+                       " build builder buildx checkpoint compose context history import "
+                       "load login logout manifest push save search stack system tag trust");
 
   add_playground_commands(grammar.library_app());
   return grammar.parse_and_run(argc, argv);

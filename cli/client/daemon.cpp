@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/daemon.hpp"
 
+#include <cstdio>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
@@ -113,6 +114,21 @@ Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const
   options.timeout = kNoTimeout;
   options.headers.push_back({"Content-Type", "application/octet-stream"});
   return exchange(Method::post, path, bytes, options);
+}
+
+Result<int> remove_each(const Daemon& daemon, const std::string& path,
+                        const std::vector<std::string>& names) {
+  std::string failures;
+  for (const std::string& name : names) {
+    const Result<Json> gone = daemon.del(path + "/" + url_escape(name));
+    if (gone) {
+      std::printf("%s\n", name.c_str());
+    } else {
+      failures += (failures.empty() ? "" : "\n") + gone.error().message;
+    }
+  }
+  if (!failures.empty()) return fail(ErrorKind::conflict, failures);
+  return 0;
 }
 
 Result<std::string> filters_value(const std::vector<std::string>& filters) {

@@ -63,6 +63,11 @@ struct Session {
   Result<Daemon> daemon() const { return Daemon::open(host); }
 };
 
+// Deletes each of `names` under `path` ("/services") and prints the names of those that are gone.
+// Goes on after a failure, and then fails with all their messages. Returns the exit code.
+Result<int> remove_each(const Daemon& daemon, const std::string& path,
+                        const std::vector<std::string>& names);
+
 // ["name=web", "label=a=b"] as the API's `filters` value, escaped: "{"name":{"web":true}}". Fails
 // for one without "=".
 Result<std::string> filters_value(const std::vector<std::string>& filters);

@@ -21,6 +21,7 @@ void add_plugin_test(const Command& group);
 void add_network_commands(Command root, const Session& session);  // network ls, inspect
 void add_net_commands(Command root, const Session& session);      // net check, trace
 void add_volume_commands(Command root, const Session& session);   // volume ...
+void add_file_commands(Command root, const Session& session);     // config ..., secret ...
 void add_event_commands(Command root, const Session& session);    // events
 void add_inspect_commands(Command root, const Session& session);  // inspect
 // Adds an "inspect" that searches only one kind of object, e.g. "image".

@@ -8,6 +8,7 @@
 
 #include "cli/commands/container_options.hpp"
 #include "cli/commands/endpoint_options.hpp"
+#include "cli/commands/files.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "core/model/image_reference.hpp"
 
@@ -205,8 +206,10 @@ void CreateOptions::declare(const Command& command) {
                readable<parse_search_domain>);
   command.list("--sysctl", sysctls, "list", "Sysctl options");
   command.list("--ulimit", ulimits, "ulimit", "Ulimit options", readable<parse_ulimit>);
-  command.unbuilt("--config", "config", "configs");
-  command.unbuilt("--secret", "secret", "secrets");
+  command.list("--config", configs, "config", "Give the service a config",
+               readable<parse_file_reference>);
+  command.list("--secret", secrets, "secret", "Give the service a secret",
+               readable<parse_file_reference>);
   command.unbuilt("--generic-resource", "list", "generic resources");
 }
 
@@ -251,13 +254,10 @@ void EditOptions::declare(const Command& command) {
   command.list("--cap-drop", cap_drop, "list", "Drop Linux capabilities");
   command.flag("--force", force, "Force update even if no changes require it");
   command.flag("--rollback", rollback, "Rollback to previous specification");
-  const auto unbuilt = [&](const std::string& name, const char* kind, const std::string& what) {
-    command.unbuilt("--" + name + "-add", kind, what + "s");
-    command.unbuilt("--" + name + "-rm", "list", what + "s");
-  };
-  unbuilt("config", "config", "config");
-  unbuilt("secret", "secret", "secret");
-  unbuilt("generic-resource", "list", "generic resource");
+  configs.declare(command, "config", "a config", readable<parse_file_reference>);
+  secrets.declare(command, "secret", "a secret", readable<parse_file_reference>);
+  command.unbuilt("--generic-resource-add", "list", "generic resources");
+  command.unbuilt("--generic-resource-rm", "list", "generic resources");
 }
 
 Status edit_spec(const EditOptions& options, Json& spec) {

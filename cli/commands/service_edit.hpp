@@ -17,11 +17,12 @@ struct CreateOptions {
   std::optional<std::string> mode;
   Words constraints, labels, container_labels, env, env_files, preferences, networks, ports, mounts;
   Words hosts, groups, cap_add, cap_drop, dns, dns_options, dns_search, sysctls, ulimits;
+  Words configs, secrets;
 
   void declare(const Command& command);
 };
 
-// `words`: IMAGE [COMMAND] [ARG...].
+// `words`: IMAGE [COMMAND] [ARG...]. Leaves out configs and secrets; see edit_files().
 Result<Json> make_spec(const CreateOptions& options, const Words& words);
 
 struct EditOptions {
@@ -30,6 +31,7 @@ struct EditOptions {
   std::optional<std::string> args;
   ListChange labels, container_labels, constraints, env, preferences, networks, ports, mounts;
   ListChange hosts, groups, dns, dns_options, dns_search, sysctls, ulimits;
+  ListChange configs, secrets;
   Words cap_add, cap_drop;
   bool force = false;
   bool rollback = false;
@@ -37,7 +39,8 @@ struct EditOptions {
   void declare(const Command& command);
 };
 
-// Applies all options except networks, whose ids must come from the daemon; see edit_networks().
+// Applies all options except those that need ids from the daemon; see edit_networks() and
+// edit_files().
 Status edit_spec(const EditOptions& options, Json& spec);
 
 }  // namespace skep::cli

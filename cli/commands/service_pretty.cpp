@@ -155,6 +155,16 @@ std::string mounts(const Json& mounts) {
   return out;
 }
 
+// `kind` is "Config" or "Secret".
+std::string file_references(const Json& container, const std::string& kind) {
+  std::string out;
+  for (const Json& reference : array_at(container, "/" + kind + "s")) {
+    out += line(" Target:\t", text_at(reference, "/File/Name"));
+    out += line("  Source:\t", text_at(reference, "/" + kind + "Name"));
+  }
+  return out.empty() ? out : kind + "s:\n" + out;
+}
+
 std::string log_driver(const Json& driver) {
   if (!driver.is_object()) return {};
   return "Log Driver:\n" + line_if_set(" Name:\t\t", text_at(driver, "/Name")) +
@@ -215,6 +225,7 @@ std::string pretty_service(const Json& service, model::WallTime now) {
       policy("RollbackConfig:", value_at(service, "/Spec/RollbackConfig"), " Rollback order:    ");
   out += container(spec);
   out += mounts(array_at(spec, "/Mounts"));
+  out += file_references(spec, "Config") + file_references(spec, "Secret");
   out += log_driver(value_at(task, "/LogDriver"));
   const Json& resources = value_at(task, "/Resources");
   if (resources.is_object()) out += "Resources:\n";

@@ -9,6 +9,7 @@
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/endpoint_options.hpp"
+#include "cli/commands/files.hpp"
 #include "cli/commands/service_edit.hpp"
 #include "cli/commands/service_pretty.hpp"
 #include "cli/commands/task_rows.hpp"
@@ -75,6 +76,8 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
 Result<int> create(const CreateOptions& options, const Words& words, const Session& session) {
   SKEP_TRY_ASSIGN(Json spec, make_spec(options, words));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY(edit_files(model::kConfigs, {options.configs, {}}, daemon, spec));
+  SKEP_TRY(edit_files(model::kSecrets, {options.secrets, {}}, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   const Status pinned =
       options.fields.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
@@ -304,6 +307,8 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
     return text_at(network, "/Id");
   };
   SKEP_TRY(edit_networks(options.networks, network_id, spec));
+  SKEP_TRY(edit_files(model::kConfigs, options.configs, daemon, spec));
+  SKEP_TRY(edit_files(model::kSecrets, options.secrets, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   const bool resolves = options.image && !options.fields.no_resolve_image;
   const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();
@@ -318,17 +323,7 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
 
 Result<int> remove(const Words& names, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  std::string failures;
-  for (const std::string& name : names) {
-    const Result<Json> gone = daemon.del(service_path(name));
-    if (gone) {
-      std::printf("%s\n", name.c_str());
-    } else {
-      failures += (failures.empty() ? "" : "\n") + gone.error().message;
-    }
-  }
-  if (!failures.empty()) return fail(ErrorKind::conflict, failures);
-  return 0;
+  return remove_each(daemon, "/services", names);
 }
 
 void add_looking(const Command& group, const Session& session) {

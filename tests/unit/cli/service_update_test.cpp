@@ -198,7 +198,8 @@ TEST_CASE("input that the docker CLI rejects isn't sent") {
         "--dns-search-add a..b", "--ulimit-add nofile", "--ulimit-add nofile=6:5",
         "--ulimit-add nofile=-1:5", "--ulimit-add nonsense=6", "--placement-pref-add foo=bar",
         "--label-add =x", "--env-add =x", "--mount-add type=volume", "--publish-add x",
-        "--secret-add s", "--config-rm c", "--generic-resource-add gpu=1", "--max-concurrent 2"}) {
+        "--secret-add target=t", "--config-add src=c,mode=rw", "--generic-resource-add gpu=1",
+        "--max-concurrent 2"}) {
     INFO(words);
     CHECK(updated(words).is_null());
   }

@@ -1,0 +1,195 @@
+// `skep config` and `skep secret`, with docker's syntax, and a service's references to both.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/files.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+#include <cstring>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/commands/option_fields.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/values.hpp"
+#include "core/model/base64.hpp"
+#include "core/model/time_text.hpp"
+
+namespace skep::cli {
+namespace {
+
+// "/secrets".
+std::string files_path(const model::FileKind& kind) {
+  return "/" + std::string(kind.noun) + "s";
+}
+
+// Reads `path`, or the standard input for "-". It stops just beyond the kind's limit, which is
+// enough for the daemon to refuse the data.
+Result<std::string> read_file_data(const model::FileKind& kind, const std::string& path) {
+  const std::unique_ptr<FILE, int (*)(FILE*)> file(
+      path == "-" ? stdin : std::fopen(path.c_str(), "rb"), &std::fclose);
+  std::string data(kind.data_bytes_max + 1, '\0');
+  if (file) data.resize(std::fread(data.data(), 1, data.size(), file.get()));
+  if (file && !std::ferror(file.get())) return data;
+  return fail(ErrorKind::invalid, "can't read " + path + ": " + std::strerror(errno));
+}
+
+void add_file_create(const Command& group, const model::FileKind& kind, const Session& session) {
+  struct Options {
+    Words labels;
+    std::optional<std::string> templating;
+  };
+  const Command command = group.command(
+      "create", "Create a " + std::string(kind.noun) + " from a file or the standard input",
+      {.usage = "NAME FILE|-", .min = 2, .max = 2});
+  Options& options = command.own<Options>();
+  command.list("-l,--label", options.labels, "list", "Labels", check_label);
+  command.text("--template-driver", options.templating, "string", "Template driver (\"golang\")");
+  if (kind.confidential) command.unbuilt("-d,--driver", "string", "secret drivers");
+  command.run([&](const Words& words) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string data, read_file_data(kind, words[1]));
+    Json spec = {{"Name", words[0]}, {"Data", model::to_base64(data)}};
+    add_pairs(spec["Labels"], options.labels);
+    if (options.templating) spec["Templating"]["Name"] = *options.templating;
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    SKEP_TRY_ASSIGN(const Json made, daemon.post(files_path(kind) + "/create", spec));
+    std::printf("%s\n", text_at(made, "/ID").c_str());
+    return 0;
+  });
+}
+
+Json file_row(const Json& file) {
+  const auto age = [&](const char* path) {
+    return human_duration(now() - model::parse_time(text_at(file, path)).value_or(now())) + " ago";
+  };
+  return {{"CreatedAt", age("/CreatedAt")},
+          {"Driver", ""},
+          {"ID", text_at(file, "/ID")},
+          {"Labels", labels_text(value_at(file, "/Spec/Labels"))},
+          {"Name", text_at(file, "/Spec/Name")},
+          {"UpdatedAt", age("/UpdatedAt")}};
+}
+
+void add_file_list(const Command& group, const model::FileKind& kind, const Session& session) {
+  struct Options {
+    ListingOptions listing;
+    Words filters;
+  };
+  const Command command =
+      group.command("ls", "List " + std::string(kind.noun) + "s", {}).alias("list");
+  Options& options = command.own<Options>();
+  command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
+  command.filters(options.filters);
+  command.text("--format", options.listing.format, "string",
+               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.run([&](const Words&) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    SKEP_TRY_ASSIGN(const Json files, daemon.get(files_path(kind) + "?filters=" + filters));
+    std::vector<Json> rows;
+    for (const Json& file : files) rows.push_back(file_row(file));
+    std::ranges::sort(rows, natural_less, [](const Json& row) { return text_at(row, "/Name"); });
+    std::vector<Column> columns = {
+        {"ID", "ID"}, {"NAME", "Name"}, {"CREATED", "CreatedAt"}, {"UPDATED", "UpdatedAt"}};
+    if (kind.confidential) columns.insert(columns.begin() + 2, {"DRIVER", "Driver"});
+    SKEP_TRY(print_listing(columns, rows, options.listing));
+    return 0;
+  });
+}
+
+void add_file_remove(const Command& group, const model::FileKind& kind, const Session& session) {
+  const Command command =
+      group
+          .command("rm", "Remove one or more " + std::string(kind.noun) + "s",
+                   {.usage = "NAME [NAME...]", .min = 1, .max = Positionals::kAnyNumber})
+          .alias("remove");
+  command.run([&](const Words& names) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    return remove_each(daemon, files_path(kind), names);
+  });
+}
+
+// "0444" is octal and "292" decimal, as for docker.
+Result<uint32_t> parse_file_mode(const std::string& text) {
+  uint32_t mode = 0;
+  const char* end = text.data() + text.size();
+  const auto [stop, error] =
+      std::from_chars(text.data(), end, mode, text.starts_with('0') ? 8 : 10);
+  if (error == std::errc() && stop == end) return mode;
+  return fail(ErrorKind::invalid, "invalid mode '" + text + "' (it looks like \"0440\")");
+}
+
+}  // namespace
+
+void add_file_commands(Command root, const Session& session) {
+  for (const model::FileKind* kind : model::kFileKinds) {
+    const Command group = root.group(kind->noun, "Manage " + std::string(kind->noun) + "s");
+    add_file_create(group, *kind, session);
+    add_inspect_of(group, kind->noun, session);
+    add_file_list(group, *kind, session);
+    add_file_remove(group, *kind, session);
+  }
+}
+
+Result<model::FileReference> parse_file_reference(const std::string& text) {
+  model::FileReference reference{.uid = "0", .gid = "0", .mode = 0444};
+  const bool is_short = text.find_first_of("=,") == std::string::npos;
+  SKEP_TRY_ASSIGN(const std::vector<OptionPair> pairs,
+                  pairs_of(is_short ? "source=" + text : text));
+  for (const auto& [key, value] : pairs) {
+    if (key == "source" || key == "src") {
+      reference.name = value;
+    } else if (key == "target") {
+      reference.target = value;
+    } else if (key == "uid" || key == "gid") {
+      (key == "uid" ? reference.uid : reference.gid) = value;
+    } else if (key == "mode") {
+      SKEP_TRY_ASSIGN(reference.mode, parse_file_mode(value));
+    } else {
+      return fail(ErrorKind::invalid, "invalid field '" + key + "'");
+    }
+  }
+  if (reference.name.empty()) return fail(ErrorKind::invalid, "source is required");
+  if (reference.target.empty()) reference.target = reference.name;
+  return reference;
+}
+
+Status edit_files(const model::FileKind& kind, const ListChange& change, const Daemon& daemon,
+                  Json& spec) {
+  if (change.empty()) return {};
+  const std::string field(kind.field);
+  const std::string prefix = field.substr(0, field.size() - 1);  // of "SecretID"
+  const auto path_of = [&](const Json& item) {
+    return model::target_path(kind, {.target = text_at(item, "/File/Name")});
+  };
+  Json items = Json::array();
+  for (const Json& item : array_at(spec, "/TaskTemplate/ContainerSpec/" + field)) {
+    const std::string name = text_at(item, "/" + prefix + "Name");
+    if (std::ranges::count(change.remove, name) == 0) items.push_back(item);
+  }
+  const auto kept = static_cast<std::ptrdiff_t>(items.size());
+  for (const std::string& text : change.add) {
+    SKEP_TRY_ASSIGN(const model::FileReference added, parse_file_reference(text));
+    SKEP_TRY_ASSIGN(const Json file, daemon.get(files_path(kind) + "/" + url_escape(added.name)));
+    const Json item = {
+        {"File",
+         {{"Name", added.target}, {"UID", added.uid}, {"GID", added.gid}, {"Mode", added.mode}}},
+        {prefix + "ID", text_at(file, "/ID")},
+        {prefix + "Name", text_at(file, "/Spec/Name")}};
+    // Two added ones with the same target are both sent, and the daemon refuses them.
+    const auto same = std::find_if(items.begin(), items.begin() + kept,
+                                   [&](const Json& old) { return path_of(old) == path_of(item); });
+    if (same == items.begin() + kept) {
+      items.push_back(item);
+    } else {
+      *same = item;
+    }
+  }
+  spec["TaskTemplate"]["ContainerSpec"][field] = std::move(items);
+  return {};
+}
+
+}  // namespace skep::cli

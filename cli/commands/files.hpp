@@ -1,0 +1,24 @@
+// A service's configs and secrets on the command line: --config, --secret, and their -add and -rm
+// forms. files.cpp also has the commands `skep config` and `skep secret`.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "cli/client/daemon.hpp"
+#include "cli/commands/spec_lists.hpp"
+#include "core/model/files.hpp"
+
+namespace skep::cli {
+
+// "NAME" or "source=NAME,target=FILE,uid=0,gid=0,mode=0444" as a reference without an id.
+// Errors: invalid.
+Result<model::FileReference> parse_file_reference(const std::string& text);
+
+// Changes the references of one kind in a service's spec. References are removed by the name of
+// their source. An added one replaces the one with the same target. Errors: those of the daemon,
+// such as not_found.
+Status edit_files(const model::FileKind& kind, const ListChange& change, const Daemon& daemon,
+                  Json& spec);
+
+}  // namespace skep::cli
