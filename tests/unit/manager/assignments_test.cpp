@@ -23,10 +23,11 @@ struct FeedWorld {
     return store.apply(++index, {model::WallTime{1}, std::move(changes), {}});
   }
 
-  model::Service service(size_t label_bytes) {
+  model::Service service(size_t label_bytes, std::vector<model::FileReference> configs = {}) {
     model::ServiceSpec spec;
     spec.name = "s" + std::to_string(index);
     spec.task.container.image = "busybox:1.28.3";
+    spec.task.container.configs = std::move(configs);
     spec.labels["filling"] = std::string(label_bytes, 'x');
     model::Service made;
     made.id = model::ServiceId{ids.next()};
@@ -119,4 +120,34 @@ TEST_CASE("a diff against another generation is rejected as a gap") {
   item.set_base(7);
   item.set_generation(8);
   CHECK(state.apply(item).error().kind == ErrorKind::conflict);
+}
+
+// Docker's workers lost their sessions over configs that together filled a message.
+TEST_CASE("a node has the configs of its tasks, however large, and only while they may run") {
+  FeedWorld world;
+  std::vector<model::FileReference> references;
+  for (int i = 0; i < 10; ++i) {
+    const model::Config config{
+        {world.ids.next()}, {}, {"c" + std::to_string(i), {}, std::string(1'000'000, 'x'), ""}};
+    world.apply({store::upsert(config)});
+    if (i > 0) references.push_back({config.id.str(), config.spec.name, config.spec.name});
+  }
+  const model::Service service = world.service(0, references);
+  model::Task first = world.task(service, 1);
+  model::Task second = world.task(service, 2);
+  world.apply({store::upsert(first), store::upsert(second)});
+  manager::AssignmentFeed feed(world.node);
+  agent::AssignmentState state;
+  const auto files_after = [&](const model::Task& task) {
+    for (const store::RowChange& change : world.apply({store::upsert(task)}).changes)
+      feed.follow(change);
+    deliver(feed, world, state);
+    return state.set().tasks.at(0).files->size();
+  };
+  CHECK(files_after(first) == 9);
+  first.desired = model::TaskState::shutdown;
+  CHECK(files_after(first) == 9);
+  second.status.state = model::TaskState::complete;
+  CHECK(files_after(second) == 0);
+  CHECK(files_after(world.task(service, 3)) == 9);
 }

@@ -1,4 +1,4 @@
-// Tests creating, relabelling and removing configs, and invalid requests.
+// Tests creating, relabelling and removing configs and secrets, and their use by services.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/file_requests.hpp"
 
@@ -101,4 +101,100 @@ TEST_CASE("a config is part of the snapshot") {
   loaded.load(world.entries(), std::move(*state));
   CHECK(*loaded.config(id) == *world.store().config(id));
   CHECK(loaded.config_by_name("a")->id == id);
+}
+
+namespace {
+
+// A service "db" that runs with the secret "old". The secret "new" is unused.
+struct SecretWorld : World {
+  SecretWorld() : World(1) {
+    wanted.task.container.secrets = {reference("old")};
+    db = create(wanted);
+    agents_obey();
+    next = reference("new");
+  }
+  model::FileReference reference(const std::string& name) {
+    const auto id = ask([&](store::Draft& draft) {
+      return planner::create_file<model::Secret>(draft, {name, {}, "password", ""}, ids());
+    });
+    return {id.value().str(), name, "password"};
+  }
+  Status use(const std::vector<model::FileReference>& secrets) {
+    wanted.task.container.secrets = secrets;
+    return ask([&](store::Draft& draft) {
+      return planner::update_service(draft, db, draft.service(db)->meta.version, wanted);
+    });
+  }
+  Status remove(const std::string& name) {
+    return ask([&](store::Draft& draft) {
+      return planner::remove_file<model::Secret>(draft, draft.by_name<model::Secret>(name)->id);
+    });
+  }
+  void replace_tasks() {
+    for (int step = 0; step < 8; ++step) agents_obey();
+  }
+
+  model::ServiceSpec wanted = World::spec("db", 2);
+  model::ServiceId db;
+  model::FileReference next;
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(SecretWorld, "a secret can't be removed while a task may still start with it") {
+  CHECK(remove("old").error().message == "secret 'old' is in use by the following service: db");
+  REQUIRE(use({next}));
+  CHECK_FALSE(remove("new"));
+  CHECK_FALSE(remove("old"));  // the second slot still has it
+  replace_tasks();
+  CHECK(remove("old"));
+  REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, db); }));
+  CHECK(remove("new"));  // although its tasks haven't stopped, as `stack rm` needs it
+}
+
+TEST_CASE_METHOD(SecretWorld, "a rollback never leads to a spec whose secret is gone") {
+  wanted.update.emplace().failure_action = model::UpdateFailureAction::rollback;
+  REQUIRE(use({next}));
+  replace_tasks();
+  CHECK_FALSE(remove("old"));  // the update is still watched, and may roll back by itself
+  pass(std::chrono::seconds(6));
+  REQUIRE(remove("old"));
+  const Status rolled_back = ask([&](store::Draft& draft) {
+    return planner::rollback_service(draft, db, draft.service(db)->meta.version);
+  });
+  CHECK(rolled_back.error().message ==
+        "the previous spec can't run any more: secret not found: old");
+}
+
+TEST_CASE_METHOD(SecretWorld, "a reference that can't work is refused with the reason") {
+  const auto refusal = [&](const std::vector<model::FileReference>& secrets) {
+    const uint64_t before = entries();
+    const Status used = use(secrets);
+    CHECK(entries() == before);
+    return used ? "" : used.error().message;
+  };
+  CHECK(refusal({{"no id", "new", "t"}}) == "secret not found: new");
+  CHECK(refusal({{next.id, "old", "t"}}) == "secret not found: old");
+  CHECK_THAT(refusal({{next.id, "new", "../.."}}),
+             Catch::EndsWith("secret new has an invalid file name"));
+  CHECK_THAT(refusal({{next.id, "new", "t", "postgres"}}),
+             Catch::EndsWith("uid and gid must be numbers"));
+  CHECK_THAT(refusal({next, {next.id, "new", "/run/secrets/password"}}),
+             Catch::EndsWith("have a conflicting target: /run/secrets/password"));
+}
+
+TEST_CASE_METHOD(SecretWorld,
+                 "a secret's labels can change without its data, which has 500 KiB at most") {
+  const auto old = store().by_name<model::Secret>("old");
+  ask([&](store::Draft& draft) {
+    const auto update = [&](const model::FileSpec& sent) {
+      return planner::update_file<model::Secret>(draft, old->id, old->meta.version, sent);
+    };
+    CHECK(update({"old", {}, "other", ""}).error().message == "only updates to Labels are allowed");
+    CHECK(update({"old", {{"a", "b"}}, "", ""}));
+    CHECK_FALSE(planner::create_file<model::Secret>(
+        draft, {"big", {}, std::string(512'001, 'x'), ""}, ids()));
+    return 0;
+  });
+  CHECK(store().get(old->id)->spec == model::FileSpec{"old", {{"a", "b"}}, "password", ""});
 }
