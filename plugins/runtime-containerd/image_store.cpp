@@ -59,6 +59,16 @@ std::string chain_of(const std::vector<std::string>& diff_ids) {
   return chain;
 }
 
+// Builders write null for what is unset, in the configuration and in its member "config". Deeper
+// down, keys are the user's and stay.
+void drop_nulls(sdk::json& config) {
+  if (!config.is_object()) return;
+  for (auto member = config.begin(); member != config.end();) {
+    if (member.key() == "config") drop_nulls(*member);
+    member = member->is_null() ? config.erase(member) : std::next(member);
+  }
+}
+
 }  // namespace
 
 const sdk::json& ImageFacts::run_config() const {
@@ -120,11 +130,8 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
   }
   facts->id = manifest.at("config").at("digest").get<std::string>();
   const std::string config = read_content(facts->id);
-  // Builders write null for what is unset.
-  facts->config =
-      sdk::json::parse(config, [](int, sdk::json::parse_event_t event, const sdk::json& value) {
-        return event != sdk::json::parse_event_t::value || !value.is_null();
-      });
+  facts->config = sdk::json::parse(config);
+  drop_nulls(facts->config);
   facts->size += static_cast<int64_t>(config.size());
   for (const sdk::json& layer : manifest.at("layers"))
     facts->size += layer.value("size", int64_t{0});
