@@ -197,7 +197,12 @@ RegistryAnswer RegistryClient::send(const std::string& url, const std::string& a
   for (const std::string& type : headers_named(curl, "Content-Type")) {
     answer.media_type = type.substr(0, type.find(';'));
   }
-  answer.challenges = headers_named(curl, "WWW-Authenticate");
+  // The target of a redirect, such as a CDN, must not choose where the login goes.
+  const char* last_url = nullptr;
+  curl_easy_getinfo(curl, CURLINFO_EFFECTIVE_URL, &last_url);
+  if (last_url != nullptr && strcasecmp(server_of(last_url).c_str(), server_of(url).c_str()) == 0) {
+    answer.challenges = headers_named(curl, "WWW-Authenticate");
+  }
   return answer;
 }
 

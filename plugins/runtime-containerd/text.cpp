@@ -108,9 +108,11 @@ std::string normalise_reference(std::string_view reference) {
   }
   const size_t first_slash = name.find('/');
   const std::string first = name.substr(0, first_slash);
+  // Docker's rule. A repository's name has no capitals, so a part with one is a host.
   const bool has_registry =
       first_slash != std::string::npos &&
-      (first.find_first_of(".:") != std::string::npos || first == "localhost");
+      (first.find_first_of(".:ABCDEFGHIJKLMNOPQRSTUVWXYZ") != std::string::npos ||
+       first == "localhost");
   if (!has_registry) {
     const bool official = first_slash == std::string::npos;
     name.insert(0, official ? "docker.io/library/" : "docker.io/");

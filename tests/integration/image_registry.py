@@ -3,7 +3,7 @@
 Port 5001 is open, 5002 wants the password "right" (Basic), and 5003 wants a token for it, over TLS with FOLDER/ca.crt.
 An image is an index of a variant that this machine can't run, ours, and an attestation. It has a user, a volume and
 a health check, and a stop signal if its build is "one". While FOLDER/silent exists no request is answered. Each request
-adds a line to FOLDER/requests.
+adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003.
 SPDX-License-Identifier: Apache-2.0
 """
 import base64
@@ -83,6 +83,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         path, port, given = self.path.split("?")[0], self.server.server_address[1], self.headers["Authorization"]
         if path == "/token":
             return self.answer(200, b'{"token": "pass"}') if given == LOGIN else self.answer(401)
+        if path.startswith("/v2/redirected/"):
+            return self.answer(307, Location=f"https://{address}:5003/v2/app/manifests/latest")
         if port == 5002 and given != LOGIN:
             return self.answer(401, WWW_Authenticate='Basic realm="test"')
         if port == 5003 and given != "Bearer pass":

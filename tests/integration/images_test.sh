@@ -82,6 +82,13 @@ scene_login() {
   expect_match @sha256: image_of token
   wait_until 30 serves token five
 
+  # Regression: the target of a redirect named its own token server, and got the login.
+  cp "$scratch/ca.crt" "$certs/$host:5001/" && echo "ca = 'ca.crt'" >>"$certs/$host:5001/hosts.toml"
+  : >"$scratch/requests"
+  expect_match 'access denied' curl -s --unix-socket "${DOCKER_HOST#unix://}" "http://skep/distribution/$host:5001/redirected/json" \
+    -H "X-Registry-Auth: $(printf '{"username":"user","password":"right"}' | base64)"
+  expect_failure grep /token "$scratch/requests"
+
   plain_http $host:5002
   printf '#!/bin/sh\necho %q\n' '{"Username":"user","Secret":"right"}' >"$scratch/docker-credential-test"
   chmod +x "$scratch/docker-credential-test"

@@ -5,6 +5,8 @@
 #include <catch2/catch.hpp>
 #include <fstream>
 
+#include "core/model/image_reference.hpp"
+#include "runtime-containerd/text.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace skep::containerd {
@@ -33,6 +35,13 @@ TEST_CASE("without settings only a registry on loopback may speak plain HTTP") {
   CHECK(none.urls("127.example:5000") == Texts{"https://127.example:5000/v2"});
   CHECK(none.urls("localhost:5000").back() == "http://localhost:5000/v2");
   CHECK(none.urls("[::1]:5000").back() == "http://[::1]:5000/v2");
+}
+
+// Regression: the host took MyReg for a registry and gave its login, which the driver sent to the Hub.
+TEST_CASE("the driver and the host agree on an image's registry") {
+  const std::string image =
+      GENERATE("app", "team/app:1", "MyReg/app", "localhost/app", "r.test/app", "r:5000/app");
+  CHECK(normalise_reference(image) == model::full_image_name(image));
 }
 
 TEST_CASE("mirrors are tried in the order of the file, and the server last") {
