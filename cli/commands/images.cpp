@@ -138,6 +138,9 @@ struct PullOptions {
 
 Result<int> pull(const PullOptions& options, const std::string& text, const Session& session) {
   Reference name = split_reference(text);
+  if (name.tag.empty() && name.repository != text) {
+    return fail(ErrorKind::invalid, "invalid reference format");
+  }
   if (name.tag.empty() && !options.all_tags) {
     name.tag = "latest";
     if (!options.quiet) std::printf("Using default tag: latest\n");

@@ -42,6 +42,7 @@ scene_digest() {
   wait_until 30 serves shop_app two
   expect_match "^$app@sha256:" image_of shop_app
   first=$(container shop_app)
+  expect_match 'No such image' docker rmi -f "never/pulled@$(image_of shop_app | cut -d@ -f2)"
 
   touch "$scratch/silent"
   SECONDS=0
@@ -59,6 +60,7 @@ scene_digest() {
 
 scene_tag() {
   local first
+  expect_match 'invalid reference format' "$SKEP" pull "${app%:*}@"
   push one && create tag --no-resolve-image "$app"
   wait_until 30 serves tag one
   first=$(container tag)
