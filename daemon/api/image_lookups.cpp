@@ -29,12 +29,16 @@ void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms
 
 // Platforms belong to a digest. Clients that don't look it up again either leave them out (stack
 // deploy), which would replace every task, or send the last image's back (service update).
-void follow_digest(const model::TaskSpec& before, model::TaskSpec& task) {
+// They also send those back if their lookup of the new image found none.
+void follow_digest(const model::TaskSpec& before, const std::deque<std::string>& without_platforms,
+                   model::TaskSpec& task) {
   if (!is_pinned(before)) return;
   const bool same = model::full_image_name(before.container.image) ==
                     model::full_image_name(task.container.image);
   if (same && platforms_of(task).empty()) set_platforms(task, platforms_of(before));
-  if (!is_pinned(task) && platforms_of(task) == platforms_of(before)) set_platforms(task, {});
+  const std::string digest = task.container.image.substr(task.container.image.find('@') + 1);
+  const bool unknown = !is_pinned(task) || std::ranges::count(without_platforms, digest) > 0;
+  if (!same && unknown && platforms_of(task) == platforms_of(before)) set_platforms(task, {});
 }
 
 // As clients do, so that their next deploy finds no difference.
@@ -65,6 +69,15 @@ void ImageLookups::note_failure(const std::string& image, Error error) {
   failures_.push_back({model::full_image_name(image), std::move(error), base::mono_time()});
 }
 
+void ImageLookups::note_success(const std::string& image, const agent::RemoteImage& found) {
+  const std::string name = model::full_image_name(image);
+  std::erase_if(failures_, [&](const Failure& failure) { return failure.image == name; });
+  std::erase(without_platforms_, found.digest);
+  if (!found.platforms.empty()) return;
+  if (without_platforms_.size() == kFailuresMax) without_platforms_.pop_front();
+  without_platforms_.push_back(found.digest);
+}
+
 std::optional<Error> ImageLookups::take_failure(const std::string& image) {
   const base::MonoTime oldest = base::mono_time() - kFailureLifetime;
   while (!failures_.empty() && failures_.front().at < oldest) failures_.pop_front();
@@ -80,8 +93,11 @@ boost::asio::awaitable<std::vector<std::string>> ImageLookups::complete(
   const std::string image = task->container.image;
   std::optional<Error> failure = take_failure(image);
   const Result<std::optional<agent::RegistryAuth>> auth = parse_registry_auth(task->registry_auth);
-  // Without --with-registry-auth a client asks anonymously, although the service has a login.
-  if (failure && failure->kind == ErrorKind::denied && before != nullptr && auth && *auth) {
+  // Without --with-registry-auth a client asks anonymously, although the service has a login. Some
+  // registries then deny that the image exists.
+  const bool refused =
+      failure && (failure->kind == ErrorKind::denied || failure->kind == ErrorKind::not_found);
+  if (refused && before != nullptr && auth && *auth) {
     const Result<agent::RemoteImage> found = co_await images.resolve(image, *auth);
     if (found) pin(*task, *found);
     failure = found ? std::nullopt : std::optional(found.error());
@@ -98,7 +114,7 @@ boost::asio::awaitable<std::vector<std::string>> ImageLookups::complete(
         (keeps ? "the service keeps its digest " + recorded.substr(recorded.find('@') + 1)
                : "no digest is recorded"));
   }
-  if (before != nullptr) follow_digest(*before, *task);
+  if (before != nullptr) follow_digest(*before, without_platforms_, *task);
   co_return warnings;
 }
 

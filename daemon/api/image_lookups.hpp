@@ -26,6 +26,8 @@ class ImageLookups {
  public:
   // Notes that a client's lookup of `image` has failed.
   void note_failure(const std::string& image, Error error);
+  // Notes that it has succeeded, which makes earlier failures void.
+  void note_success(const std::string& image, const agent::RemoteImage& found);
 
   // Completes the image and platforms of `task`, which a client sent to replace `before` (null for
   // a new service). If the client was denied, looks the tag up with the task's own credentials.
@@ -42,7 +44,8 @@ class ImageLookups {
   };
   std::optional<Error> take_failure(const std::string& image);
 
-  std::deque<Failure> failures_;  // oldest first
+  std::deque<Failure> failures_;               // oldest first
+  std::deque<std::string> without_platforms_;  // digests whose lookups found none, oldest first
 };
 
 }  // namespace skep::api

@@ -197,6 +197,7 @@ asio::awaitable<Result<Response>> resolve_image(Context& context, const Request&
     context.image_lookups.note_failure(name, found.error());
     co_return fail(found.error());
   }
+  context.image_lookups.note_success(name, *found);
   Json platforms = Json::array();
   for (const agent::RemoteImage::Platform& one : found->platforms) {
     platforms.push_back(Json{{"architecture", one.architecture}, {"os", one.os}});

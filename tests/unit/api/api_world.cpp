@@ -153,8 +153,12 @@ class FakeImages final : public agent::Images {
   }
   // A private registry that has one digest for everything, and knows the user "u".
   asio::awaitable<Result<agent::RemoteImage>> resolve(
-      std::string, std::optional<agent::RegistryAuth> auth) override {
-    if (!auth || auth->username != "u") co_return fail(ErrorKind::denied, "denied");
+      std::string image, std::optional<agent::RegistryAuth> auth) override {
+    if (image == "anywhere")
+      co_return agent::RemoteImage{"sha256:" + std::string(64, 'c'), "", 1, {}};
+    const ErrorKind refusal =
+        image.starts_with("hidden") ? ErrorKind::not_found : ErrorKind::denied;
+    if (!auth || auth->username != "u") co_return fail(refusal, "denied");
     co_return agent::RemoteImage{"sha256:" + std::string(64, 'b'), "", 1, {{"linux", "arm64", ""}}};
   }
   asio::awaitable<Status> login(agent::RegistryAuth auth) override {

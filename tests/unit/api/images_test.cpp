@@ -81,6 +81,21 @@ TEST_CASE("a lookup that was denied to the client is repeated with the service's
   CHECK(world.stored().placement->platforms.at(0).architecture == "arm64");
 }
 
+TEST_CASE("so is a lookup of an image that its registry hides from strangers") {
+  PinnedWorld world(R"({"username":"u"})");
+  REQUIRE(world.ask("GET", "/distribution/hidden:1/json").status == 404);
+  world.update("hidden:1");
+  CHECK(world.stored().container.image == "hidden:1@sha256:" + std::string(64, 'b'));
+}
+
+TEST_CASE("a new digest whose platforms are unknown doesn't inherit the last image's") {
+  PinnedWorld world;
+  REQUIRE(world.ask("GET", "/distribution/anywhere/json").status == 200);
+  world.update("anywhere@sha256:" + std::string(64, 'c'),
+               R"(,"Placement":{"Platforms":[{"Architecture":"amd64","OS":"linux"}]})");
+  CHECK(world.stored().placement->platforms.empty());
+}
+
 TEST_CASE("a wrong login is 401, and a malformed one 400") {
   ApiWorld world;
   CHECK(world.ask("POST", "/auth", R"({"username":"u","email":""})").status == 200);
