@@ -19,6 +19,7 @@ constexpr size_t kReadThreads = 2;
 constexpr size_t kListPieceBytes = 128 << 10;
 constexpr std::chrono::seconds kStallMaxWhenBusy{3};
 constexpr std::chrono::seconds kStallMax{60};
+constexpr std::chrono::milliseconds kStallStep{50};
 
 // Prints a list piece by piece.
 class Pieces {
@@ -131,18 +132,19 @@ asio::awaitable<Result<Response>> LargeRead::send(Exchange& exchange,
   co_return Response::sent();
 }
 
-asio::awaitable<void> LargeRead::wait_out_stall() const {
-  for (auto stalled = kStallMaxWhenBusy; stalled <= kStallMax; stalled += kStallMaxWhenBusy) {
-    co_await async::sleep_for(kStallMaxWhenBusy);
-    if (turns_->waiting > 0) break;
+asio::awaitable<void> LargeRead::wait_out_stall() {
+  for (const auto end = stalled_ + kStallMax; stalled_ < end;) {
+    co_await async::sleep_for(kStallStep);
+    stalled_ += kStallStep;
+    if (turns_->waiting > 0 && stalled_ >= kStallMaxWhenBusy) break;
   }
 }
 
-asio::awaitable<bool> LargeRead::deliver(asio::awaitable<bool> write) const {
+asio::awaitable<bool> LargeRead::deliver(asio::awaitable<bool> write) {
   using namespace asio::experimental::awaitable_operators;
   const auto first = co_await (std::move(write) || wait_out_stall());
   if (first.index() == 0) co_return std::get<0>(first);
-  base::log_warning("api", "closed the connection of a client that stopped reading a list");
+  base::log_warning("api", "closed the connection of a client that read a list too slowly");
   co_return false;
 }
 

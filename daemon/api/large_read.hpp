@@ -10,12 +10,13 @@
 //
 // A list is printed one piece at a time, and the next piece only after the client has taken the
 // last. So a slow client holds a turn, a snapshot and one piece, but no thread. Turns are limited,
-// and a client that stops reading loses its connection: after 3 s if others are waiting, else after
-// a minute. See docs/decisions/0030.
+// so a client loses its connection if it takes nothing for a minute, or if others are waiting and it
+// has kept its list waiting for 3 s in all. See docs/decisions/0030.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <boost/asio/any_io_executor.hpp>
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <string>
@@ -86,9 +87,9 @@ class LargeRead {
  private:
   explicit LargeRead(Context& context);
   // Returns when the client has had enough time to take one piece.
-  asio::awaitable<void> wait_out_stall() const;
+  asio::awaitable<void> wait_out_stall();
   // False if the client has left or stalled.
-  asio::awaitable<bool> deliver(asio::awaitable<bool> write) const;
+  asio::awaitable<bool> deliver(asio::awaitable<bool> write);
   // The last holder of an old state frees its rows, which takes too long for the loop.
   void drop_snapshot() { snapshot_ = nullptr; }
   void end_turn();
@@ -96,6 +97,7 @@ class LargeRead {
   async::BlockingWork& work_;
   std::shared_ptr<ReadPool::Turns> turns_;  // null once the turn has ended
   Result<std::shared_ptr<const store::View>> snapshot_;
+  std::chrono::milliseconds stalled_{0};  // for how long the client has been waited for, in all
 };
 
 }  // namespace skep::api

@@ -99,6 +99,26 @@ TEST_CASE("when all turns are taken, a client that doesn't read is cut off and c
   CHECK(std::ranges::any_of(stalled, is_cut_off));
 }
 
+// Regression: the time limit began again with each piece, so slow clients kept all turns.
+TEST_CASE("when all turns are taken, a client that reads slowly is cut off too") {
+  BusyWorld world;
+  std::vector<Client> slow;
+  for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));
+  Client late = world.connect();
+  asio::write(late, asio::buffer(std::string("GET /tasks HTTP/1.0\r\n\r\n")));
+  std::string bytes(16 << 10, '\0');
+  auto next_read = std::chrono::steady_clock::now();
+  world.serve_until([&] {
+    if (std::chrono::steady_clock::now() < next_read) return false;
+    next_read += std::chrono::milliseconds(100);
+    for (Client& one : slow)
+      (void)recv(one.native_handle(), bytes.data(), bytes.size(), MSG_DONTWAIT);
+    return late.available() > 0;
+  });
+  CHECK(std::ranges::any_of(
+      slow, [&](Client& one) { return !world.body_of(one).ends_with("\r\n0\r\n\r\n"); }));
+}
+
 TEST_CASE("the matches of a short id prefix aren't all counted") {
   BusyWorld world;
   skep::test::apply(world.cluster.store, skep::test::at(1), [](store::Draft& draft) {
