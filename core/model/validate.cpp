@@ -142,13 +142,24 @@ Status validate_names(const ContainerSpec& container) {
   if (container.hostname.size() > kHostnameBytesMax) {
     return refuse(field + "Hostname", "must be at most 64 bytes");
   }
+  const DnsConfig dns = container.dns.value_or(DnsConfig{});
+  const std::pair<const char*, std::vector<std::string>> lines[] = {
+      {"Hostname", {container.hostname}},
+      {"Hosts", container.hosts},
+      {"DNSConfig.Search", dns.search},
+      {"DNSConfig.Options", dns.options}};
+  for (const auto& [name, texts] : lines) {
+    for (const std::string& text : texts) {
+      if (text.find_first_of("\r\n") != std::string::npos)
+        return refuse(field + name, "must not contain a line break");
+    }
+  }
   for (const std::string& host : container.hosts) {
     const std::string address = host.substr(0, host.find(' '));
     if (host.size() <= address.size() + 1 || !(is_ip_address(address) || address == "host-gateway"))
       return refuse(field + "Hosts", "'" + host + "' is not \"ADDRESS NAME\"");
   }
-  if (!container.dns) return {};
-  for (const std::string& server : container.dns->nameservers) {
+  for (const std::string& server : dns.nameservers) {
     if (!is_ip_address(server))
       return refuse(field + "DNSConfig.Nameservers", "'" + server + "' is not an IP address");
   }

@@ -91,8 +91,8 @@ std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
                                                         const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::set<model::Ipv4>> found;
-  // The lowest wins: of another stack, only reserved, idle, the zone's place.
-  std::tuple<bool, bool, bool, size_t> best;
+  // The lowest wins: of another stack, only reserved, idle, a host name, the zone's place.
+  std::tuple<bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
     const auto known = zones_.find(client.zones[place]);
     if (known == zones_.end()) continue;
@@ -100,7 +100,9 @@ std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
     for (const bool reserved : {false, true}) {
       for (const Record* record : zone.find(reserved ? zone.reserved : zone.by_name, wanted)) {
         const bool foreign = !client.stack.empty() && record->stack != client.stack;
-        const auto rank = std::tuple(foreign, reserved, record->idle, place);
+        const std::string host = lower_case(record->hostname);
+        const bool by_host = wanted == host || wanted == host + "." + lower_case(zone.name);
+        const auto rank = std::tuple(foreign, reserved, record->idle, by_host, place);
         if (!found || rank < best) {
           found.emplace();
           best = rank;

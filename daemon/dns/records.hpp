@@ -21,6 +21,8 @@ struct Record {
   bool idle = false;  // no task serves at the address, so other records of a name come first
   // Names that belong to the cluster even while no record has an address for them.
   std::vector<std::string> reserved = {};
+  // The one of `names` that is only a container's host name. Other records of that name come first.
+  std::string hostname = {};
 };
 
 // A change of one network's names.

@@ -40,8 +40,10 @@ dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
   std::vector<std::string> names = task.former_names;
   if (service) names.insert(names.end(), service->names.begin(), service->names.end());
   // A name of the service must keep leading to its virtual IP alone.
-  if (!task.hostname.empty() && std::ranges::count(names, task.hostname) == 0)
+  if (!task.hostname.empty() && std::ranges::count(names, task.hostname) == 0) {
     record.names.push_back(task.hostname);
+    record.hostname = task.hostname;
+  }
   if (!task.serves && !task.starting) return record;
   for (const std::string& name : names) {
     record.names.push_back("tasks." + name);

@@ -104,6 +104,14 @@ TEST_CASE("a stop signal must be valid for a container") {
   }
 }
 
+TEST_CASE("a name can't add lines to a container's hosts file or resolv.conf") {
+  ServiceSpec spec = good();
+  spec.task.container.dns.emplace().search = {"a\nnameserver 10.0.0.9"};
+  check_refused(spec, "TaskTemplate.ContainerSpec.DNSConfig.Search");
+  spec.task.container.hostname = "a\n10.0.0.9 db";
+  check_refused(spec, "TaskTemplate.ContainerSpec.Hostname");
+}
+
 TEST_CASE("log size and file count must be parsable") {
   ServiceSpec spec = good();
   spec.task.log_driver = LogDriver{"json-file", {{"max-size", "100mb"}, {"max-file", "3"}}};

@@ -238,6 +238,12 @@ TEST_CASE_METHOD(RoutedService, "a task's host name resolves, but doesn't join a
   CHECK(lookup("web") == Texts{"app"});
 }
 
+TEST_CASE_METHOD(RoutedService,
+                 "a service's name comes before a host name that only looks different") {
+  report(update_image([&] { spec.task.container.hostname = "WEB"; }), TaskState::running);
+  CHECK(lookup("web") == Texts{"app"});
+}
+
 TEST_CASE_METHOD(RoutedService, "a task that has ended keeps its flows until its node lets go") {
   spec.task.networks.clear();
   const model::TaskId next = update_image([] {});
