@@ -228,7 +228,7 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
   }
   if (all) {
     for (const drivers::ContainerState& container : *all) {
-      for (const drivers::ContainerMount& mount : container.spec.mounts) {
+      for (const drivers::ContainerMount& mount : container.mounts) {
         if (!mount.volume.empty()) holders[mount.volume].insert(container.id);
       }
     }

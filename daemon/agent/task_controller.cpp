@@ -232,7 +232,7 @@ asio::awaitable<Status> TaskController::make_container() {
       container_request(stored_.assigned, context_.options, context_.networks.namespace_path(id()));
   SKEP_CO_TRY_ASSIGN(std::vector<drivers::ContainerMount> wanted, co_await mounts());
   put_mounts(std::move(wanted), &request);
-  request.image = image_->reference;
+  request.spec.image = image_->reference;
   Result<drivers::CreatedContainer> made = co_await create(request);
   if (!made && made.error().kind == ErrorKind::not_found) {
     image_.reset();  // it was removed meanwhile

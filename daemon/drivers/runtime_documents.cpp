@@ -66,7 +66,7 @@ json mount_json(const ContainerMount& mount) {
   return document;
 }
 
-json ulimit_json(const Ulimit& ulimit) {
+json ulimit_json(const model::Ulimit& ulimit) {
   json document = json::object();
   document["name"] = ulimit.name;
   document["soft"] = ulimit.soft;
@@ -74,67 +74,60 @@ json ulimit_json(const Ulimit& ulimit) {
   return document;
 }
 
-void read_lists(const json& document, ContainerRequest& request) {
-  if (const auto list = document.find("ulimits"); list != document.end()) {
-    for (const json& entry : *list) {
-      request.ulimits.push_back({entry.at("name").get<std::string>(),
-                                 entry.at("soft").get<int64_t>(), entry.at("hard").get<int64_t>()});
-    }
+std::vector<ContainerMount> mounts_of(const json& request) {
+  std::vector<ContainerMount> mounts;
+  for (const json& entry : request.value("mounts", json::array())) {
+    ContainerMount& mount = mounts.emplace_back();
+    mount.type = named(entry, "type", kMountNames);
+    get(entry, "source", mount.source);
+    entry.at("target").get_to(mount.target);
+    get(entry, "read_only", mount.read_only);
+    get(entry, "populate", mount.populate);
+    get(entry, "volume", mount.volume);
+    get(entry, "size_bytes", mount.size_bytes);
+    get(entry, "mode", mount.mode);
   }
-  if (const auto list = document.find("mounts"); list != document.end()) {
-    for (const json& entry : *list) {
-      ContainerMount mount;
-      mount.type = named(entry, "type", kMountNames);
-      get(entry, "source", mount.source);
-      entry.at("target").get_to(mount.target);
-      get(entry, "read_only", mount.read_only);
-      get(entry, "populate", mount.populate);
-      get(entry, "volume", mount.volume);
-      get(entry, "size_bytes", mount.size_bytes);
-      get(entry, "mode", mount.mode);
-      request.mounts.push_back(std::move(mount));
-    }
-  }
+  return mounts;
 }
 
 }  // namespace
 
 json to_json(const ContainerRequest& request) {
+  const model::ContainerSpec& spec = request.spec;
   json document = json::object();
   document["id"] = request.id;
-  document["image"] = request.image;
-  if (request.command) document["command"] = *request.command;
-  if (request.args) document["args"] = *request.args;
-  put(document, "env", request.env);
-  put(document, "working_dir", request.working_dir);
-  put(document, "user", request.user);
-  put(document, "groups", request.groups);
-  put(document, "hostname", request.hostname);
-  put(document, "tty", request.tty);
-  put(document, "stdin_open", request.stdin_open);
-  put(document, "read_only", request.read_only);
-  put(document, "init", request.init);
-  put(document, "privileged", request.privileged);
-  put(document, "cap_add", request.cap_add);
-  put(document, "cap_drop", request.cap_drop);
-  put(document, "no_new_privileges", request.no_new_privileges);
-  put(document, "no_seccomp", request.no_seccomp);
-  put(document, "seccomp_profile", request.seccomp_profile);
-  put(document, "no_apparmor", request.no_apparmor);
-  put(document, "sysctls", request.sysctls);
-  for (const Ulimit& ulimit : request.ulimits) document["ulimits"].push_back(ulimit_json(ulimit));
-  if (request.oom_score_adj) document["oom_score_adj"] = *request.oom_score_adj;
+  document["image"] = spec.image;
+  put(document, "command", spec.command);
+  put(document, "args", spec.args);
+  put(document, "env", spec.env);
+  put(document, "working_dir", spec.working_dir);
+  put(document, "user", spec.user);
+  put(document, "groups", spec.groups);
+  put(document, "hostname", spec.hostname);
+  put(document, "tty", spec.tty);
+  put(document, "stdin_open", spec.stdin_open);
+  put(document, "read_only", spec.read_only);
+  put(document, "init", spec.init.value_or(false));
+  put(document, "cap_add", spec.capability_add);
+  put(document, "cap_drop", spec.capability_drop);
+  put(document, "no_new_privileges", spec.privileges.no_new_privileges);
+  put(document, "no_seccomp", spec.privileges.seccomp == model::SeccompMode::unconfined);
+  put(document, "seccomp_profile", spec.privileges.seccomp_profile);
+  put(document, "no_apparmor", spec.privileges.apparmor == model::AppArmorMode::disabled);
+  put(document, "sysctls", spec.sysctls);
+  for (const model::Ulimit& limit : spec.ulimits) document["ulimits"].push_back(ulimit_json(limit));
+  put(document, "oom_score_adj", spec.oom_score_adj);
   document["netns"] = request.netns;
   document["cgroup_parent"] = request.cgroup_parent;
   json resources = json::object();
-  put(resources, "nano_cpus", request.nano_cpus);
-  put(resources, "memory_bytes", request.memory_bytes);
-  put(resources, "pids", request.pids);
+  put(resources, "nano_cpus", request.limits.nano_cpus);
+  put(resources, "memory_bytes", request.limits.memory_bytes);
+  put(resources, "pids", request.limits.pids);
   if (!resources.empty()) document["resources"] = std::move(resources);
   for (const ContainerMount& mount : request.mounts) {
     document["mounts"].push_back(mount_json(mount));
   }
-  put(document, "labels", request.labels);
+  put(document, "labels", spec.labels);
   json& log = document["log"] = json::object();
   log["dir"] = request.log_dir;
   log["max_bytes"] = request.log_max_bytes;
@@ -169,47 +162,6 @@ json to_json(const RegistryAuth& auth) {
   return document;
 }
 
-ContainerRequest container_request(const json& document) {
-  ContainerRequest request;
-  document.at("id").get_to(request.id);
-  document.at("image").get_to(request.image);
-  get(document, "command", request.command);
-  get(document, "args", request.args);
-  get(document, "env", request.env);
-  get(document, "working_dir", request.working_dir);
-  get(document, "user", request.user);
-  get(document, "groups", request.groups);
-  get(document, "hostname", request.hostname);
-  get(document, "tty", request.tty);
-  get(document, "stdin_open", request.stdin_open);
-  get(document, "read_only", request.read_only);
-  get(document, "init", request.init);
-  get(document, "privileged", request.privileged);
-  get(document, "cap_add", request.cap_add);
-  get(document, "cap_drop", request.cap_drop);
-  get(document, "no_new_privileges", request.no_new_privileges);
-  get(document, "no_seccomp", request.no_seccomp);
-  get(document, "seccomp_profile", request.seccomp_profile);
-  get(document, "no_apparmor", request.no_apparmor);
-  get(document, "sysctls", request.sysctls);
-  get(document, "oom_score_adj", request.oom_score_adj);
-  get(document, "netns", request.netns);
-  get(document, "cgroup_parent", request.cgroup_parent);
-  if (const auto resources = document.find("resources"); resources != document.end()) {
-    get(*resources, "nano_cpus", request.nano_cpus);
-    get(*resources, "memory_bytes", request.memory_bytes);
-    get(*resources, "pids", request.pids);
-  }
-  read_lists(document, request);
-  get(document, "labels", request.labels);
-  if (const auto log = document.find("log"); log != document.end()) {
-    get(*log, "dir", request.log_dir);
-    get(*log, "max_bytes", request.log_max_bytes);
-    get(*log, "max_files", request.log_max_files);
-  }
-  return request;
-}
-
 CreatedContainer created_container(const json& document) {
   CreatedContainer created;
   if (const auto handle = document.find("handle"); handle != document.end()) {
@@ -235,7 +187,7 @@ ContainerExit container_exit(const json& document) {
 ContainerState container_state(const json& document) {
   ContainerState container;
   document.at("id").get_to(container.id);
-  container.spec = container_request(document.at("spec"));
+  container.mounts = mounts_of(document.at("spec"));
   get(document, "image", container.image);
   get(document, "image_id", container.image_id);
   container.state = named(document, "state", kStateNames);

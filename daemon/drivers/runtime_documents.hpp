@@ -16,7 +16,6 @@ nlohmann::json to_json(const ContainerRequest& request);
 nlohmann::json to_json(const ExecRequest& request);
 nlohmann::json to_json(const RegistryAuth& auth);
 
-ContainerRequest container_request(const nlohmann::json& document);
 CreatedContainer created_container(const nlohmann::json& document);
 StartedContainer started_container(const nlohmann::json& document);
 ContainerExit container_exit(const nlohmann::json& document);

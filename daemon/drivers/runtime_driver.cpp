@@ -95,7 +95,8 @@ asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHea
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
   // Drivers ignore members that they don't know, which here would leave the container unconfined.
-  if (request.no_new_privileges || !request.seccomp_profile.empty()) {
+  const model::Privileges& privileges = request.spec.privileges;
+  if (privileges.no_new_privileges || !privileges.seccomp_profile.empty()) {
     const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
     SKEP_CO_TRY_ASSIGN(const bool confines, co_await ask(*plugin_, capabilities, std::string(),
                                                          "{}", CallOptions(), &read_confinement));

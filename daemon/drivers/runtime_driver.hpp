@@ -3,8 +3,7 @@
 //
 // Translation only: no retries, policy or state. runtime_driver.cpp defines each operation's
 // deadline and key, and thus which operations wait for each other. Optional members mirror the
-// contract's "may be absent". An empty vector or map also means absent, unless it is wrapped in
-// `optional`.
+// contract's "may be absent". An empty vector or map also means absent. Times are RFC 3339 text.
 //
 // All calls run on the loop. Errors: the driver's own; ErrorKind::unimplemented if it lacks the
 // operation. A stream ends when the coroutine is cancelled (ErrorKind::cancelled) or the driver is
@@ -20,19 +19,13 @@
 #include <string>
 #include <vector>
 
+#include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 
 namespace skep::drivers {
 
 class Plugin;
-
-struct Ulimit {
-  std::string name;
-  int64_t soft = 0;
-  int64_t hard = 0;
-  bool operator==(const Ulimit&) const = default;
-};
 
 struct ContainerMount {
   enum class Type : uint8_t { bind, tmpfs };
@@ -47,42 +40,18 @@ struct ContainerMount {
   bool operator==(const ContainerMount&) const = default;
 };
 
-// The container for create(). Times are milliseconds or RFC 3339 text, and sizes are bytes.
+// The container for create().
 struct ContainerRequest {
-  std::string id;                                   // 64 hex, chosen by us
-  std::string image;                                // fully qualified reference or image id
-  std::optional<std::vector<std::string>> command;  // replaces the image's entrypoint and its cmd
-  std::optional<std::vector<std::string>> args;     // replaces the image's cmd
-  std::vector<std::string> env;                     // "K=V"; overrides image
-  std::string working_dir;
-  std::string user;
-  std::vector<std::string> groups;
-  std::string hostname;
-  bool tty = false;
-  bool stdin_open = false;
-  bool read_only = false;
-  bool init = false;
-  bool privileged = false;
-  std::vector<std::string> cap_add;
-  std::vector<std::string> cap_drop;
-  bool no_new_privileges = false;
-  bool no_seccomp = false;
-  std::string seccomp_profile;  // JSON in Docker's format; empty: the driver's default
-  bool no_apparmor = false;
-  std::map<std::string, std::string> sysctls;
-  std::vector<Ulimit> ulimits;
-  std::optional<int64_t> oom_score_adj;
+  std::string id;  // 64 hex, chosen by us
+  // Its image is a fully qualified reference or an image id. Its mounts are replaced by `mounts`.
+  model::ContainerSpec spec;
+  model::Resources limits;
   std::string netns;          // path; caller creates it
   std::string cgroup_parent;  // "/skep/NODE"
-  int64_t nano_cpus = 0;      // 0: no limit, also below
-  int64_t memory_bytes = 0;
-  int64_t pids = 0;
   std::vector<ContainerMount> mounts;
-  std::map<std::string, std::string> labels;
   std::string log_dir;
   int64_t log_max_bytes = 0;
   int64_t log_max_files = 0;
-  bool operator==(const ContainerRequest&) const = default;
 };
 
 struct CreatedContainer {
@@ -105,7 +74,7 @@ struct ContainerExit {
 struct ContainerState {
   enum class State : uint8_t { created, running, paused, stopped };
   std::string id;
-  ContainerRequest spec;  // as passed to create()
+  std::vector<ContainerMount> mounts;  // as passed to create()
   std::string image;
   std::string image_id;
   State state = State::created;

@@ -45,13 +45,6 @@ int64_t log_option(const model::TaskSpec& spec, const char* name, int64_t otherw
   return model::parse_size(at->second).value_or(otherwise);
 }
 
-void put_limits(const model::TaskSpec& spec, drivers::ContainerRequest* request) {
-  if (!spec.limits) return;
-  request->nano_cpus = spec.limits->nano_cpus;
-  request->memory_bytes = spec.limits->memory_bytes;
-  request->pids = spec.limits->pids;
-}
-
 }  // namespace
 
 std::string container_hostname(const AssignedTask& assigned) {
@@ -74,38 +67,18 @@ drivers::ContainerRequest container_request(const AssignedTask& assigned,
   const model::ContainerSpec& spec = assigned.spec->container;
   drivers::ContainerRequest request;
   request.id = container_id_of(assigned.task.id);
-  request.image = model::full_image_name(spec.image);
-  if (!spec.command.empty()) request.command = spec.command;
-  if (!spec.args.empty()) request.args = spec.args;
-  request.env = spec.env;
-  request.working_dir = spec.working_dir;
-  request.user = spec.user;
-  request.groups = spec.groups;
-  request.hostname = container_hostname(assigned);
-  request.tty = spec.tty;
-  request.stdin_open = spec.stdin_open;
-  request.read_only = spec.read_only;
-  request.init = spec.init.value_or(false);
-  request.cap_add = spec.capability_add;
-  request.cap_drop = spec.capability_drop;
-  request.no_new_privileges = spec.privileges.no_new_privileges;
-  request.no_seccomp = spec.privileges.seccomp == model::SeccompMode::unconfined;
-  request.seccomp_profile = spec.privileges.seccomp_profile;
-  request.no_apparmor = spec.privileges.apparmor == model::AppArmorMode::disabled;
-  request.sysctls = spec.sysctls;
-  for (const model::Ulimit& limit : spec.ulimits) {
-    request.ulimits.push_back({limit.name, limit.soft, limit.hard});
-  }
-  if (spec.oom_score_adj != 0) request.oom_score_adj = spec.oom_score_adj;
+  request.spec = spec;
+  request.spec.image = model::full_image_name(spec.image);
+  request.spec.hostname = container_hostname(assigned);
+  request.spec.labels = task_labels(assigned);
+  request.limits = assigned.spec->limits.value_or(model::Resources());
   request.netns = netns_path;
   request.cgroup_parent = options.cgroup_parent;
-  put_limits(*assigned.spec, &request);
   const ContainerFiles files{container_files_folder(options, request.id)};
   request.mounts = {bind_mount(files.hosts(), "/etc/hosts"),
                     bind_mount(files.hostname(), "/etc/hostname"),
                     bind_mount(files.resolv(), "/etc/resolv.conf")};
   for (drivers::ContainerMount& file : request.mounts) file.read_only = spec.read_only;
-  request.labels = task_labels(assigned);
   request.log_dir = container_log_folder(options, request.id);
   request.log_max_bytes = log_option(*assigned.spec, "max-size", options.log_max_bytes);
   request.log_max_files = log_option(*assigned.spec, "max-file", options.log_max_files);

@@ -26,20 +26,17 @@ TEST_CASE("host-gateway in a container's hosts maps to the node") {
   CHECK(hosts_text(spec, "web", "", "").find("gateway") == std::string::npos);
 }
 
-TEST_CASE("command replaces the entrypoint, args the command") {
+TEST_CASE("a container has its log options, and its short id as host name") {
   AssignedTask task = World::task(1);
   auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.args = {"sleep", "10"};
   spec->log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}, {"max-file", "2"}}};
   task.spec = spec;
   AgentOptions options;
   options.data_dir = "/d";
   const drivers::ContainerRequest request = container_request(task, options, "/n");
-  CHECK_FALSE(request.command.has_value());
-  CHECK(request.args == spec->container.args);
   CHECK(request.log_max_bytes == 10 << 20);
   CHECK(request.log_max_files == 2);
-  CHECK(request.hostname == request.id.substr(0, 12));
+  CHECK(request.spec.hostname == request.id.substr(0, 12));
 }
 
 TEST_CASE("registry credentials are decoded from base64") {

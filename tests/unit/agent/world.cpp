@@ -48,8 +48,8 @@ Status FakeRuntime::told(const std::string& operation) {
 
 Reply<drivers::CreatedContainer> FakeRuntime::create(drivers::ContainerRequest request) {
   SKEP_CO_TRY(hindered("create"));
-  if (!images.contains(request.image)) {
-    co_return fail(ErrorKind::not_found, "No such image: " + request.image);
+  if (!images.contains(request.spec.image)) {
+    co_return fail(ErrorKind::not_found, "No such image: " + request.spec.image);
   }
   containers[request.id].request = request;
   while (fills) co_await changed.changed();
@@ -113,7 +113,7 @@ drivers::ContainerState FakeRuntime::state_of(const std::string& id) const {
   const Made& made = containers.at(id);
   drivers::ContainerState state;
   state.id = id;
-  state.spec = made.request;
+  state.mounts = made.request.mounts;
   state.state = made.state;
   state.pid = made.state == State::running ? 4711 : 0;
   if (made.state == State::stopped) state.exit_code = made.exit_code;

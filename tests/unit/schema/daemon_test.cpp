@@ -34,26 +34,28 @@ const std::string digest = "sha256:" + std::string(64, 'c');
 skep::drivers::ContainerRequest full_container() {
   skep::drivers::ContainerRequest request;
   request.id = id;
-  request.image = "docker.io/library/httpd:2.4";
-  request.command = {"httpd", "-X"};
-  request.args = {"-v"};
-  request.env = {"A=1"};
-  request.working_dir = "/srv";
-  request.user = "1:1";
-  request.groups = {"2"};
-  request.hostname = "web";
-  request.tty = request.stdin_open = request.read_only = request.init = request.privileged = true;
-  request.cap_add = {"ALL"};
-  request.cap_drop = {"CAP_CHOWN"};
-  request.no_seccomp = request.no_apparmor = true;
-  request.sysctls = {{"net.ipv4.ip_forward", "1"}};
-  request.ulimits = {{"nofile", 1024, -1}};
-  request.oom_score_adj = -500;
+  request.spec.image = "docker.io/library/httpd:2.4";
+  request.spec.command = {"httpd", "-X"};
+  request.spec.args = {"-v"};
+  request.spec.env = {"A=1"};
+  request.spec.working_dir = "/srv";
+  request.spec.user = "1:1";
+  request.spec.groups = {"2"};
+  request.spec.hostname = "web";
+  request.spec.tty = request.spec.stdin_open = request.spec.read_only = true;
+  request.spec.init = true;
+  request.spec.capability_add = {"ALL"};
+  request.spec.capability_drop = {"CAP_CHOWN"};
+  request.spec.privileges.seccomp = skep::model::SeccompMode::unconfined;
+  request.spec.privileges.apparmor = skep::model::AppArmorMode::disabled;
+  request.spec.sysctls = {{"net.ipv4.ip_forward", "1"}};
+  request.spec.ulimits = {{"nofile", 1024, -1}};
+  request.spec.oom_score_adj = -500;
   request.netns = "/run/skep/netns/t";
   request.cgroup_parent = "/skep/node1";
-  request.nano_cpus = 500'000'000;
-  request.memory_bytes = 1 << 20;
-  request.pids = 100;
+  request.limits.nano_cpus = 500'000'000;
+  request.limits.memory_bytes = 1 << 20;
+  request.limits.pids = 100;
   skep::drivers::ContainerMount bind;
   bind.source = "/srv";
   bind.target = "/data";
@@ -62,7 +64,7 @@ skep::drivers::ContainerRequest full_container() {
   memory.type = skep::drivers::ContainerMount::Type::tmpfs;
   memory.target = "/tmp";
   request.mounts = {bind, memory};
-  request.labels = {{"a", "b"}};
+  request.spec.labels = {{"a", "b"}};
   request.log_dir = "/var/lib/skep/logs/x";
   request.log_max_bytes = 1 << 20;
   request.log_max_files = 3;
@@ -72,7 +74,7 @@ skep::drivers::ContainerRequest full_container() {
 skep::drivers::ContainerRequest small_container() {
   skep::drivers::ContainerRequest request;
   request.id = id;
-  request.image = digest;
+  request.spec.image = digest;
   request.netns = "/run/skep/netns/t";
   request.cgroup_parent = "/skep/node1";
   request.log_dir = "/var/lib/skep/logs/x";
@@ -172,10 +174,10 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
   RuntimeDriver runtime(driver.plugin());
   skep::drivers::ContainerRequest request = small_container();
   SECTION("no new privileges") {
-    request.no_new_privileges = true;
+    request.spec.privileges.no_new_privileges = true;
   }
   SECTION("a seccomp profile") {
-    request.seccomp_profile = "{}";
+    request.spec.privileges.seccomp_profile = "{}";
   }
   CHECK_FALSE(driver.outcome(runtime.create(request)).has_value());
   CHECK(driver.requests("skep.runtime/1").empty());
