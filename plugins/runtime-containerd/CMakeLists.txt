@@ -48,6 +48,25 @@ target_link_libraries(skep_containerd_messages PUBLIC protobuf)
 set_target_properties(skep_containerd_messages PROPERTIES CXX_VISIBILITY_PRESET hidden UNITY_BUILD ON
   UNITY_BUILD_BATCH_SIZE 0)
 
+# schema_members.hpp lists the members of each create request, as the SDK's schemas have them. A repeated request is
+# compared by these: the contract says to ignore any other.
+set(members "#pragma once\n#include <array>\n")
+function(list_members constant schema)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/schema/${schema})
+  file(READ ${CMAKE_SOURCE_DIR}/sdk/schema/${schema} text)
+  string(JSON properties GET "${text}" ${ARGN} properties)
+  string(JSON count LENGTH "${properties}")
+  math(EXPR last "${count} - 1")
+  foreach(at RANGE ${last})
+    string(JSON name MEMBER "${properties}" ${at})
+    string(APPEND names "\"${name}\", ")
+  endforeach()
+  set(members "${members}inline constexpr std::array ${constant}{${names}};\n" PARENT_SCOPE)
+endfunction()
+list_members(kRecordMembers runtime.json definitions spec)
+list_members(kExecMembers runtime-exec.json operations create request)
+file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
+
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
   apparmor.cpp cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp

@@ -7,7 +7,6 @@
 #include <google/protobuf/empty.pb.h>
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
@@ -16,6 +15,7 @@
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
+#include "schema_members.hpp"
 
 namespace skep::containerd {
 
@@ -38,13 +38,8 @@ Request for_process(const json& request) {
   return message;
 }
 
-// The members that create() uses. Others are ignored.
-constexpr std::array kKnownMembers{"id",          "exec_id", "argv",       "env",   "user",
-                                   "working_dir", "tty",     "privileged", "stdin", "stdout",
-                                   "stderr",      "rows",    "cols"};
-
 bool asks_the_same_process(const json& one, const json& other) {
-  return std::ranges::all_of(kKnownMembers, [&](const char* member) {
+  return std::ranges::all_of(kExecMembers, [&](const char* member) {
     return one.value(member, json()) == other.value(member, json());
   });
 }

@@ -4,49 +4,14 @@
 #include "runtime-containerd/record.hpp"
 
 #include <algorithm>
-#include <array>
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
+#include "schema_members.hpp"
 
 namespace skep::containerd {
 
 using sdk::Failure;
 using sdk::json;
-
-namespace {
-
-// The members that create() uses. Others are ignored.
-constexpr std::array kRecordMembers{"id",
-                                    "image",
-                                    "command",
-                                    "args",
-                                    "env",
-                                    "working_dir",
-                                    "user",
-                                    "groups",
-                                    "hostname",
-                                    "tty",
-                                    "stdin_open",
-                                    "read_only",
-                                    "init",
-                                    "privileged",
-                                    "cap_add",
-                                    "cap_drop",
-                                    "no_new_privileges",
-                                    "no_seccomp",
-                                    "seccomp_profile",
-                                    "no_apparmor",
-                                    "sysctls",
-                                    "ulimits",
-                                    "oom_score_adj",
-                                    "netns",
-                                    "cgroup_parent",
-                                    "resources",
-                                    "mounts",
-                                    "labels",
-                                    "log"};
-
-}  // namespace
 
 std::string text_of(const json& request, const char* member) {
   const auto found = request.find(member);
