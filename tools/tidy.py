@@ -46,6 +46,7 @@ LAYERS = [
      "skepd uses the resolver through resolver.hpp"),
     (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),
+    (r"daemon/agent/lifecycle/", r"daemon/agent/(assignments|task_\w+)\.", "a container doesn't know who owns it"),
     (r"daemon/agent/images/", r"daemon/agent/(?!images/)\w+/", "images use no other folder of the agent"),
     (r"daemon/agent/volumes/", r"daemon/agent/(?!volumes/|containers/containers\.)\w+/",
      "of the agent's other folders, volumes use only containers.hpp"),

@@ -4,7 +4,10 @@ find_package(nlohmann_json REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp task_controller.cpp
+  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
+    task_container.cpp task_controller.cpp
+    lifecycle/container_controller.cpp lifecycle/files_step.cpp lifecycle/image_step.cpp lifecycle/mounts_step.cpp
+    lifecycle/network_step.cpp lifecycle/runtime_step.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/resolv_conf.cpp

@@ -1,5 +1,5 @@
 // The set of tasks and three background activities: monitoring the runtime's health, sweeping
-// resources that no task needs, and batching the reports of each loop iteration.
+// resources without an owner, and batching the reports of each loop iteration.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
@@ -37,13 +37,12 @@ namespace asio = boost::asio;
 
 namespace {
 
-// The volumes that these tasks' containers hold or are about to hold.
-VolumeHolders holders_of(const std::vector<StoredTask>& tasks) {
+// The volumes that these containers hold or are about to hold.
+VolumeHolders holders_of(const OwnedContainers& containers) {
   VolumeHolders holders;
-  for (const StoredTask& task : tasks) {
-    if (!task.container_intended) continue;
-    const std::string id = container_id_of(task.assigned.task.id);
-    for (const model::Mount& mount : task.assigned.spec->container.mounts) {
+  for (const auto& [id, container] : containers) {
+    if (!container->stored().intended) continue;
+    for (const model::Mount& mount : container->config().spec.container.mounts) {
       if (mount.type != model::MountType::volume) continue;
       holders[NodeVolumes::name_of(id, mount)].insert(id);
     }
@@ -91,7 +90,7 @@ class Agent::Core {
   NetworkAudit& audit() { return *audit_; }
 
  private:
-  void add_task(StoredTask stored, bool adopted);
+  void add_task(const StoredTask& stored, bool adopted);
   void begin(StoredTask stored, bool adopted);
   void reconcile(const AssignmentSet& wanted);
   asio::awaitable<void> adopt_existing();
@@ -104,7 +103,7 @@ class Agent::Core {
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
   asio::awaitable<void> checkpoint_database();
-  void sweep_folders(const std::string& folder, const std::set<std::string>& wanted) const;
+  void sweep_folders(const std::string& folder) const;  // its entries are named by container
   std::string database_path() const { return options_.data_dir + "/agent.db"; }
   void note_health(const drivers::RuntimeHealth& health);
   void collect(TaskReport report);
@@ -126,6 +125,7 @@ class Agent::Core {
   std::optional<TaskNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
+  OwnedContainers owned_;
   std::optional<TaskContext> context_;
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
@@ -137,9 +137,9 @@ class Agent::Core {
   // assignment has arrived and the agent has taken inventory.
   bool adoption_pending_ = false;
   std::optional<AssignmentSet> first_wanted_;  // while adoption_pending_
-  // Containers that belong to no task and could not be removed. They remain, and so do their
+  // Containers that have no owner and could not be removed. They remain, and so do their
   // volumes. Unset until the runtime is first queried. The last listing is recent enough, because
-  // any later container belongs to a task.
+  // any later container has an owner.
   std::optional<std::set<std::string>> strays_;
   std::vector<TaskReport> collected_;
   RuntimeStatus runtime_status_;
@@ -167,19 +167,18 @@ asio::awaitable<Status> Agent::Core::start() {
   SKEP_CO_TRY(volumes_->load());
   images_.emplace(runtime_, events_, group_);
   task_images_.emplace(loop_, *images_, options_);
-  context_.emplace(TaskContext{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
-                               disk_, paths_, *db_, table_, events_, group_, runtime_recovered_,
-                               [this] { return runtime_status_.trouble; },
+  const NodeContext node{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
+                         disk_, paths_,   table_,   owned_,        group_,     runtime_recovered_};
+  context_.emplace(TaskContext{node, *db_, [this] { return runtime_status_.trouble; },
                                [this](TaskReport report) { collect(report); }});
   containers_ =
       std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
   containers_->release_old_execs();
   adoption_pending_ = tasks.empty();
-  VolumeHolders holders = holders_of(tasks);
   SKEP_CO_TRY(co_await networks_->start(tasks));
-  for (StoredTask& task : tasks) add_task(std::move(task), /*adopted=*/true);
+  for (const StoredTask& task : tasks) add_task(task, /*adopted=*/true);
   co_await restore();
-  group_.start(restore_volumes(std::move(holders)));
+  group_.start(restore_volumes(holders_of(owned_)));
   for (const auto& [id, task] : tasks_) group_.start(run(id));
   group_.start(follow_health());
   group_.start(sweep_forever());
@@ -199,12 +198,11 @@ asio::awaitable<void> Agent::Core::restore() {
 drivers::RestorePlan Agent::Core::known_containers() const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids;
-  for (const auto& [id, task] : tasks_) {
-    const StoredTask& stored = task->stored();
-    if (!stored.container_intended) continue;
-    ids.push_back(task->container_id());
-    if (stored.container_handle.empty()) continue;
-    plan.objects.push_back({task->container_id(), stored.container_handle});
+  for (const auto& [id, container] : owned_) {
+    const StoredContainer& stored = container->stored();
+    if (!stored.intended) continue;
+    ids.push_back(id);
+    if (!stored.handle.empty()) plan.objects.push_back({id, stored.handle});
   }
   if (!adoption_pending_) plan.ids = std::move(ids);
   plan.told = [](const std::string& id, const Status& back) {
@@ -238,14 +236,14 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
 
 void Agent::Core::begin(StoredTask stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  add_task(std::move(stored), adopted);
+  add_task(stored, adopted);
   group_.start(run(id));
 }
 
-void Agent::Core::add_task(StoredTask stored, bool adopted) {
+void Agent::Core::add_task(const StoredTask& stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  auto task = std::make_unique<TaskController>(*context_, std::move(stored), adopted);
-  if (!adopted && task->stored().container_intended) {
+  auto task = std::make_unique<TaskController>(*context_, stored, adopted);
+  if (!adopted && task->stored().container.intended) {
     // Adopted because the managers assigned it. Persist it for the next start.
     const Status kept = db_->put(task->stored());
     if (!kept) base::log_error("agent", kept.error().message);
@@ -414,15 +412,12 @@ asio::awaitable<void> Agent::Core::checkpoint_database() {
 
 asio::awaitable<void> Agent::Core::sweep() {
   if (adoption_pending_) co_return;
-  // List before building the desired set, so the set covers anything a task creates meanwhile.
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
-  std::set<std::string> containers;
-  for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
-  sweep_folders(options_.data_dir + "/containers", containers);
+  sweep_folders(options_.data_dir + "/containers");
   if (all) {
     std::set<std::string> strays;
     for (const drivers::ContainerState& container : *all) {
-      if (containers.contains(container.id)) continue;
+      if (owned_.contains(container.id)) continue;
       base::log_info("agent", "container " + container.id + " belongs to no task and is removed");
       const Status gone = co_await runtime_.remove(container.id, /*force=*/true);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
@@ -430,9 +425,7 @@ asio::awaitable<void> Agent::Core::sweep() {
       strays.insert(container.id);
     }
     strays_ = std::move(strays);
-    // Tasks may have started during the removals.
-    for (const auto& [id, task] : tasks_) containers.insert(task->container_id());
-    sweep_folders(options_.data_dir + "/logs", containers);
+    sweep_folders(options_.data_dir + "/logs");
   }
   co_await networks_->sweep();
   swept_.notify();
@@ -444,7 +437,7 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
     co_await volumes_->settle();
     std::function<std::set<std::string>()> existing = [this] {
       std::set<std::string> ids = strays_.value();
-      for (const auto& [id, task] : tasks_) ids.insert(task->container_id());
+      for (const auto& [id, container] : owned_) ids.insert(id);
       return ids;
     };
     if (strays_) co_await volumes_->sweep(std::move(existing));
@@ -452,13 +445,12 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
   }
 }
 
-void Agent::Core::sweep_folders(const std::string& folder,
-                                const std::set<std::string>& wanted) const {
+void Agent::Core::sweep_folders(const std::string& folder) const {
   std::error_code error;
   std::vector<std::string> stale;
   for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
        at.increment(error)) {
-    if (!wanted.contains(at->path().filename().string())) stale.push_back(at->path().string());
+    if (!owned_.contains(at->path().filename().string())) stale.push_back(at->path().string());
   }
   for (const std::string& path : stale) {
     if (const Status gone = remove_folder(path); !gone) {

@@ -59,11 +59,11 @@ auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Mess
 }
 
 std::string more_of(const StoredTask& task) {
-  json more = {{"container_intended", task.container_intended},
-               {"container_handle", task.container_handle},
-               {"image_config", task.image_config},
+  json more = {{"container_intended", task.container.intended},
+               {"container_handle", task.container.handle},
+               {"image_config", task.container.image_config},
                {"service_labels", task.assigned.service_labels}};
-  for (const StoredEndpoint& one : task.endpoints) {
+  for (const StoredEndpoint& one : task.container.endpoints) {
     more["endpoints"].push_back({{"network", one.network},
                                  {"endpoint", one.endpoint},
                                  {"handle", one.handle},
@@ -109,14 +109,14 @@ Status read_more(std::string_view text, StoredTask* task) {
   if (!more.is_object() || !is_kind(more, "container_intended", json::value_t::boolean)) {
     return fail(ErrorKind::internal, "the stored text is damaged");
   }
-  task->container_intended = more.value("container_intended", false);
-  task->container_handle = member(more, "container_handle");
-  task->image_config = member(more, "image_config");
+  task->container.intended = more.value("container_intended", false);
+  task->container.handle = member(more, "container_handle");
+  task->container.image_config = member(more, "image_config");
   task->assigned.service_labels = texts(more, "service_labels");
   for (const json& one : more.value("endpoints", json::array())) {
-    task->endpoints.push_back({member(one, "network"), member(one, "endpoint"),
-                               member(one, "handle"), member(one, "address"), member(one, "mac"),
-                               member(one, "gateway")});
+    task->container.endpoints.push_back({member(one, "network"), member(one, "endpoint"),
+                                         member(one, "handle"), member(one, "address"),
+                                         member(one, "mac"), member(one, "gateway")});
   }
   return {};
 }

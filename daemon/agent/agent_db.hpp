@@ -35,14 +35,19 @@ struct StoredEndpoint {
   bool operator==(const StoredEndpoint&) const = default;
 };
 
-struct StoredTask {
-  AssignedTask assigned;                  // as last assigned
-  model::TaskStatus status;               // as last observed here
+// How far a container's preparation has come. Its owner stores it.
+struct StoredContainer {
   std::vector<StoredEndpoint> endpoints;  // the first is on the bridge; empty once released
   // The runtime was asked, or was about to be asked, to create the container.
-  bool container_intended = false;
-  std::string container_handle;  // empty until the driver returns it
-  std::string image_config{};    // JSON; empty until the image is on the node, and before 0.5
+  bool intended = false;
+  std::string handle;        // empty until the driver returns it
+  std::string image_config;  // JSON; empty until the image is on the node, and before 0.5
+};
+
+struct StoredTask {
+  AssignedTask assigned;     // as last assigned
+  model::TaskStatus status;  // as last observed here
+  StoredContainer container;
 };
 
 struct StoredNetwork {

@@ -7,29 +7,16 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/size.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
-#include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {
 namespace {
 
 constexpr size_t kShortId = 12;
 constexpr std::chrono::nanoseconds kGraceDefault = std::chrono::seconds(10);
-
-model::Labels task_labels(const AssignedTask& assigned) {
-  model::Labels labels = assigned.spec->container.labels;
-  labels["com.docker.swarm.node.id"] = assigned.task.node.str();
-  labels["com.docker.swarm.service.id"] = assigned.task.service.str();
-  labels["com.docker.swarm.service.name"] = assigned.task.service_name;
-  labels["com.docker.swarm.task"] = "";
-  labels["com.docker.swarm.task.id"] = assigned.task.id.str();
-  labels["com.docker.swarm.task.name"] = model::task_name(assigned.task);
-  return labels;
-}
 
 drivers::ContainerMount bind_mount(const std::string& source, const char* target) {
   drivers::ContainerMount mount;
@@ -47,10 +34,10 @@ int64_t log_option(const model::TaskSpec& spec, const char* name, int64_t otherw
 
 }  // namespace
 
-std::string container_hostname(const AssignedTask& assigned) {
-  const std::string& wanted = assigned.spec->container.hostname;
+std::string container_hostname(const ContainerConfig& config) {
+  const std::string& wanted = config.spec.container.hostname;
   if (!wanted.empty()) return wanted;
-  return container_id_of(assigned.task.id).substr(0, kShortId);
+  return config.id.substr(0, kShortId);
 }
 
 std::string container_files_folder(const AgentOptions& options, const std::string& id) {
@@ -61,17 +48,15 @@ std::string container_log_folder(const AgentOptions& options, const std::string&
   return options.data_dir + "/logs/" + id;
 }
 
-drivers::ContainerRequest container_request(const AssignedTask& assigned,
+drivers::ContainerRequest container_request(const ContainerConfig& config,
                                             const AgentOptions& options,
                                             const std::string& netns_path) {
-  const model::ContainerSpec& spec = assigned.spec->container;
+  const model::ContainerSpec& spec = config.spec.container;
   drivers::ContainerRequest request;
-  request.id = container_id_of(assigned.task.id);
+  request.id = config.id;
   request.spec = spec;
-  request.spec.image = model::full_image_name(spec.image);
-  request.spec.hostname = container_hostname(assigned);
-  request.spec.labels = task_labels(assigned);
-  request.limits = assigned.spec->limits.value_or(model::Resources());
+  request.spec.hostname = container_hostname(config);
+  request.limits = config.spec.limits.value_or(model::Resources());
   request.netns = netns_path;
   request.cgroup_parent = options.cgroup_parent;
   const ContainerFiles files{container_files_folder(options, request.id)};
@@ -80,8 +65,8 @@ drivers::ContainerRequest container_request(const AssignedTask& assigned,
                     bind_mount(files.resolv(), "/etc/resolv.conf")};
   for (drivers::ContainerMount& file : request.mounts) file.read_only = spec.read_only;
   request.log_dir = container_log_folder(options, request.id);
-  request.log_max_bytes = log_option(*assigned.spec, "max-size", options.log_max_bytes);
-  request.log_max_files = log_option(*assigned.spec, "max-file", options.log_max_files);
+  request.log_max_bytes = log_option(config.spec, "max-size", options.log_max_bytes);
+  request.log_max_files = log_option(config.spec, "max-file", options.log_max_files);
   return request;
 }
 
@@ -107,19 +92,19 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
                    [](const auto& a, const auto& b) { return a.target < b.target; });
 }
 
-Container container_record(const AssignedTask& assigned, const ImageConfig& image,
+Container container_record(const ContainerConfig& config, const ImageConfig& image,
                            const AgentOptions& options) {
   Container container;
-  container.id = container_id_of(assigned.task.id);
-  container.name = model::task_name(assigned.task);
-  container.image = assigned.spec->container.image;
-  container.labels = task_labels(assigned);
+  container.id = config.id;
+  container.name = config.name;
+  container.image = config.spec.container.image;
+  container.labels = config.spec.container.labels;
   container.labels.insert(image.labels.begin(), image.labels.end());  // the others win
   container.exposed_ports = image.exposed_ports;
   container.image_volumes = image.volumes;
-  container.spec = assigned.spec->container;
-  container.limits = assigned.spec->limits;
-  container.stop_signal = assigned.spec->container.stop_signal;
+  container.spec = config.spec.container;
+  container.limits = config.spec.limits;
+  container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;
   container.log_path = container_log_folder(options, container.id) + "/json.log";
   return container;

@@ -1,14 +1,13 @@
-// Translates an assignment into a runtime request and into the record that the API shows.
+// What an owner asks of a container, and its translation into a runtime request and into the record
+// that the API shows.
 //
-// Pure. This is the only code that knows Docker's labels on a task's container and the meaning of
-// Docker's "command" (replaces the entrypoint) and "args" (replace the command).
+// Pure. Nothing here knows about tasks.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <string>
 #include <vector>
 
-#include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "daemon/agent/options.hpp"
@@ -16,13 +15,21 @@
 
 namespace skep::agent {
 
+// It is the same for a container's whole life.
+struct ContainerConfig {
+  std::string id;  // 64 hex
+  std::string name;
+  model::TaskId sandbox;  // the key of its namespace and endpoints in TaskNetworks
+  model::TaskSpec spec;   // final: the steps take every value as it is
+};
+
 // The container's hostname: the spec's, or else the first 12 digits of the id.
-std::string container_hostname(const AssignedTask& assigned);
+std::string container_hostname(const ContainerConfig& config);
 
 std::string container_files_folder(const AgentOptions& options, const std::string& id);
 std::string container_log_folder(const AgentOptions& options, const std::string& id);
 
-drivers::ContainerRequest container_request(const AssignedTask& assigned,
+drivers::ContainerRequest container_request(const ContainerConfig& config,
                                             const AgentOptions& options,
                                             const std::string& netns_path);
 
@@ -34,7 +41,7 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
 
 // The initial row for the container table, before any state from the runtime.
-Container container_record(const AssignedTask& assigned, const ImageConfig& image,
+Container container_record(const ContainerConfig& config, const ImageConfig& image,
                            const AgentOptions& options);
 
 // Updates the row with the state reported by the runtime.

@@ -40,8 +40,9 @@ TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& optio
 asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks) {
   all_known_ = !tasks.empty();
   for (const StoredTask& task : tasks) {
-    if (task.endpoints.empty()) continue;
-    add_reservation(task.assigned, task.endpoints).attached = has_interfaces(task.status.state);
+    const Endpoints& endpoints = task.container.endpoints;
+    if (endpoints.empty()) continue;
+    add_reservation(task.assigned, endpoints).attached = has_interfaces(task.status.state);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
   co_await bridge_.restore(std::move(known));

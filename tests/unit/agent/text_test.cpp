@@ -27,13 +27,11 @@ TEST_CASE("host-gateway in a container's hosts maps to the node") {
 }
 
 TEST_CASE("a container has its log options, and its short id as host name") {
-  AssignedTask task = World::task(1);
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}, {"max-file", "2"}}};
-  task.spec = spec;
+  ContainerConfig config{.id = World::id(World::task(1))};
+  config.spec.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}, {"max-file", "2"}}};
   AgentOptions options;
   options.data_dir = "/d";
-  const drivers::ContainerRequest request = container_request(task, options, "/n");
+  const drivers::ContainerRequest request = container_request(config, options, "/n");
   CHECK(request.log_max_bytes == 10 << 20);
   CHECK(request.log_max_files == 2);
   CHECK(request.spec.hostname == request.id.substr(0, 12));

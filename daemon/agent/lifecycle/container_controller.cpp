@@ -1,0 +1,242 @@
+// The owner's calls come first, then the two activities in the background: watch() and describe().
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/lifecycle/container_controller.hpp"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "core/model/time_text.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::agent {
+
+using namespace asio::experimental::awaitable_operators;  // && and || on awaitables
+
+namespace {
+
+// How long to wait for the exit notification after the runtime's stop has returned.
+constexpr std::chrono::seconds kExitEventWaitMax{2};
+
+// Runs both to their end. If both fail, the error is that of `first`.
+asio::awaitable<Status> both(asio::awaitable<Status> first, asio::awaitable<Status> second) {
+  std::tuple<Status, Status> done = co_await (std::move(first) && std::move(second));
+  SKEP_CO_TRY(std::move(std::get<0>(done)));
+  co_return std::get<1>(std::move(done));
+}
+
+}  // namespace
+
+ContainerController::ContainerController(NodeContext& node, ContainerOwner& owner,
+                                         StoredContainer& stored, ContainerConfig config)
+    : node_(node),
+      shared_{node, owner, stored, std::move(config), async::Signal(node.loop)},
+      id_(shared_.config.id),
+      removed_(node.loop) {
+  for (MakeStep* make : kContainerSteps) steps_.push_back(make(shared_));
+  node_.owned[id_] = this;
+}
+
+ContainerController::~ContainerController() {
+  node_.owned.erase(id_);
+}
+
+void ContainerController::adopt(Phase phase) {
+  if (!stored().intended) return;
+  Container row = new_row();
+  if (phase != Phase::ended) row.networks = node_.networks.shown(stored().endpoints);
+  node_.table.put(std::move(row));
+  shown_ = true;
+  if (phase == Phase::running) begin_watch();
+  describing_ = phase == Phase::ended;
+  if (describing_) node_.background.start(describe());
+}
+
+asio::awaitable<Status> ContainerController::prefetch() {
+  for (const auto& step : steps_) SKEP_CO_TRY(co_await step->prefetch());
+  co_return Status();
+}
+
+asio::awaitable<Status> ContainerController::prepare() {
+  shared_.stored.intended = true;
+  SKEP_CO_TRY(shared_.owner.save_container());
+  shared_.mounts.clear();
+  SKEP_CO_TRY(co_await prepare_from(0));
+  SKEP_CO_TRY(shared_.owner.save_container());
+  Container row = new_row();
+  row.created_at = node_.options.clock();
+  row.networks = node_.networks.shown(stored().endpoints);
+  if (!std::exchange(shown_, true)) node_.table.publish(row, "create", {});
+  node_.table.put(std::move(row));
+  co_return Status();
+}
+
+asio::awaitable<Status> ContainerController::prepare_from(size_t step) {
+  if (step == steps_.size()) co_return Status();
+  SKEP_CO_TRY(co_await steps_[step]->prepare());
+  co_return co_await both(prepare_from(step + 1), steps_[step]->prepare_concurrently());
+}
+
+asio::awaitable<Result<int64_t>> ContainerController::start() {
+  const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
+  if (!started) {
+    const Error& error = started.error();
+    if (is_temporary(error.kind)) co_return fail(error);
+    if (error.kind == ErrorKind::not_found) co_return fail(error.kind, "container disappeared");
+    const Error reason = error.within("starting container failed");
+    node_.table.change(id_, [&reason](Container& row) { row.error = reason.message; });
+    co_return fail(reason);
+  }
+  const model::WallTime at = model::time_or_unset(started->started_at);
+  node_.table.change(id_, [&](Container& row) {
+    row.state = ContainerState::running;
+    row.pid = started->pid;
+    row.started_at = at ? at : node_.options.clock();
+  });
+  publish("start");
+  begin_watch();
+  co_return started->pid;
+}
+
+asio::awaitable<Status> ContainerController::stop() {
+  if (!stored().intended) co_return Status();
+  const model::ContainerSpec& spec = config().spec.container;
+  if (const auto row = node_.table.get(id_); row && row->state == ContainerState::running) {
+    publish("kill");
+  }
+  Status stopped = co_await node_.runtime.stop(id_, spec.stop_signal, stop_grace_ms(spec));
+  if (!stopped && stopped.error().kind == ErrorKind::invalid) {
+    // The runtime doesn't recognize the service's or image's stop signal.
+    stopped = co_await node_.runtime.stop(id_, "SIGTERM", stop_grace_ms(spec));
+  }
+  if (!stopped && stopped.error().kind != ErrorKind::not_found) co_return stopped;
+  const auto limit = base::mono_time() + kExitEventWaitMax;
+  while (watching_ && !exit_ && base::mono_time() < limit) {
+    co_await changed().changed_within(kExitEventWaitMax);
+  }
+  if (exit_) publish("stop");
+  co_return Status();
+}
+
+asio::awaitable<Status> ContainerController::undo(Undo extent) {
+  if (extent < Undo::remove) co_return co_await undo_from(0, extent);
+  if (stored().intended) {
+    const Status removed = co_await node_.runtime.remove(id_, /*force=*/true);
+    if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
+  }
+  SKEP_CO_TRY(co_await undo_from(0, extent));
+  // Background work must not outlive this object. The removal above ends its waits.
+  removed_.notify();
+  while (watching_ || describing_) co_await changed().changed();
+  if (const auto row = node_.table.get(id_)) {
+    node_.table.erase(id_);
+    node_.table.publish(*row, "destroy", {});
+  }
+  shared_.stored.intended = false;
+  shared_.stored.handle.clear();
+  co_return Status();
+}
+
+asio::awaitable<Status> ContainerController::undo_from(size_t step, Undo extent) {
+  if (step == steps_.size()) co_return Status();
+  co_return co_await both(undo_from(step + 1, extent), steps_[step]->undo(extent));
+}
+
+bool ContainerController::is_hidden() const {
+  return stored().intended && !describing_ && !node_.table.get(id_);
+}
+
+std::string ContainerController::warnings() const {
+  std::string text;
+  for (const auto& step : steps_) {
+    const std::string more = step->warning();
+    if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
+  }
+  return text;
+}
+
+Container ContainerController::new_row() const {
+  const ImageConfig image = parse_image_config(stored().image_config);
+  Container row = container_record(config(), image, node_.options);
+  row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
+  return row;
+}
+
+void ContainerController::publish(std::string action, model::Labels more) {
+  const std::shared_ptr<const Container> row = node_.table.get(id_);
+  if (row) node_.table.publish(*row, std::move(action), std::move(more));
+}
+
+void ContainerController::begin_watch() {
+  if (!std::exchange(watching_, true)) node_.background.start(watch());
+}
+
+asio::awaitable<void> ContainerController::watch() {
+  std::chrono::milliseconds delay = node_.options.retry_first;
+  std::optional<ProcessExit> exit = co_await watch_once();
+  while (!exit) {
+    co_await background_pause(&delay);
+    exit = co_await watch_once();
+  }
+  note_exit(std::move(*exit));
+  watching_ = false;
+  changed().notify();
+}
+
+asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
+  const ProcessExit vanished{.vanished = true};
+  const auto after = [&vanished](const Error& error) {
+    return error.kind == ErrorKind::not_found ? std::optional(vanished) : std::nullopt;
+  };
+  const Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
+  if (!state) co_return after(state.error());
+  // It was running before, so a reboot must have ended its process.
+  if (state->state == drivers::ContainerState::State::created) co_return vanished;
+  node_.table.change(id_, [&state](Container& row) { apply_state(*state, &row); });
+  const Result<drivers::ContainerExit> end = co_await node_.runtime.wait(id_);
+  if (!end) co_return after(end.error());
+  const ProcessExit exit{.exit_code = end->exit_code,
+                         .oom_killed = end->oom_killed,
+                         .lost = end->lost,
+                         .finished_at = model::time_or_unset(end->finished_at)};
+  co_return exit;
+}
+
+void ContainerController::note_exit(ProcessExit exit) {
+  if (!exit.finished_at) exit.finished_at = node_.options.clock();
+  exit_ = exit;
+  node_.table.change(id_, [&exit](Container& row) {
+    row.state = exit.vanished ? ContainerState::dead : ContainerState::exited;
+    row.pid = 0;
+    row.exit_code = exit.exit_code;
+    row.oom_killed = exit.oom_killed;
+    row.finished_at = exit.finished_at;
+    row.networks.clear();
+  });
+  publish("die", {{"exitCode", std::to_string(exit.exit_code)}});
+}
+
+asio::awaitable<void> ContainerController::describe() {
+  std::chrono::milliseconds delay = node_.options.retry_first;
+  Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
+  while (!state && state.error().kind != ErrorKind::not_found) {
+    co_await background_pause(&delay);
+    state = co_await node_.runtime.inspect(id_);
+  }
+  if (state) {
+    node_.table.change(id_, [&state](Container& row) { apply_state(*state, &row); });
+  } else {
+    node_.table.erase(id_);
+  }
+  describing_ = false;
+  changed().notify();
+}
+
+asio::awaitable<void> ContainerController::background_pause(std::chrono::milliseconds* delay) {
+  co_await (node_.runtime_recovered.changed_within(*delay) || removed_.changed());
+  *delay = std::min(*delay * 2, node_.options.retry_max);
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,46 @@
+// The container's own folders on the node: the three files in /etc, and its logs.
+//
+// They stay until the container is removed. The network's step adds the address to /etc/hosts.
+// SPDX-License-Identifier: Apache-2.0
+#include <functional>
+
+#include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/resolv_conf.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
+
+namespace skep::agent {
+namespace {
+
+class FilesStep final : public ContainerStep {
+ public:
+  using ContainerStep::ContainerStep;
+
+  asio::awaitable<Status> prepare() override {
+    const ContainerConfig& config = container_.config;
+    TaskNetworks& networks = container_.node.networks;
+    const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
+    const ResolvConf resolv =
+        task_resolv_conf(config.spec, read_node_resolver(networks.has_resolver()));
+    SKEP_CO_TRY(write_container_files(files, config.spec, container_hostname(config), resolv.text));
+    co_return resolv.uses_resolver ? networks.use_resolver(config.sandbox) : Status();
+  }
+
+  asio::awaitable<Status> undo(Undo extent) override {
+    if (extent < Undo::remove) co_return Status();
+    const std::string files = container_files_folder(container_.node.options, container_.config.id);
+    const std::string logs = container_log_folder(container_.node.options, container_.config.id);
+    std::function<Status()> remove_folders = [files, logs]() -> Status {
+      SKEP_TRY(remove_folder(files));
+      return remove_folder(logs);
+    };
+    co_return co_await container_.node.disk.run(std::move(remove_folders));
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<ContainerStep> files_step(StepContext& container) {
+  return std::make_unique<FilesStep>(container);
+}
+
+}  // namespace skep::agent

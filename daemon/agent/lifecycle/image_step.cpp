@@ -1,0 +1,44 @@
+// Brings the container's image to the node. images/task_images.hpp says when that needs a pull.
+//
+// There is nothing to undo: images are shared, and stay.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/lifecycle/steps.hpp"
+
+namespace skep::agent {
+namespace {
+
+class ImageStep final : public ContainerStep {
+ public:
+  using ContainerStep::ContainerStep;
+
+  asio::awaitable<Status> prefetch() override { return ensure_image(container_); }
+  asio::awaitable<Status> prepare() override { return ensure_image(container_); }
+
+  std::string warning() const override {
+    std::string text = container_.image ? container_.image->warning : "";
+    if (!parse_image_config(container_.stored.image_config).has_health_check) return text;
+    return text + (text.empty() ? "" : "; ") + "the image's HEALTHCHECK is not run";
+  }
+};
+
+}  // namespace
+
+asio::awaitable<Status> ensure_image(StepContext& container) {
+  if (container.image) co_return Status();
+  ImageNeed need = container.owner.image_need();
+  // A container that had its image before skepd restarted has asked the registry already.
+  if (!container.stored.image_config.empty()) need.is_restart = true;
+  SKEP_CO_TRY_ASSIGN(
+      TaskImage image,
+      co_await while_wanted(container, container.node.images.ensure(std::move(need))));
+  SKEP_CO_TRY(validate_image_config(parse_image_config(image.config_json)));
+  container.stored.image_config = image.config_json;
+  container.image = std::move(image);
+  co_return Status();
+}
+
+std::unique_ptr<ContainerStep> image_step(StepContext& container) {
+  return std::make_unique<ImageStep>(container);
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,77 @@
+// The mounts of the spec and the volumes of the image: checks each bind and publishes each volume.
+//
+// A volume that another node may need is unmounted as soon as the container has stopped. The
+// container holds its volumes, so that nobody removes them, until it is removed itself.
+// SPDX-License-Identifier: Apache-2.0
+#include <set>
+
+#include "daemon/agent/lifecycle/steps.hpp"
+
+namespace skep::agent {
+namespace {
+
+class MountsStep final : public ContainerStep {
+ public:
+  using ContainerStep::ContainerStep;
+
+  asio::awaitable<Status> prefetch() override { return check_binds(); }
+
+  asio::awaitable<Status> prepare() override {
+    SKEP_CO_TRY(co_await check_binds());
+    const std::vector<model::Mount> all =
+        with_image_volumes(wanted(), parse_image_config(container_.stored.image_config));
+    for (const model::Mount& mount : all) {
+      drivers::ContainerMount made = runtime_mount(mount);
+      if (mount.type == model::MountType::volume) {
+        SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
+                           co_await container_.node.volumes.publish(container_.config.id, mount));
+        made.source = std::move(volume.path);
+        made.volume = std::move(volume.name);
+        made.populate = !mount.volume || !mount.volume->no_copy;
+      }
+      container_.mounts.push_back(std::move(made));
+    }
+    co_return Status();
+  }
+
+  asio::awaitable<Status> undo(Undo extent) override {
+    NodeVolumes& volumes = container_.node.volumes;
+    if (extent == Undo::remove) co_return co_await volumes.release(container_.config.id);
+    if (!unmounted_) SKEP_CO_TRY(co_await volumes.unmount(container_.config.id));
+    unmounted_ = true;
+    co_return Status();
+  }
+
+  std::string warning() const override { return container_.node.volumes.ignored_options(wanted()); }
+
+ private:
+  const std::vector<model::Mount>& wanted() const {
+    return container_.config.spec.container.mounts;
+  }
+
+  asio::awaitable<Status> check_binds() {
+    std::set<PathKind> writable;
+    for (const model::Mount& mount : wanted()) {
+      if (mount.type != model::MountType::bind) continue;
+      const Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
+      if (!there) co_return fail(there.error().within("bind source path " + mount.source));
+      if (!mount.read_only) writable.insert(*there);
+      if (*there != PathKind::missing) continue;
+      co_return fail(ErrorKind::invalid,
+                     "invalid mount config for type \"bind\": bind source path does not exist: " +
+                         mount.source);
+    }
+    container_.binds_files_only = !writable.empty() && !writable.contains(PathKind::folder);
+    co_return Status();
+  }
+
+  bool unmounted_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<ContainerStep> mounts_step(StepContext& container) {
+  return std::make_unique<MountsStep>(container);
+}
+
+}  // namespace skep::agent

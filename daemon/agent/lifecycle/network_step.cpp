@@ -1,0 +1,68 @@
+// The container's network namespace and its interfaces, for the endpoints that its owner reserved.
+//
+// The runtime needs only the namespace, so the interfaces are added while it unpacks and sets up.
+// They stay after the process has ended, until its sockets have sent what it wrote.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+// Interval for polling whether a socket is still sending. Doubles each time.
+constexpr std::chrono::milliseconds kSendPauseFirst{5};
+constexpr std::chrono::milliseconds kSendPauseMax{200};
+
+class NetworkStep final : public ContainerStep {
+ public:
+  using ContainerStep::ContainerStep;
+
+  asio::awaitable<Status> prepare() override {
+    return container_.node.networks.open(container_.config.sandbox);
+  }
+
+  asio::awaitable<Status> prepare_concurrently() override {
+    const ContainerConfig& config = container_.config;
+    TaskNetworks& networks = container_.node.networks;
+    SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));
+    const std::vector<ContainerNetwork> shown = networks.shown(container_.stored.endpoints);
+    // Programs advertise their hostname's address to peers, so use the first overlay's, if any.
+    const std::string& address = shown[shown.size() > 1 ? 1 : 0].address;
+    const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
+    co_return rewrite_hosts(files, config.spec.container, container_hostname(config), address,
+                            shown.front().gateway);
+  }
+
+  asio::awaitable<Status> undo(Undo extent) override {
+    if (extent < Undo::release || container_.stored.endpoints.empty()) co_return Status();
+    co_await await_sent();
+    SKEP_CO_TRY(co_await container_.node.networks.release(container_.config.sandbox));
+    container_.stored.endpoints.clear();
+    co_return container_.owner.save_container();
+  }
+
+ private:
+  asio::awaitable<void> await_sent() {
+    const ContainerConfig& config = container_.config;
+    const auto limit = base::mono_time() + container_.node.options.linger_max;
+    std::chrono::milliseconds pause = kSendPauseFirst;
+    while (container_.owner.intent() != ContainerOwner::Intent::discard &&
+           base::mono_time() < limit) {
+      const Result<bool> sending = co_await container_.node.networks.is_sending(config.sandbox);
+      if (!sending) base::log_warning("agent", config.name + ": " + sending.error().message);
+      if (!sending.value_or(false)) co_return;
+      co_await container_.changed.changed_within(pause);
+      pause = std::min(pause * 2, kSendPauseMax);
+    }
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<ContainerStep> network_step(StepContext& container) {
+  return std::make_unique<NetworkStep>(container);
+}
+
+}  // namespace skep::agent

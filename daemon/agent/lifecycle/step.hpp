@@ -1,0 +1,134 @@
+// One part of a container's surroundings, which a step prepares and later undoes.
+//
+// Each container has its own object of each step (steps.hpp has their order). A step may be asked
+// again at any point: after an error, and after a restart of skepd, when it remembers only what is
+// in StoredContainer. So every call is idempotent, and undo() also works without a prepare().
+//
+// An error is one sentence for the user. After a temporary one (temporary_errors.hpp) the owner
+// shows it and tries again; any other ends the container's preparation. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <map>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "core/model/result.hpp"
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/images/task_images.hpp"
+#include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/agent/options.hpp"
+#include "daemon/agent/volumes/node_volumes.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/drivers/runtime_driver.hpp"
+
+namespace skep::agent {
+
+class ContainerController;
+
+// The containers that have an owner, by id. Any other container on the node is swept away.
+using OwnedContainers = std::map<std::string, const ContainerController*>;
+
+// What all containers of a node share. Owned by the Agent, which outlives them.
+struct NodeContext {
+  asio::any_io_executor loop;
+  const AgentOptions& options;
+  drivers::RuntimeDriver& runtime;
+  TaskImages& images;
+  TaskNetworks& networks;
+  NodeVolumes& volumes;
+  async::BlockingWork& disk;  // for the node's own folders; user paths are checked by `paths`
+  PathProbes& paths;
+  ContainerTable& table;
+  OwnedContainers& owned;
+  async::CoroutineGroup& background;
+  async::Signal& runtime_recovered;  // notified when the runtime recovers
+};
+
+// Decides when a container is prepared, started and removed, and stores its state. Today that is
+// always a task.
+class ContainerOwner {
+ public:
+  enum class Intent : uint8_t {
+    run,      // now or later
+    stop,     // preparation is given up
+    discard,  // as `stop`, and nothing waits for the container's sockets
+  };
+
+  virtual ~ContainerOwner() = default;
+  // The owner notifies StepContext::changed when this changes.
+  virtual Intent intent() const = 0;
+  // Asked before each pull, because credentials may change while a container waits.
+  virtual ImageNeed image_need() const = 0;
+  // Writes the StoredContainer to disk. Errors: internal.
+  virtual Status save_container() = 0;
+};
+
+// What the steps of one container share.
+struct StepContext {
+  NodeContext& node;
+  ContainerOwner& owner;
+  StoredContainer& stored;
+  const ContainerConfig config;
+  async::Signal changed;  // the owner's intent, the process, or the work in the background
+  std::optional<TaskImage> image{};  // once it is known to be on the node
+  // For the runtime's request. Each attempt to prepare begins with none.
+  std::vector<drivers::ContainerMount> mounts{};
+  std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
+};
+
+// How much to undo. Each extent includes the ones before it. The process never runs by then.
+enum class Undo : uint8_t {
+  hand_over,  // what a successor may wait for; the owner reports the stop after this
+  release,    // all that only a running container needs; it can still be inspected
+  remove,     // everything
+};
+
+class ContainerStep {
+ public:
+  explicit ContainerStep(StepContext& container) : container_(container) {}
+  virtual ~ContainerStep() = default;
+
+  // Does early what takes nothing from another container. prepare() can't rely on it.
+  virtual asio::awaitable<Status> prefetch() { co_return Status(); }
+  // Runs after the prepare() of all earlier steps.
+  virtual asio::awaitable<Status> prepare() { co_return Status(); }
+  // Runs after this step's prepare(), at the same time as the later steps.
+  virtual asio::awaitable<Status> prepare_concurrently() { co_return Status(); }
+  // Runs at the same time as the other steps' undo(), so one slow driver delays no other. With
+  // Undo::remove, the runtime's container is gone already.
+  virtual asio::awaitable<Status> undo(Undo) { co_return Status(); }
+  // What the container doesn't get as it was asked for. Usually empty.
+  virtual std::string warning() const { return {}; }
+
+ protected:
+  StepContext& container_;
+};
+
+inline asio::awaitable<void> until_unwanted(StepContext& container) {
+  while (container.owner.intent() == ContainerOwner::Intent::run) {
+    co_await container.changed.changed();
+  }
+}
+
+// Awaits work that can take minutes. Errors: its own; cancelled once the owner gives up.
+template <class T>
+asio::awaitable<Result<T>> while_wanted(StepContext& container, asio::awaitable<Result<T>> work) {
+  using asio::experimental::awaitable_operators::operator||;
+  std::variant<Result<T>, std::monostate> first =
+      co_await (std::move(work) || until_unwanted(container));
+  if (first.index() == 1) co_return fail(ErrorKind::cancelled, "it is not wanted any more");
+  co_return std::get<0>(std::move(first));
+}
+
+}  // namespace skep::agent

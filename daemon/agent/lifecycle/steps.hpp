@@ -1,0 +1,29 @@
+// The steps that make a container, in the order in which they prepare. Each is in a file of its name.
+//
+// The runtime's step is the last, because it uses what the others have made.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+
+#include "daemon/agent/lifecycle/step.hpp"
+
+namespace skep::agent {
+
+// The context outlives the step.
+using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
+MakeStep files_step, network_step, image_step, mounts_step, runtime_step;
+
+inline constexpr MakeStep* kContainerSteps[] = {
+    files_step,    // /etc/hosts, /etc/hostname, /etc/resolv.conf; the log folder
+    network_step,  // its namespace and interfaces
+    image_step,    // pulls if need be
+    mounts_step,   // binds, volumes and tmpfs
+    runtime_step,  // creates the container
+};
+
+// Sets StepContext::image and stores the image's configuration, unless the former is set already.
+// Errors: those of TaskImages and while_wanted(); invalid if no container can have that image.
+asio::awaitable<Status> ensure_image(StepContext& container);
+
+}  // namespace skep::agent

@@ -1,0 +1,39 @@
+// The rewrites run in the order of their table. The first error ends them.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/task_container.hpp"
+
+#include "core/model/validate.hpp"
+#include "daemon/agent/identity_text.hpp"
+
+namespace skep::agent {
+namespace {
+
+Status add_swarm_labels(const AssignedTask& assigned, const AgentOptions&, model::TaskSpec* spec) {
+  model::Labels& labels = spec->container.labels;
+  labels["com.docker.swarm.node.id"] = assigned.task.node.str();
+  labels["com.docker.swarm.service.id"] = assigned.task.service.str();
+  labels["com.docker.swarm.service.name"] = assigned.task.service_name;
+  labels["com.docker.swarm.task"] = "";
+  labels["com.docker.swarm.task.id"] = assigned.task.id.str();
+  labels["com.docker.swarm.task.name"] = model::task_name(assigned.task);
+  return {};
+}
+
+using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
+constexpr SpecRewrite kSpecRewrites[] = {
+    add_swarm_labels,
+};
+
+}  // namespace
+
+TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options) {
+  const model::Task& task = assigned.task;
+  TaskContainer made{{container_id_of(task.id), model::task_name(task), task.id, *assigned.spec},
+                     model::validate_image_reference("image", assigned.spec->container.image)};
+  for (const SpecRewrite rewrite : kSpecRewrites) {
+    if (made.usable) made.usable = rewrite(assigned, options, &made.config.spec);
+  }
+  return made;
+}
+
+}  // namespace skep::agent

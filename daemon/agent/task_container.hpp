@@ -1,0 +1,21 @@
+// The container that a task gets on this node: its id, its name, and the spec after every rewrite.
+//
+// The managers' spec is shared by all tasks of a service, and is what agent.db stores. Whatever
+// depends on the task or on the node is filled in here, once, before any step sees it. Pure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/assignments.hpp"
+#include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/options.hpp"
+
+namespace skep::agent {
+
+struct TaskContainer {
+  ContainerConfig config;  // after an error it is still good for stopping and removing
+  Status usable;  // otherwise the task is rejected with this error, before anything is made
+};
+
+TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options);
+
+}  // namespace skep::agent
