@@ -4,6 +4,7 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
+#include <boost/asio/multiple_exceptions.hpp>
 #include <boost/system/system_error.hpp>
 
 #include "daemon/base/log.hpp"
@@ -22,6 +23,8 @@ void log_unless_cancelled(const std::exception_ptr& failure) {
   if (!failure) return;
   try {
     std::rethrow_exception(failure);
+  } catch (const boost::asio::multiple_exceptions& both) {  // of `a && b` or `a || b`
+    log_unless_cancelled(both.first_exception());
   } catch (const boost::system::system_error& error) {
     if (error.code() == boost::asio::error::operation_aborted) return;
     base::log_error("async", "a coroutine ended with " + std::string(error.what()));
