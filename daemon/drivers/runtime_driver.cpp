@@ -180,6 +180,13 @@ asio::awaitable<Status> RuntimeDriver::exec_close_stdin(std::string id, std::str
                          to_text(exec_document(id, exec_id)), CallOptions());
 }
 
+asio::awaitable<Status> RuntimeDriver::exec_kill(std::string id, std::string exec_id) {
+  json request = exec_document(id, exec_id);
+  request["signal"] = "SIGKILL";
+  request["group"] = true;
+  return call_for_status(*plugin_, EXEC_CALL(signal), {}, to_text(request), CallOptions());
+}
+
 asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(
     std::string reference, std::optional<RegistryAuth> auth,
     std::function<void(PullProgress)> on_progress) {

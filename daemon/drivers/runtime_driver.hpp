@@ -191,6 +191,8 @@ class RuntimeDriver {
   virtual Reply<int64_t> exec_wait(std::string id,
                                    std::string exec_id);  // -> exit code; no deadline
   virtual Reply<void> exec_close_stdin(std::string id, std::string exec_id);
+  // Kills the process and, if the driver can, its children. It must still be waited for.
+  virtual Reply<void> exec_kill(std::string id, std::string exec_id);
 
   // `on_progress` may be empty. No deadline: cancel the coroutine to give up.
   virtual Reply<ImageInfo> image_pull(std::string reference, std::optional<RegistryAuth> auth,

@@ -5,6 +5,8 @@
 #include "runtime-containerd/exec.hpp"
 
 #include <google/protobuf/empty.pb.h>
+#include <signal.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <utility>
@@ -229,6 +231,15 @@ json Execs::close_stdin(const json& request) {
 json Execs::signal(const json& request) {
   auto message = for_process<tasks::KillRequest>(request);
   message.set_signal(parse_signal(text_of(request, "signal")));
+  if (request.value("group", false)) {
+    // containerd signals one process, or the whole container. runc gives each exec its own group.
+    const std::optional<ProcessRecord> there = at_containerd(request);
+    const auto pid =
+        static_cast<pid_t>(there && there->status() == types::RUNNING ? there->pid() : 0);
+    if (pid > 1 && getpgid(pid) == pid && kill(-pid, static_cast<int>(message.signal())) == 0) {
+      return json::object();
+    }
+  }
   auto sent = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Kill", message);
   throw_unless_running(sent.status(), message.container_id());
   return json::object();

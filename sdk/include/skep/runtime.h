@@ -110,7 +110,7 @@ typedef struct skep_runtime_exec_1 {
   skep_call wait;
   /* {"id", "exec_id"} -> {}. Closes the process's standard input. */
   skep_call close_stdin;
-  /* {"id", "exec_id", "signal"} -> {}. */
+  /* {"id", "exec_id", "signal", "group"?: BOOL (also its process group, if possible)} -> {}. */
   skep_call signal;
 } skep_runtime_exec_1;
 

@@ -138,6 +138,7 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   driver.ok(runtime.exec_resize(id, exec_id, 24, 80));
   driver.ok(runtime.exec_wait(id, exec_id));
   driver.ok(runtime.exec_close_stdin(id, exec_id));
+  driver.ok(runtime.exec_kill(id, exec_id));
   skep::drivers::RegistryAuth auth;
   auth.username = "me";
   auth.password = "secret";
@@ -162,7 +163,7 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   driver.ok(runtime.restore_done({id}));
   const std::set<std::string> seen = driver.check();
   expect_all_of(SKEP_RUNTIME_1, seen, {"events", "stats"});
-  expect_all_of(SKEP_RUNTIME_EXEC_1, seen, {"signal"});
+  expect_all_of(SKEP_RUNTIME_EXEC_1, seen);
   expect_all_of(SKEP_RUNTIME_IMAGES_1, seen);
   CHECK(seen.contains("skep.base/1 configure"));
   CHECK(seen.contains("skep.base/1 restore"));
