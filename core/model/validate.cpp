@@ -166,6 +166,25 @@ Status validate_names(const ContainerSpec& container) {
   return {};
 }
 
+Status validate_health_check(const HealthCheck& check) {
+  const std::string field = "TaskTemplate.ContainerSpec.Healthcheck.";
+  // Without a test, the image's is used.
+  if (!check.test.empty() && check.test.front() != "NONE" && !is_health_command(check.test)) {
+    return refuse(field + "Test", "must be NONE, or CMD or CMD-SHELL followed by a command");
+  }
+  const std::pair<const char*, Nanoseconds> times[] = {{"Interval", check.interval},
+                                                       {"Timeout", check.timeout},
+                                                       {"StartPeriod", check.start_period},
+                                                       {"StartInterval", check.start_interval}};
+  for (const auto& [name, time] : times) {
+    SKEP_TRY(validate_duration(field + name, time));
+    if (time.count() != 0 && time < kHealthTimeMin)
+      return refuse(field + name, "must be 0 or at least 1ms");
+  }
+  if (check.retries < 0) return refuse(field + "Retries", "must not be negative");
+  return {};
+}
+
 Status validate_container(const ContainerSpec& container) {
   constexpr std::string_view kField = "TaskTemplate.ContainerSpec";
   SKEP_TRY(validate_image_reference(std::string(kField) + ".Image", container.image));
@@ -180,6 +199,7 @@ Status validate_container(const ContainerSpec& container) {
     SKEP_TRY(
         validate_duration(std::string(kField) + ".StopGracePeriod", *container.stop_grace_period));
   }
+  if (container.health_check) SKEP_TRY(validate_health_check(*container.health_check));
   SKEP_TRY(validate_names(container));
   if (!container.isolation.empty() && container.isolation != "default") {
     return refuse(std::string(kField) + ".Isolation", "only \"default\" exists on Linux");
@@ -245,6 +265,11 @@ Status validate_image_reference(std::string_view field, std::string_view referen
   if (parsed || is_image_id(reference)) return {};
   return refuse(field, "'" + std::string(reference.substr(0, 200)) +
                            "' is not a valid image reference: " + parsed.error().message);
+}
+
+bool is_health_command(const std::vector<std::string>& test) {
+  return test.size() >= 2 && (test[0] == "CMD" || test[0] == "CMD-SHELL") &&
+         test[1].find_first_not_of(" \t\n") != std::string::npos;
 }
 
 Result<Nanoseconds> progress_deadline(const Labels& service_labels) {

@@ -22,6 +22,7 @@ inline constexpr int64_t kNanoCpusMin = 1'000'000;           // a thousandth of 
 inline constexpr int64_t kMemoryBytesMin = 4 * 1024 * 1024;  // the kernel refuses less
 inline constexpr uint64_t kReplicasMax = 1'000'000;  // bounds one decision, not a design limit
 inline constexpr size_t kLabelsMax = 1024;
+inline constexpr Nanoseconds kHealthTimeMin = std::chrono::milliseconds(1);  // as in Docker
 // Service label: how long a rolling update's new task may take to start running.
 inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
 inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
@@ -38,6 +39,9 @@ Status validate_name(std::string_view field, std::string_view name);
 
 // "httpd", "example.org:5000/team/httpd:2.4", "httpd@sha256:...": the syntax only.
 Status validate_image_reference(std::string_view field, std::string_view reference);
+
+// Whether a health check's test is CMD or CMD-SHELL, followed by something to run.
+bool is_health_command(const std::vector<std::string>& test);
 
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);

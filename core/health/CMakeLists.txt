@@ -1,0 +1,1 @@
+skep_library(skep_health SOURCES health.cpp LINK skep_model)
