@@ -52,7 +52,8 @@ struct TaskEntry {
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
-  // It was started, but isn't known to listen yet. It stands in while no task of its service serves.
+  // It was started, has no health check, and isn't known to listen yet. It stands in while no task of
+  // its service serves.
   bool starting = false;
   std::string hostname = {};  // from its spec, if any; not in `ingress`
   // An update has changed the service, and this task is from before it. These are the service's

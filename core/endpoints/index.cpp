@@ -32,7 +32,7 @@ model::Ipv4 live_address(const store::Row<model::Node>& node) {
 
 // Whether the task gets new connections, and its service's names lead to it.
 bool is_backend(const model::Task& task) {
-  return task.status.state == model::TaskState::running && task.wanted();
+  return task.status.state == model::TaskState::running && task.wanted() && !task.status.unhealthy;
 }
 
 const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {
@@ -237,7 +237,8 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   const auto add = [&](Topic topic, model::Ipv4 address, bool reachable) -> TaskEntry& {
     TaskEntry entry{task.id, task.service, task_name(task), node, address};
     entry.serves = reachable && is_backend(task);
-    entry.starting = reachable && task.status.state == model::TaskState::starting && task.wanted();
+    entry.starting = reachable && task.status.state == model::TaskState::starting &&
+                     task.wanted() && !task.status.health_checked;
     return std::get<TaskEntry>(entries[topic] = std::move(entry));
   };
   for (const model::NetworkAddress& one : task.addresses) {

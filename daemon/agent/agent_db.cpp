@@ -58,11 +58,25 @@ auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Mess
   return codec::decode(message);
 }
 
+json health_json(const health::State& state) {
+  json log = json::array();
+  for (const health::Probe& probe : state.log) {
+    log.push_back({{"began_at", probe.began_at.unix_ns},
+                   {"ended_at", probe.ended_at.unix_ns},
+                   {"exit_code", probe.exit_code},
+                   {"output", probe.output}});
+  }
+  return {{"condition", health::condition_name(state.condition)},
+          {"failures", state.failures},
+          {"log", std::move(log)}};
+}
+
 std::string more_of(const StoredTask& task) {
   json more = {{"container_intended", task.container.intended},
                {"container_handle", task.container.handle},
                {"image_config", task.container.image_config},
                {"service_labels", task.assigned.service_labels}};
+  if (task.container.health) more["health"] = health_json(*task.container.health);
   for (const StoredEndpoint& one : task.container.endpoints) {
     more["endpoints"].push_back({{"network", one.network},
                                  {"endpoint", one.endpoint},
@@ -104,6 +118,24 @@ bool is_kind(const json& object, const char* name, json::value_t kind) {
   return at == object.end() || (whole ? at->is_number_integer() : at->type() == kind);
 }
 
+health::State read_health(const json& stored) {
+  const auto number = [](const json& object, const char* name) {
+    const auto at = object.find(name);
+    return at != object.end() && at->is_number_integer() ? at->get<int64_t>() : 0;
+  };
+  health::State state{.failures = number(stored, "failures")};
+  for (const auto known : {health::Condition::healthy, health::Condition::unhealthy}) {
+    if (member(stored, "condition") == health::condition_name(known)) state.condition = known;
+  }
+  if (!stored.contains("log")) return state;
+  for (const json& probe : stored.at("log")) {
+    state.log.push_back({model::WallTime{number(probe, "began_at")},
+                         model::WallTime{number(probe, "ended_at")}, number(probe, "exit_code"),
+                         member(probe, "output")});
+  }
+  return state;
+}
+
 Status read_more(std::string_view text, StoredTask* task) {
   const json more = json::parse(text, nullptr, false);
   if (!more.is_object() || !is_kind(more, "container_intended", json::value_t::boolean)) {
@@ -112,6 +144,7 @@ Status read_more(std::string_view text, StoredTask* task) {
   task->container.intended = more.value("container_intended", false);
   task->container.handle = member(more, "container_handle");
   task->container.image_config = member(more, "image_config");
+  if (more.contains("health")) task->container.health = read_health(more.at("health"));
   task->assigned.service_labels = texts(more, "service_labels");
   for (const json& one : more.value("endpoints", json::array())) {
     task->container.endpoints.push_back({member(one, "network"), member(one, "endpoint"),

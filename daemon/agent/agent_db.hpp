@@ -17,6 +17,7 @@
 #include <string>
 #include <vector>
 
+#include "core/health/health.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
@@ -42,6 +43,9 @@ struct StoredContainer {
   bool intended = false;
   std::string handle;        // empty until the driver returns it
   std::string image_config;  // JSON; empty until the image is on the node, and before 0.5
+  // Absent if it has no check, or was prepared before 0.6. Saved when its condition or its count of
+  // failures changes, so the log may be older.
+  std::optional<health::State> health;
 };
 
 struct StoredTask {

@@ -21,6 +21,9 @@ namespace {
 // Interval for polling whether a task is listening. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
+// Between two reports about failed probes. Each is a write on every manager, and a check's output
+// may differ every time.
+constexpr std::chrono::seconds kProbeReportPauseMin{5};
 
 std::string exit_error(const ProcessExit& exit) {
   if (exit.vanished) return "container disappeared";
@@ -31,10 +34,15 @@ std::string exit_error(const ProcessExit& exit) {
   return text;
 }
 
+bool has_process(const model::TaskStatus& status) {
+  return status.container && status.container->pid != 0;
+}
+
 ContainerController::Phase phase_of(const model::TaskStatus& status) {
   using Phase = ContainerController::Phase;
   if (status.state > TaskState::running) return Phase::ended;
-  return status.state == TaskState::running ? Phase::running : Phase::prepared;
+  return status.state == TaskState::running || has_process(status) ? Phase::running
+                                                                   : Phase::prepared;
 }
 
 }  // namespace
@@ -46,6 +54,9 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
+  // A failed probe that an earlier run reported must be cleared from the status.
+  if (stored_.container.health && stored_.container.health->failures > 0)
+    failure_shown_ = health::last_failure(*stored_.container.health);
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
@@ -54,6 +65,11 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
   // Its progress is unknown and it may have run, so don't treat it as half-created.
   if (stored_.container.intended && !was_prepared())
     stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
+  if (stored_.container.intended && stored_.status.health_checked) {
+    stored_.container.health.emplace();
+    if (state == TaskState::running)
+      stored_.container.health->condition = health::Condition::healthy;
+  }
   if (stored_.container.intended || stored_.status.holds_addresses || node_.networks.knows(id()))
     reserve_endpoints();
 }
@@ -124,7 +140,7 @@ asio::awaitable<void> TaskController::step() {
     co_await container_.changed().changed();
   } else if (state > TaskState::running) {
     co_await ended_step();
-  } else if (unwanted()) {
+  } else if (unwanted() || stored_.status.unhealthy) {
     co_await shut_down_step();
   } else if (state < TaskState::accepted) {
     advance(TaskState::accepted, "accepted", "");
@@ -140,8 +156,12 @@ asio::awaitable<void> TaskController::step() {
     } else {
       co_await prepare_step();
     }
-  } else if (state == TaskState::starting) {
+  } else if (container_.exit()) {
+    end_by_exit();
+  } else if (state == TaskState::starting && !has_process(stored_.status)) {
     co_await start_step();
+  } else if (state == TaskState::starting) {
+    co_await starting_step();
   } else {
     co_await running_step();
   }
@@ -152,6 +172,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   model::TaskStatus& status = stored_.status;
   status.local_address = TaskNetworks::local_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
+  status.health_checked = stored_.container.health.has_value();
   if (unwanted()) co_return;
   if (prepared) {
     advance(TaskState::ready, "prepared", "");
@@ -183,14 +204,10 @@ asio::awaitable<void> TaskController::start_step() {
   const Result<int64_t> pid = co_await container_.start();
   if (pid) {
     stored_.status.container = model::ContainerStatus{container_.config().id, *pid, 0};
-    co_await await_listening();
-    if (unwanted()) co_return;
-    if (container_.exit()) {
-      end_by_exit();
-    } else {
-      // The error is the only text that `service ps` shows.
-      advance(TaskState::running, "started", container_.warnings());
-    }
+    if (!stored_.status.health_checked) co_return;
+    // It may stay STARTING for minutes.
+    stored_.status.error.clear();
+    publish_status();
   } else if (is_temporary(pid.error().kind)) {
     trouble(pid.error());
     co_await pause();
@@ -199,10 +216,24 @@ asio::awaitable<void> TaskController::start_step() {
   }
 }
 
+asio::awaitable<void> TaskController::starting_step() {
+  const std::optional<health::State>& checked = stored_.container.health;
+  note_health();
+  while (goes_on() && checked && checked->condition == health::Condition::starting) {
+    co_await container_.changed().changed();
+    note_health();
+  }
+  if (!checked) co_await await_listening();
+  if (!goes_on()) co_return;
+  failure_shown_.clear();
+  // The error is the only text that `service ps` shows.
+  advance(TaskState::running, "started", container_.warnings());
+}
+
 asio::awaitable<void> TaskController::await_listening() {
   const auto limit = base::mono_time() + node_.options.listen_wait_max;
   std::chrono::milliseconds pause = kListenPauseFirst;
-  while (!container_.exit() && !unwanted() && base::mono_time() < limit) {
+  while (goes_on() && base::mono_time() < limit) {
     const Result<bool> listens = co_await node_.networks.listens(stored_.assigned.task);
     if (!listens) warn(listens.error());
     if (listens.value_or(true)) co_return;
@@ -212,8 +243,30 @@ asio::awaitable<void> TaskController::await_listening() {
 }
 
 asio::awaitable<void> TaskController::running_step() {
-  while (!container_.exit() && !unwanted()) co_await container_.changed().changed();
-  if (!unwanted()) end_by_exit();
+  note_health();
+  if (goes_on()) co_await container_.changed().changed();
+}
+
+bool TaskController::goes_on() const {
+  return !container_.exit() && !unwanted() && !stored_.status.unhealthy;
+}
+
+void TaskController::note_health() {
+  const std::optional<health::State>& checked = stored_.container.health;
+  if (!checked || !goes_on()) return;
+  const std::string failure = health::last_failure(*checked);
+  model::TaskStatus& status = stored_.status;
+  status.unhealthy = checked->condition == health::Condition::unhealthy;
+  if (status.unhealthy) {
+    status.error = "unhealthy container: " + failure;
+  } else if (failure != failure_shown_ && base::mono_time() >= next_probe_report_) {
+    status.error = failure.empty() ? container_.warnings() : failure;
+  } else {
+    return;
+  }
+  failure_shown_ = failure;
+  next_probe_report_ = base::mono_time() + kProbeReportPauseMin;
+  publish_status();
 }
 
 void TaskController::note_exit_code() {
@@ -238,7 +291,10 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
       node_.networks.is_backend(stored_.assigned.task)) {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
-    const auto end = base::mono_time() + time.value_or(model::Nanoseconds(0));
+    model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
+    // A longer wait is for proxies that poll, and they still see an unhealthy task as running.
+    if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
+    const auto end = base::mono_time() + wait;
     while (!container_.exit() && base::mono_time() < end) {
       co_await container_.changed().changed_within(end - base::mono_time());
     }
@@ -258,7 +314,11 @@ asio::awaitable<void> TaskController::shut_down_step() {
   // ended_step() tries again.
   const Status handed_over = co_await container_.undo(Undo::hand_over);
   if (!handed_over) warn(handed_over.error());
-  advance(TaskState::shutdown, "shutdown", "");
+  if (stored_.status.unhealthy) {
+    advance(TaskState::failed, stored_.status.message, stored_.status.error);
+  } else {
+    advance(TaskState::shutdown, "shutdown", "");
+  }
 }
 
 // The task has been reported as ended, so neither its replacement nor an update waits for this.
@@ -311,6 +371,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
 }
 
 void TaskController::trouble(const Error& error) {
+  if (stored_.status.unhealthy) return warn(error);  // the status keeps the reason for its end
   std::string text = context_.runtime_problem();
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
   if (text == stored_.status.error) return;

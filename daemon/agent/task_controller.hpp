@@ -10,9 +10,10 @@
 // state unchanged and sets status.error. The step is retried with backoff, or as soon as the
 // runtime recovers. An outage never causes a running task to be touched.
 //
-// RUNNING means that the task accepts connections. A task with published TCP ports stays STARTING
-// until it listens, so balancers and rolling updates wait for that. The stop signal is delayed
-// briefly so that all nodes can withdraw the task.
+// RUNNING means that the task accepts connections, so balancers and rolling updates wait for it. A
+// task stays STARTING until its health check passes or, without one, until it listens on its
+// published TCP ports. An unhealthy task is withdrawn at once, and is FAILED when it has stopped. The
+// stop signal is delayed briefly so that all nodes can withdraw the task.
 //
 // It deliberately never restarts anything. A finished task is kept until the managers unassign it
 // or request its removal. Its container is stopped but can be inspected. Volumes that another node
@@ -32,6 +33,7 @@
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/task_container.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::agent {
 
@@ -68,6 +70,7 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<void> step();
   asio::awaitable<void> prepare_step();
   asio::awaitable<void> start_step();
+  asio::awaitable<void> starting_step();
   asio::awaitable<void> running_step();
   asio::awaitable<void> shut_down_step();
   asio::awaitable<void> ended_step();
@@ -78,6 +81,10 @@ class TaskController final : private ContainerOwner {
   // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   bool must_leave_volumes_to_predecessor() const;
   asio::awaitable<void> await_listening();
+  // Whether the process runs, and nothing says that it has to stop.
+  bool goes_on() const;
+  // Brings the status up to date with the container's health.
+  void note_health();
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
 
@@ -104,6 +111,8 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;  // nothing is left on the node
   bool drained_ = false;
   std::chrono::milliseconds delay_{0};
+  std::string failure_shown_;  // the failed probe that the status describes; empty: none
+  base::MonoTime next_probe_report_;
 };
 
 }  // namespace skep::agent

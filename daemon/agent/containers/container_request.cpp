@@ -103,6 +103,8 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.exposed_ports = image.exposed_ports;
   container.image_volumes = image.volumes;
   container.spec = config.spec.container;
+  const auto check = health::effective_check(container.spec.health_check, image.health_check);
+  if (check) container.spec.health_check = check;
   container.limits = config.spec.limits;
   container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;

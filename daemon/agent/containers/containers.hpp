@@ -18,6 +18,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/health/health.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 
@@ -48,12 +49,12 @@ struct ContainerMount {
 };
 
 struct Container {
-  std::string id;        // 64 hex
-  std::string name;      // task name, "web.1.TASKID"
-  std::string image;     // reference as in the spec
-  std::string image_id;  // sha256:...
-  model::Labels labels;  // user's and com.docker.swarm.*
-  model::ContainerSpec spec;
+  std::string id;             // 64 hex
+  std::string name;           // task name, "web.1.TASKID"
+  std::string image;          // reference as in the spec
+  std::string image_id;       // sha256:...
+  model::Labels labels;       // user's and com.docker.swarm.*
+  model::ContainerSpec spec;  // its health check is the effective one, if it has any
   std::optional<model::Resources> limits;
   std::vector<std::string> argv;  // actual command
   std::vector<std::string> env;
@@ -67,6 +68,7 @@ struct Container {
   int64_t exit_code = 0;
   bool oom_killed = false;
   std::string error;
+  std::optional<health::State> health;  // absent without a check
   model::WallTime created_at;
   model::WallTime started_at;
   model::WallTime finished_at;

@@ -16,6 +16,29 @@ nlohmann::json object_member(const nlohmann::json& config, const char* name) {
   return found != config.end() && found->is_object() ? *found : nlohmann::json::object();
 }
 
+std::vector<std::string> list_member(const nlohmann::json& config, const char* name) {
+  if (!config.contains(name)) return {};
+  const nlohmann::json& list = config.at(name);
+  const auto is_text = [](const nlohmann::json& one) { return one.is_string(); };
+  if (!list.is_array() || !std::all_of(list.begin(), list.end(), is_text)) return {};
+  return list.get<std::vector<std::string>>();
+}
+
+model::HealthCheck health_check_of(const nlohmann::json& object) {
+  const auto number = [&object](const char* name) {
+    const auto found = object.find(name);
+    return found != object.end() && found->is_number_integer() ? found->get<int64_t>() : 0;
+  };
+  model::HealthCheck check;
+  check.test = list_member(object, "Test");
+  check.interval = model::Nanoseconds(number("Interval"));
+  check.timeout = model::Nanoseconds(number("Timeout"));
+  check.start_period = model::Nanoseconds(number("StartPeriod"));
+  check.start_interval = model::Nanoseconds(number("StartInterval"));
+  check.retries = number("Retries");
+  return check;
+}
+
 }  // namespace
 
 ImageConfig parse_image_config(const std::string& json) {
@@ -38,8 +61,9 @@ ImageConfig parse_image_config(const std::string& json) {
       signal != config.end() && signal->is_string()) {
     image.stop_signal = *signal;
   }
-  const nlohmann::json test = object_member(config, "Healthcheck").value("Test", nlohmann::json());
-  image.has_health_check = test.is_array() && !test.empty() && test[0] != "NONE";
+  const nlohmann::json check = object_member(config, "Healthcheck");
+  if (!check.empty()) image.health_check = health_check_of(check);
+  image.shell = list_member(config, "Shell");
   return image;
 }
 

@@ -6,6 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,8 +19,9 @@ struct ImageConfig {
   std::vector<std::string> volumes;        // clean absolute paths, sorted and unique
   std::vector<std::string> exposed_ports;  // "80/tcp"
   model::Labels labels;
-  std::string stop_signal;  // empty: none
-  bool has_health_check = false;
+  std::string stop_signal;                         // empty: none
+  std::optional<model::HealthCheck> health_check;  // as written; it need not be valid
+  std::vector<std::string> shell;                  // of its SHELL line; empty: none
 };
 
 // `json` is Image::config_json. Anything else gives an empty configuration.

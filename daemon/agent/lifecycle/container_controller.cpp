@@ -89,6 +89,7 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
     node_.table.change(id_, [&reason](Container& row) { row.error = reason.message; });
     co_return fail(reason);
   }
+  if (started->pid <= 0) co_return fail(ErrorKind::internal, "the runtime driver returned no PID");
   const model::WallTime at = model::time_or_unset(started->started_at);
   node_.table.change(id_, [&](Container& row) {
     row.state = ContainerState::running;
@@ -160,6 +161,7 @@ std::string ContainerController::warnings() const {
 Container ContainerController::new_row() const {
   const ImageConfig image = parse_image_config(stored().image_config);
   Container row = container_record(config(), image, node_.options);
+  row.health = stored().health;
   row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
   return row;
 }
@@ -195,13 +197,21 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   // It was running before, so a reboot must have ended its process.
   if (state->state == drivers::ContainerState::State::created) co_return vanished;
   node_.table.change(id_, [&state](Container& row) { apply_state(*state, &row); });
-  const Result<drivers::ContainerExit> end = co_await node_.runtime.wait(id_);
+  const Result<drivers::ContainerExit> end = co_await wait_and_monitor();
   if (!end) co_return after(end.error());
   const ProcessExit exit{.exit_code = end->exit_code,
                          .oom_killed = end->oom_killed,
                          .lost = end->lost,
                          .finished_at = model::time_or_unset(end->finished_at)};
   co_return exit;
+}
+
+// An outage of the runtime ends the wait, and with it the probes.
+asio::awaitable<Result<drivers::ContainerExit>> ContainerController::wait_and_monitor() {
+  if (!stored().health) co_return co_await node_.runtime.wait(id_);
+  std::variant<Result<drivers::ContainerExit>, std::monostate> first =
+      co_await (node_.runtime.wait(id_) || monitor_health(shared_));
+  co_return std::get<0>(std::move(first));
 }
 
 void ContainerController::note_exit(ProcessExit exit) {

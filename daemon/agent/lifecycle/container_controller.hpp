@@ -2,7 +2,7 @@
 //
 // The owner decides what happens when, and retries. Each call here makes one attempt and is
 // idempotent. The controller runs the steps (steps.hpp), follows the main process across outages of
-// the runtime, and keeps the container's row and events. It never restarts anything.
+// the runtime, has its health checked, and keeps its row and events. It never restarts anything.
 //
 // A container is owned, and so safe from the sweep, as long as its controller exists.
 //
@@ -49,7 +49,7 @@ class ContainerController {
   // Creates the container and shows it. Requires: the stored endpoints are reserved. Errors: the
   // steps'.
   asio::awaitable<Status> prepare();
-  // Returns the PID. Errors: a temporary one, or a sentence that says why it will never start.
+  // Returns the PID, above 0. Errors: a temporary one, or a sentence that says why it will never start.
   asio::awaitable<Result<int64_t>> start();
   // Returns once the process has ended, or if there is none. Errors: the runtime's.
   asio::awaitable<Status> stop();
@@ -78,6 +78,7 @@ class ContainerController {
   void begin_watch();
   asio::awaitable<void> watch();
   asio::awaitable<std::optional<ProcessExit>> watch_once();  // nullopt: the runtime is unavailable
+  asio::awaitable<Result<drivers::ContainerExit>> wait_and_monitor();
   void note_exit(ProcessExit exit);
   asio::awaitable<void> describe();  // fills the row of an exited container
   asio::awaitable<void> background_pause(std::chrono::milliseconds* delay);

@@ -14,11 +14,7 @@ class ImageStep final : public ContainerStep {
   asio::awaitable<Status> prefetch() override { return ensure_image(container_); }
   asio::awaitable<Status> prepare() override { return ensure_image(container_); }
 
-  std::string warning() const override {
-    std::string text = container_.image ? container_.image->warning : "";
-    if (!parse_image_config(container_.stored.image_config).has_health_check) return text;
-    return text + (text.empty() ? "" : "; ") + "the image's HEALTHCHECK is not run";
-  }
+  std::string warning() const override { return container_.image ? container_.image->warning : ""; }
 };
 
 }  // namespace

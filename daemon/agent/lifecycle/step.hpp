@@ -80,7 +80,7 @@ struct StepContext {
   ContainerOwner& owner;
   StoredContainer& stored;
   const ContainerConfig config;
-  async::Signal changed;  // the owner's intent, the process, or the work in the background
+  async::Signal changed;  // the owner's intent, the process, its health, or background work
   std::optional<TaskImage> image{};  // once it is known to be on the node
   // For the runtime's request. Each attempt to prepare begins with none.
   std::vector<drivers::ContainerMount> mounts{};

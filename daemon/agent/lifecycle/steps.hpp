@@ -12,18 +12,23 @@ namespace skep::agent {
 
 // The context outlives the step.
 using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
-MakeStep files_step, network_step, image_step, mounts_step, runtime_step;
+MakeStep files_step, network_step, image_step, mounts_step, health_step, runtime_step;
 
 inline constexpr MakeStep* kContainerSteps[] = {
     files_step,    // /etc/hosts, /etc/hostname, /etc/resolv.conf; the log folder
     network_step,  // its namespace and interfaces
     image_step,    // pulls if need be
     mounts_step,   // binds, volumes and tmpfs
+    health_step,   // decides whether it has a check
     runtime_step,  // creates the container
 };
 
 // Sets StepContext::image and stores the image's configuration, unless the former is set already.
 // Errors: those of TaskImages and while_wanted(); invalid if no container can have that image.
 asio::awaitable<Status> ensure_image(StepContext& container);
+
+// Probes the running container, and keeps its stored health, its row and its owner up to date. Ends
+// only by cancellation. Requires: the stored container has a health state, and its row is current.
+asio::awaitable<void> monitor_health(StepContext& container);
 
 }  // namespace skep::agent

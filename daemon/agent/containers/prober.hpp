@@ -1,0 +1,49 @@
+// Runs a health check's command in a container, one probe at a time.
+//
+// All probes of a container have the same exec id. So at most one exists, and the next skepd can kill
+// one that this skepd left behind. A probe that exceeds its timeout is killed with its children. The
+// timeout counts from the start of the process, so a slow runtime doesn't fail a probe.
+//
+// Both output streams go to one FIFO in the container's folder. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/health/health.hpp"
+#include "daemon/agent/options.hpp"
+#include "daemon/drivers/runtime_driver.hpp"
+
+namespace skep::agent {
+
+class Prober {
+ public:
+  // The references must outlive this object. If the FIFO can't be made, probes have no output.
+  Prober(const boost::asio::any_io_executor& loop, drivers::RuntimeDriver& runtime,
+         const AgentOptions& options, const std::string& container, std::vector<std::string> argv);
+
+  // A command that can't start is a failed probe. Errors: the runtime is unavailable, or the
+  // container doesn't run; neither says anything about its health.
+  boost::asio::awaitable<Result<health::Probe>> probe(model::Nanoseconds timeout);
+  // Ends a probe that an earlier Prober may have left. Call it before the first probe.
+  boost::asio::awaitable<void> kill_probe();
+
+ private:
+  // Returns the exit code, or nullopt at the limit. Errors: the runtime's.
+  boost::asio::awaitable<Result<std::optional<int64_t>>> await_exit(model::Nanoseconds limit);
+  boost::asio::awaitable<void> read_for(model::Nanoseconds time);
+  boost::asio::awaitable<void> keep_reading();
+  void read_output();
+
+  drivers::RuntimeDriver& runtime_;
+  const AgentOptions& options_;
+  drivers::ExecRequest request_;
+  boost::asio::posix::stream_descriptor fifo_;
+  std::string output_;
+  bool outcome_unknown_ = false;  // of the last probe, which may still run
+};
+
+}  // namespace skep::agent

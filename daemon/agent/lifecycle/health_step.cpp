@@ -1,0 +1,114 @@
+// Decides whether a container has a health check, and runs it. core/health/health.hpp has the rules.
+//
+// The decision is made once, when the container is prepared, so an upgrade of skepd never begins to
+// check a container that runs. A probe without a result, as during an outage of the runtime, doesn't
+// count. After a restart of skepd, probes go on with the stored state and the container's real age.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+
+#include "core/health/health.hpp"
+#include "daemon/agent/containers/prober.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+std::optional<model::HealthCheck> check_of(const StepContext& container) {
+  return health::effective_check(container.config.spec.container.health_check,
+                                 parse_image_config(container.stored.image_config).health_check);
+}
+
+class HealthStep final : public ContainerStep {
+ public:
+  using ContainerStep::ContainerStep;
+
+  asio::awaitable<Status> prepare() override {
+    container_.stored.health.reset();
+    if (check_of(container_)) container_.stored.health.emplace();
+    co_return Status();
+  }
+
+  std::string warning() const override {
+    const std::optional<model::HealthCheck>& own = container_.config.spec.container.health_check;
+    if (container_.stored.health || !own || !own->test.empty()) return {};
+    return "no health check runs: neither the service nor the image has a command for it";
+  }
+};
+
+void set_health(StepContext& container, std::optional<health::State> state) {
+  const health::State before = std::exchange(container.stored.health, state).value();
+  const bool same_condition = state && state->condition == before.condition;
+  if (!same_condition || state->failures != before.failures) {
+    const Status saved = container.owner.save_container();
+    if (!saved) base::log_error("agent", saved.error().message);
+  }
+  ContainerTable& table = container.node.table;
+  table.change(container.config.id, [&state](Container& row) { row.health = state; });
+  if (const auto row = table.get(container.config.id); row && state && !same_condition) {
+    table.publish(*row, "health_status: " + std::string(condition_name(state->condition)), {});
+  }
+  container.changed.notify();
+}
+
+// The image's configuration is missing only if agent.db was lost.
+asio::awaitable<void> recover_image_config(StepContext& container, std::string image_id) {
+  while (container.stored.image_config.empty()) {
+    const Result<drivers::ImageInfo> image =
+        co_await container.node.runtime.image_inspect(image_id);
+    if (image) container.stored.image_config = image->config;
+    if (image || !is_temporary(image.error().kind)) co_return;
+    co_await async::sleep_for(container.node.options.retry_max);
+  }
+}
+
+asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck check,
+                                    model::WallTime started_at) {
+  NodeContext& node = container.node;
+  const health::State& state = *container.stored.health;
+  const std::vector<std::string> shell = parse_image_config(container.stored.image_config).shell;
+  Prober prober(node.loop, node.runtime, node.options, container.config.id,
+                health::probe_argv(check, shell));
+  // The wall clock is read once: a later step of it changes no pause and no start period.
+  const auto moment = [wall = node.options.clock(), mono = base::mono_time()](model::WallTime at) {
+    return mono - (wall - std::min(at, wall));
+  };
+  const base::MonoTime start = moment(started_at);
+  base::MonoTime last = state.log.empty() ? start : moment(state.log.back().ended_at);
+  co_await prober.kill_probe();
+  while (true) {
+    const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
+    co_await async::sleep_for(due - base::mono_time());
+    const model::Nanoseconds age = base::mono_time() - start;
+    Result<health::Probe> probe = co_await prober.probe(check.timeout);
+    last = base::mono_time();
+    if (probe) {
+      set_health(container, health::after_probe(check, state, std::move(*probe), age));
+    } else {
+      base::log_debug("agent", container.config.name + " isn't probed: " + probe.error().message);
+    }
+  }
+}
+
+}  // namespace
+
+asio::awaitable<void> monitor_health(StepContext& container) {
+  if (const std::shared_ptr<const Container> row = container.node.table.get(container.config.id)) {
+    co_await recover_image_config(container, row->image_id);
+    if (const std::optional<model::HealthCheck> check = check_of(container)) {
+      co_await probe_forever(container, *check, row->started_at);
+    }
+    base::log_warning("agent", container.config.name + " has lost the health check of its image");
+    set_health(container, std::nullopt);
+  }
+  while (true) co_await container.changed.changed();
+}
+
+std::unique_ptr<ContainerStep> health_step(StepContext& container) {
+  return std::make_unique<HealthStep>(container);
+}
+
+}  // namespace skep::agent
