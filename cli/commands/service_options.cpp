@@ -113,9 +113,7 @@ void ServiceFields::declare(const Command& command) {
                "Do not query the registry to resolve image digest and supported platforms");
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
   command.unbuilt("--max-concurrent", "uint", "jobs");
-  command.hide_options({"--health-cmd", "--health-interval", "--health-timeout",
-                        "--health-start-period", "--health-start-interval", "--health-retries",
-                        "--no-healthcheck", "--init"});
+  command.hide_options({"--init"});
 }
 
 void ServiceFields::apply_resources(Json& task) const {
@@ -159,22 +157,27 @@ Status ServiceFields::apply_container(Json& container) const {
     SKEP_TRY_ASSIGN(const Words words, shell_words(*entrypoint));
     container["Command"] = words;
   }
+  return apply_health_check(container);
+}
+
+Status ServiceFields::apply_health_check(Json& container) const {
+  const bool any = health_cmd || health_interval || health_timeout || health_start_period ||
+                   health_start_interval || health_retries;
+  const Json disabled = Json::array({"NONE"});
   if (no_healthcheck.value_or(false)) {
-    if (health_cmd) {
-      return fail(ErrorKind::invalid, "--no-healthcheck conflicts with --health-* options");
-    }
-    container["Healthcheck"] = {{"Test", {"NONE"}}};
+    if (any) return fail(ErrorKind::invalid, "--no-healthcheck conflicts with --health-* options");
+    container["Healthcheck"] = {{"Test", disabled}};
   }
-  if (health_cmd || health_interval || health_timeout || health_start_period ||
-      health_start_interval || health_retries) {
-    Json& check = container["Healthcheck"];
-    if (health_cmd) check["Test"] = {"CMD-SHELL", *health_cmd};
-    set(check, "Interval", health_interval);
-    set(check, "Timeout", health_timeout);
-    set(check, "StartPeriod", health_start_period);
-    set(check, "StartInterval", health_start_interval);
-    set(check, "Retries", health_retries);
-  }
+  if (!any) return {};
+  Json& check = container["Healthcheck"];
+  // Any setting enables the check again. Without a command it is the image's.
+  if (check["Test"].is_null() || check["Test"] == disabled || health_cmd) check.erase("Test");
+  if (health_cmd && !health_cmd->empty()) check["Test"] = Json::array({"CMD-SHELL", *health_cmd});
+  set(check, "Interval", health_interval);
+  set(check, "Timeout", health_timeout);
+  set(check, "StartPeriod", health_start_period);
+  set(check, "StartInterval", health_start_interval);
+  set(check, "Retries", health_retries);
   return {};
 }
 

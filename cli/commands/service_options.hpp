@@ -57,6 +57,7 @@ struct ServiceFields {
   void apply_resources(Json& task) const;
   void apply_restart(Json& task) const;
   Status apply_container(Json& container) const;
+  Status apply_health_check(Json& container) const;
 };
 
 // Splits words as a shell would, handling spaces, quotes and backslashes.

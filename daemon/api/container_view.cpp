@@ -39,12 +39,18 @@ std::string age_in_words(model::Nanoseconds age) {
   return plural(days / 365, "years");
 }
 
+std::string health_words(const Container& c) {
+  if (!c.health) return "";
+  const bool starting = c.health->condition == health::Condition::starting;
+  return (starting ? " (health: " : " (") + std::string(container_health(c)) + ")";
+}
+
 std::string status_words(const Container& c, model::WallTime now) {
   switch (c.state) {
     case ContainerState::created:
       return "Created";
     case ContainerState::running:
-      return "Up " + age_in_words(now - c.started_at);
+      return "Up " + age_in_words(now - c.started_at) + health_words(c);
     case ContainerState::paused:
       return "Up " + age_in_words(now - c.started_at) + " (Paused)";
     case ContainerState::exited:
@@ -135,18 +141,33 @@ Json summary(const Container& c, model::WallTime now) {
               {"Mounts", mounts_json(c)}};
 }
 
+Json health_json(const health::State& state) {
+  Json log = Json::array();
+  for (const health::Probe& probe : state.log) {
+    log.push_back(Json{{"Start", model::time_text(probe.began_at)},
+                       {"End", model::time_text(probe.ended_at)},
+                       {"ExitCode", probe.exit_code},
+                       {"Output", probe.output}});
+  }
+  return Json{{"Status", health::condition_name(state.condition)},
+              {"FailingStreak", state.failures},
+              {"Log", std::move(log)}};
+}
+
 Json state_json(const Container& c) {
-  return Json{{"Status", container_state(c)},
-              {"Running", c.state == ContainerState::running || c.state == ContainerState::paused},
-              {"Paused", c.state == ContainerState::paused},
-              {"Restarting", false},
-              {"OOMKilled", c.oom_killed},
-              {"Dead", c.state == ContainerState::dead},
-              {"Pid", c.pid},
-              {"ExitCode", c.exit_code},
-              {"Error", c.error},
-              {"StartedAt", model::time_text(c.started_at)},
-              {"FinishedAt", model::time_text(c.finished_at)}};
+  Json json = {{"Status", container_state(c)},
+               {"Running", c.state == ContainerState::running || c.state == ContainerState::paused},
+               {"Paused", c.state == ContainerState::paused},
+               {"Restarting", false},
+               {"OOMKilled", c.oom_killed},
+               {"Dead", c.state == ContainerState::dead},
+               {"Pid", c.pid},
+               {"ExitCode", c.exit_code},
+               {"Error", c.error},
+               {"StartedAt", model::time_text(c.started_at)},
+               {"FinishedAt", model::time_text(c.finished_at)}};
+  if (c.health) json["Health"] = health_json(*c.health);
+  return json;
 }
 
 Json list_or_null(const std::vector<std::string>& values) {
@@ -175,6 +196,14 @@ Json config_json(const Container& c) {
   if (!c.image_volumes.empty()) json["Volumes"] = keys_json(c.image_volumes, Json::object());
   if (!c.exposed_ports.empty()) json["ExposedPorts"] = keys_json(c.exposed_ports, Json::object());
   if (!c.stop_signal.empty()) json["StopSignal"] = c.stop_signal;
+  if (const std::optional<model::HealthCheck>& check = c.spec.health_check) {
+    json["Healthcheck"] = Json{{"Test", Json(check->test)},
+                               {"Interval", check->interval.count()},
+                               {"Timeout", check->timeout.count()},
+                               {"StartPeriod", check->start_period.count()},
+                               {"StartInterval", check->start_interval.count()},
+                               {"Retries", check->retries}};
+  }
   return json;
 }
 
@@ -244,6 +273,10 @@ std::string_view container_state(const Container& container) {
       return "dead";
   }
   return "dead";
+}
+
+std::string_view container_health(const Container& container) {
+  return container.health ? health::condition_name(container.health->condition) : "none";
 }
 
 std::string summary_to_json(const Container& container, model::WallTime now) {

@@ -11,6 +11,8 @@ namespace skep::api {
 
 // "created", "running", "paused", "exited", "dead".
 std::string_view container_state(const agent::Container& container);
+// "starting", "healthy", "unhealthy", or "none" without a check.
+std::string_view container_health(const agent::Container& container);
 // One row of the list.
 std::string summary_to_json(const agent::Container& container, model::WallTime now);
 std::string container_to_json(const agent::Container& container);

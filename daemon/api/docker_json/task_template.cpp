@@ -62,6 +62,22 @@ struct Table<model::DnsConfig> {
 };
 
 template <>
+struct Table<model::HealthCheck> {
+  static std::span<const Field<model::HealthCheck>> fields() {
+    using T = model::HealthCheck;
+    static const Field<T> rows[] = {
+        field<T, &T::test>("Test", Show::if_not_empty),
+        field<T, &T::interval>("Interval", Show::if_not_empty),
+        field<T, &T::timeout>("Timeout", Show::if_not_empty),
+        field<T, &T::start_period>("StartPeriod", Show::if_not_empty),
+        field<T, &T::start_interval>("StartInterval", Show::if_not_empty),
+        field<T, &T::retries>("Retries", Show::if_not_empty),
+    };
+    return rows;
+  }
+};
+
+template <>
 struct Table<model::Resources> {
   static std::span<const Field<model::Resources>> fields() {
     using T = model::Resources;
@@ -131,6 +147,13 @@ Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, co
     return wrong_value(path, "expected a JSON object with a defaultAction");
   }
   privileges.seccomp_profile = *bytes;
+  return {};
+}
+
+// A check that says nothing is none. Some clients always send one, and it must not replace tasks.
+Status parse_health_check(const Json& json, model::ContainerSpec& spec, const Path& path) {
+  SKEP_TRY(Codec<std::optional<model::HealthCheck>>::parse(json, spec.health_check, path));
+  if (spec.health_check == model::HealthCheck{}) spec.health_check.reset();
   return {};
 }
 
@@ -210,6 +233,8 @@ std::span<const Field<model::ContainerSpec>> Table<model::ContainerSpec>::fields
       field<T, &T::stdin_open>("OpenStdin", kSet),
       field<T, &T::read_only>("ReadOnly", kSet),
       field<T, &T::stop_grace_period>("StopGracePeriod", Show::if_not_null),
+      {"Healthcheck", kSet, &parse_health_check,
+       [](const T& spec, Writer& out) { out.print(spec.health_check); }},
       field<T, &T::hosts>("Hosts", kSet),
       field<T, &T::dns>("DNSConfig", Show::if_not_null),
       field<T, &T::isolation>("Isolation", kSet),

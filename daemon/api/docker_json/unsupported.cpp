@@ -66,7 +66,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"NetworkAttachment", "DriverOpts"},
     Unsupported{"Port", "PublishMode", Refuse::host_mode},
     Unsupported{"Port", "Protocol", Refuse::sctp},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Healthcheck"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Init"},

@@ -58,9 +58,9 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
                                                       mount.target == wanted;
                                              });
                         }) &&
-         // Health checks and host-mode ports don't exist yet.
-         filters.allows_equal("health", "none") && !filters.has("publish") &&
-         !filters.has("expose");
+         filters.allows_equal("health", container_health(container)) &&
+         // Host-mode ports don't exist yet.
+         !filters.has("publish") && !filters.has("expose");
 }
 
 // before=X and since=X: created earlier or later than container X.
