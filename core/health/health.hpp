@@ -23,6 +23,8 @@ namespace skep::health {
 inline constexpr size_t kProbesKept = 5;         // as in Docker
 inline constexpr size_t kOutputBytesMax = 4096;  // of one probe, as in Docker
 inline constexpr int64_t kNoExitCode = -1;       // the probe timed out, or couldn't start
+// How the text of last_failure() begins, and so the output of a probe with kNoExitCode.
+inline constexpr const char* kFailureBegins = "the health check ";
 
 enum class Condition : uint8_t { starting, healthy, unhealthy };
 

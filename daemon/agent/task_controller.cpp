@@ -54,9 +54,6 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
-  // A failed probe that an earlier run reported must be cleared from the status.
-  if (stored_.container.health && stored_.container.health->failures > 0)
-    failure_shown_ = health::last_failure(*stored_.container.health);
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
@@ -225,7 +222,6 @@ asio::awaitable<void> TaskController::starting_step() {
   }
   if (!checked) co_await await_listening();
   if (!goes_on()) co_return;
-  failure_shown_.clear();
   // The error is the only text that `service ps` shows.
   advance(TaskState::running, "started", container_.warnings());
 }
@@ -256,15 +252,15 @@ void TaskController::note_health() {
   if (!checked || !goes_on()) return;
   const std::string failure = health::last_failure(*checked);
   model::TaskStatus& status = stored_.status;
+  const std::string shown = status.error.starts_with(health::kFailureBegins) ? status.error : "";
   status.unhealthy = checked->condition == health::Condition::unhealthy;
   if (status.unhealthy) {
     status.error = "unhealthy container: " + failure;
-  } else if (failure != failure_shown_ && base::mono_time() >= next_probe_report_) {
+  } else if (failure != shown && base::mono_time() >= next_probe_report_) {
     status.error = failure.empty() ? container_.warnings() : failure;
   } else {
     return;
   }
-  failure_shown_ = failure;
   next_probe_report_ = base::mono_time() + kProbeReportPauseMin;
   publish_status();
 }

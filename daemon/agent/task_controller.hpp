@@ -111,7 +111,6 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;  // nothing is left on the node
   bool drained_ = false;
   std::chrono::milliseconds delay_{0};
-  std::string failure_shown_;  // the failed probe that the status describes; empty: none
   base::MonoTime next_probe_report_;
 };
 

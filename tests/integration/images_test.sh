@@ -107,7 +107,7 @@ scene_volume() {
   create volume --read-only "$app" 2>/dev/null
   wait_until 30 runs volume 1
   expect 'seed 1000:1001' inside volume 'touch /data/new && echo $(cat /data/seed) $(stat -c %u:%g /data)'
-  expect_match "HEALTHCHECK is not run" docker service ps --no-trunc volume
+  expect_match '\(healthy\)' docker ps -f name=volume
   expect 80/tcp docker ps --format '{{.Ports}}' -f name=volume
   volume=$(docker inspect -f '{{(index .Mounts 0).Name}}' "$(container volume)")
   docker service rm volume >/dev/null

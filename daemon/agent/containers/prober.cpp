@@ -61,15 +61,15 @@ asio::awaitable<Result<health::Probe>> Prober::probe(model::Nanoseconds timeout)
     SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> exit_code, co_await await_exit(timeout));
     if (!exit_code) {
       co_await kill_probe();
-      probe.output = "the health check took longer than " + model::format_duration(timeout) +
-                     (output_.empty() ? "" : ": ");
+      probe.output = std::string(health::kFailureBegins) + "took longer than " +
+                     model::format_duration(timeout) + (output_.empty() ? "" : ": ");
     }
     probe.exit_code = exit_code.value_or(health::kNoExitCode);
     probe.output += output_;
   } else if (is_temporary(pid.error().kind) || pid.error().kind == ErrorKind::precondition) {
     co_return fail(pid.error());
   } else {
-    probe.output = "the health check can't start: " + pid.error().message;
+    probe.output = std::string(health::kFailureBegins) + "can't start: " + pid.error().message;
   }
   probe.ended_at = options_.clock();
   outcome_unknown_ = probe.exit_code == health::kNoExitCode;

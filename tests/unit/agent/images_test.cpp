@@ -96,7 +96,7 @@ TEST_CASE(
   World world;
   world.runtime.image_config =
       R"({"Volumes":{"/data/":{},"data":{},"/cache":{}},"Labels":{"a":"image","b":"image"},
-    "ExposedPorts":{"80":{}},"Healthcheck":{"Test":["CMD","true"]}})";
+    "ExposedPorts":{"80":{}}})";
   world.start_agent();
   AssignedTask task = World::task(1);
   auto spec = std::make_shared<model::TaskSpec>(*task.spec);
@@ -107,7 +107,6 @@ TEST_CASE(
   task.spec = spec;
   world.assign({task});
   REQUIRE(world.is(task, TaskState::running));
-  CHECK(world.last(task).error == "the image's HEALTHCHECK is not run");
   world.stop_agent();
   world.start_agent();
   NodeResources node = world.agent->resources();

@@ -91,6 +91,7 @@ Reply<void> FakeRuntime::stop(std::string id, std::string signal, int64_t grace_
   SKEP_CO_TRY(hindered("stop"));
   if (signal == "NONSENSE") co_return fail(ErrorKind::invalid, "Invalid signal: " + signal);
   stop_signal = signal;
+  while (stop_hangs) co_await changed.changed();
   this->stop_grace_ms = grace_ms;
   if (containers.contains(id) && containers[id].state == State::running) end(id, 143);
   co_return Status();
@@ -117,6 +118,7 @@ drivers::ContainerState FakeRuntime::state_of(const std::string& id) const {
   state.state = made.state;
   state.pid = made.state == State::running ? 4711 : 0;
   if (made.state == State::stopped) state.exit_code = made.exit_code;
+  state.image_id = made.request.spec.image;
   state.argv = {"httpd-foreground"};
   return state;
 }
@@ -168,7 +170,10 @@ Reply<void> FakeRuntime::exec_create(drivers::ExecRequest request) {
   co_return Status();
 }
 
-Reply<int64_t> FakeRuntime::exec_start(std::string, std::string) {
+Reply<int64_t> FakeRuntime::exec_start(std::string, std::string exec_id) {
+  SKEP_CO_TRY(hindered("exec_start"));
+  ++exec_starts;
+  if (execs_hang) hung_execs.insert(exec_id);
   if (exec_.argv.front() == "missing") {
     co_return fail(ErrorKind::not_found, "missing: executable file not found in $PATH");
   }
@@ -184,7 +189,14 @@ Reply<int64_t> FakeRuntime::exec_start(std::string, std::string) {
   co_return int64_t{99};
 }
 
-Reply<int64_t> FakeRuntime::exec_wait(std::string, std::string) {
+Reply<void> FakeRuntime::exec_kill(std::string, std::string exec_id) {
+  hung_execs.erase(exec_id);
+  changed.notify();
+  co_return Status();
+}
+
+Reply<int64_t> FakeRuntime::exec_wait(std::string, std::string exec_id) {
+  while (hung_execs.contains(exec_id)) co_await changed.changed();
   async::Signal later(loop_);
   co_await later.changed_within(std::chrono::milliseconds(20));  // after the streams' end
   if (exec_waits_lost > 0) {

@@ -51,6 +51,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Reply<void> exec_create(drivers::ExecRequest request) override;
   Reply<int64_t> exec_start(std::string id, std::string exec_id) override;
   Reply<int64_t> exec_wait(std::string id, std::string exec_id) override;
+  Reply<void> exec_kill(std::string id, std::string exec_id) override;
   Reply<void> restore_from(drivers::RestoreSource from) override;
   void forget_source() override { source = nullptr; }
   Reply<void> restore_done(std::vector<std::string> ids) override;
@@ -71,6 +72,10 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   int exec_file = -1;  // what the process writes to, when `exec_keeps_running`; the test closes it
   bool exec_keeps_running = false;
   int64_t exec_exit = 0;
+  bool execs_hang = false;  // those started from now on, until they are killed
+  int exec_starts = 0;
+  std::set<std::string> hung_execs;
+  bool stop_hangs = false;
   int exec_waits_lost = 0;        // waits lost with the driver before one succeeds
   drivers::RestoreSource source;  // as registered; empty once unregistered
   int starts = 0;

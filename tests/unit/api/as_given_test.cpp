@@ -21,6 +21,21 @@ UnorderedJson shown_after(const std::string& sent) {
   return UnorderedJson::parse(shown);
 }
 
+TEST_CASE("a health check keeps every setting, and an empty one is none") {
+  const auto spec_with = [](const std::string& check) {
+    return R"({"TaskTemplate":{"ContainerSpec":{"Healthcheck":)" + check + "}}}";
+  };
+  const std::string all = R"({"Test":["CMD","x"],"Interval":1,"Timeout":2,"StartPeriod":3,)"
+                          R"("StartInterval":4,"Retries":5})";
+  for (const std::string& check : {all, std::string("{}")}) {
+    UnorderedJson shown = shown_after(spec_with(check));
+    CHECK(shown["TaskTemplate"]["ContainerSpec"]["Healthcheck"].dump() ==
+          UnorderedJson::parse(check).dump());
+    const model::ServiceSpec spec = parse_service_spec(spec_with(check)).value();
+    CHECK(spec.task.container.health_check.has_value() == (check == all));
+  }
+}
+
 TEST_CASE("a service sent with all members empty is returned with all of them") {
   const std::string sent = R"({"Name":"web","Labels":{},
       "TaskTemplate":{

@@ -61,7 +61,6 @@ TEST_CASE("the keys of labels, options and sysctls stay as they are") {
 TEST_CASE("unimplemented features are rejected in any spelling") {
   for (const char* text :
        {R"({"mode":{"global":{}}})", R"({"endpointspec":{"ports":[{"publishmode":"Host"}]}})",
-        R"({"TaskTemplate":{"containerspec":{"healthcheck":{"test":["NONE"]}}}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"cluster"}]}}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"imageoptions":{"x":1}}]}}})"}) {
     INFO(text);

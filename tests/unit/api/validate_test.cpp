@@ -52,6 +52,33 @@ TEST_CASE("a service name is a DNS label with underscores") {
   check_refused(spec, "Name");
 }
 
+TEST_CASE("a health check needs a command or none at all, and times of 1 ms or more") {
+  const std::string field = "TaskTemplate.ContainerSpec.Healthcheck.";
+  ServiceSpec spec = good();
+  HealthCheck& check = spec.task.container.health_check.emplace();
+  using Test = std::vector<std::string>;
+  for (const Test& test : {Test{"CMD"}, Test{"CMD-SHELL", " "}, Test{"curl", "localhost"}}) {
+    check.test = test;
+    check_refused(spec, field + "Test");
+  }
+  for (const Test& test : {Test{}, Test{"NONE"}, Test{"CMD", "true"}}) {
+    check.test = test;
+    CHECK(validate_service_spec(spec));
+  }
+  const std::pair<const char*, Nanoseconds*> times[] = {{"Interval", &check.interval},
+                                                        {"Timeout", &check.timeout},
+                                                        {"StartPeriod", &check.start_period},
+                                                        {"StartInterval", &check.start_interval}};
+  for (const auto& [name, time] : times) {
+    *time = Nanoseconds(999'999);
+    check_refused(spec, field + name);
+    *time = Nanoseconds(1'000'000);
+  }
+  CHECK(validate_service_spec(spec));
+  check.retries = -1;
+  check_refused(spec, field + "Retries");
+}
+
 TEST_CASE("resources below what the kernel can enforce are rejected") {
   ServiceSpec spec = good();
   spec.task.limits = Resources{0, 4 * 1024 * 1024 - 1, 0};

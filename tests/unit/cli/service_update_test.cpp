@@ -61,6 +61,19 @@ void check(const std::string& below, const std::vector<Change>& changes) {
 
 }  // namespace
 
+TEST_CASE("a health option enables a disabled check again, and can't come with --no-healthcheck") {
+  const auto check_of = [](const Json& spec) {
+    return compact(value_at(spec, "/TaskTemplate/ContainerSpec/Healthcheck"));
+  };
+  const Json own = updated("--health-cmd x --health-start-interval 1ms");
+  CHECK(value_at(own, "/TaskTemplate/ContainerSpec/Healthcheck/Test").size() == 2);
+  CHECK(check_of(updated("--health-cmd ''", own)) == R"({"StartInterval":1000000})");
+  const Json disabled = updated("--no-healthcheck", own);
+  CHECK(check_of(disabled) == R"({"Test":["NONE"]})");
+  CHECK(check_of(updated("--health-retries 2", disabled)) == R"({"Retries":2})");
+  CHECK(updated("--no-healthcheck --health-retries 2").is_null());
+}
+
 TEST_CASE("updated container settings replace the old values") {
   check("/TaskTemplate/ContainerSpec",
         {{"--image httpd", "/Image", R"("httpd:latest")"},

@@ -28,15 +28,19 @@ struct RoutedService {
     old = newest();
   }
 
+  bool health_checked = false, unhealthy = false;  // for report()
+
   model::TaskId newest() const {
     model::TaskId id;
     for (const auto& task : world.tasks(web)) id = std::max(id, task->id);
     return id;
   }
   void report(model::TaskId id, TaskState state, bool holds = true) {
-    const model::TaskStatus status{.state = state,
-                                   .local_address = {0xac1e0000 + uint32_t(id == old ? 2 : 3)},
-                                   .holds_addresses = holds};
+    model::TaskStatus status{.state = state,
+                             .local_address = {0xac1e0000 + uint32_t(id == old ? 2 : 3)},
+                             .holds_addresses = holds};
+    status.health_checked = health_checked;
+    status.unhealthy = unhealthy;
     world.ask([&](store::Draft& draft) {
       planner::report_status(draft, draft.task(id)->node, {{id, status}}, world.now());
       return 0;
@@ -229,6 +233,20 @@ TEST_CASE_METHOD(RoutedService, "a starting task has ports and names while no ot
   report(update_image([] {}), TaskState::starting);
   CHECK(routes() == Texts{"8080/tcp old:80"});
   CHECK(lookup("tasks.web") == Texts{"old"});
+}
+
+// Members of a cluster such as Galera become healthy only after they have found each other.
+TEST_CASE_METHOD(RoutedService,
+                 "a task with a health check serves only while healthy, but has its name") {
+  health_checked = unhealthy = true;
+  const model::TaskId next = update_image([&] { spec.task.container.hostname = "pg-one"; });
+  unhealthy = false;
+  report(next, TaskState::starting);
+  CHECK(routes().empty());
+  CHECK(lookup("tasks.web").empty());
+  CHECK(lookup("pg-one") == Texts{"new"});
+  report(next, TaskState::running);
+  CHECK(routes() == Texts{"8080/tcp new:80"});
 }
 
 TEST_CASE_METHOD(RoutedService, "a task's host name resolves, but doesn't join a virtual IP") {
