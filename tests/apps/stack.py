@@ -60,8 +60,8 @@ def wait_until_serving(nodes=NODES):
 class Visitor(Load):
     """Requests `path` through the nodes. Keeps the builds that answered, and the notes that were acknowledged."""
 
-    def __init__(self, path="/add", rate=5, nodes=NODES):
-        super().__init__(OUTSIDE, socket.SOCK_STREAM, [(address_of(node), PORT) for node in nodes],
+    def __init__(self, path="/add", rate=5, nodes=NODES, port=PORT):
+        super().__init__(OUTSIDE, socket.SOCK_STREAM, [(address_of(node), port) for node in nodes],
                          f"GET {path} HTTP/1.0\r\n\r\n".encode(), self.take, rate)
         self.builds, self.notes = [], set()
 

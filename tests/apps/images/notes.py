@@ -1,7 +1,7 @@
 """A small web application for gunicorn. Each answer begins with the image's build and the replica's host name.
 
 /who needs no other service. /add stores a note in PostgreSQL (host `db`), counts it in Redis (host `cache`), and adds
-the note's number to the answer. /slow answers after a second.
+the note's number to the answer. /slow answers after a second. For its first WARM_UP_S seconds it listens, but answers 503.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -15,6 +15,7 @@ import psycopg2
 import redis
 
 BUILD = pathlib.Path("/app/build").read_text()
+WARM_AT = time.monotonic() + float(os.environ.get("WARM_UP_S", 0))
 
 
 def add_note():
@@ -29,6 +30,9 @@ def add_note():
 
 
 def application(request, start_response):
+    if time.monotonic() < WARM_AT:
+        start_response("503 Warming Up", [])
+        return []
     words = [BUILD, socket.gethostname()]
     if request["PATH_INFO"] == "/add":
         words.append(str(add_note()))
