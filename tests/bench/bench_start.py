@@ -10,6 +10,7 @@ and logging.
 SPDX-License-Identifier: Apache-2.0
 """
 import argparse
+import datetime
 import functools
 import glob
 import http.client
@@ -197,6 +198,60 @@ def scale_many(engine, options):
     return up_s, down_s, ctr_s
 
 
+# Runs inside a node. Prints the clock ticks that all its processes used during WORK, and how often PROBE ran.
+PROBE = "echo >>/dev/shm/probes"
+PROBE_COST = """
+ticks() { cat /proc/[0-9]*/stat 2>/dev/null | sed 's/.*) //' | awk '{ sum += $12 + $13 + $14 + $15 } END { print sum }'; }
+count() { cat /proc/PID/root/dev/shm/probes 2>/dev/null | wc -l; }
+a=$(ticks); n=$(count); WORK; echo $(($(ticks) - a)) $(($(count) - n))
+"""
+# Runs outside the nodes. Prints the time of the first answer.
+FIRST_ANSWER = """
+import socket, time
+for _ in range(20000):
+    try:
+        with socket.create_connection(("10.77.0.11", 8095), 0.01) as client:
+            client.sendall(b"GET / HTTP/1.0\\r\\n\\r\\n")
+            if client.recv(1):
+                print(time.time())
+                break
+    except OSError:
+        time.sleep(0.002)
+"""
+
+
+def health_checks(engine, options):
+    """(e) on a worker: CPU seconds of a probe, and of `ctr task exec`; seconds from the first good probe to an answer."""
+    def start(ports=(), **check):
+        engine.call("POST", "/services/create", {"Name": "checked", "EndpointSpec": {"Ports": ports}, "TaskTemplate": {
+            "ContainerSpec": {"Image": engine.image(), "Healthcheck": check},
+            "Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]}}})
+        wait_for("a healthy task", lambda: engine.running("checked") == 1, 0.2)
+        return engine.tasks("checked")[0]["Status"]["ContainerStatus"]
+
+    def cost(container, work):
+        script = PROBE_COST.replace("PID", str(container["PID"])).replace("WORK", work)
+        ticks, probes = map(int, inside(options.nodes, script).split())
+        remove(engine, "checked")
+        return ticks / os.sysconf("SC_CLK_TCK") / probes
+
+    skep_s, ctr_s, traffic_s = [], [], []
+    for _ in range(options.runs):
+        skep_s.append(cost(start(Test=["CMD-SHELL", PROBE], Interval=10**6), "sleep 2"))
+        plain = start(Test=["NONE"])
+        ctr_s.append(cost(plain, f"for i in $(seq 40); do ctr -n k8s.io task exec --exec-id e$i {plain['ContainerID']} "
+                                 f"/bin/sh -c '{PROBE}' </dev/null; done"))
+        with subprocess.Popen(["ip", "netns", "exec", "skep-net", sys.executable, "-c", FIRST_ANSWER],
+                              stdout=subprocess.PIPE) as client:
+            container = start([{"TargetPort": 80, "PublishedPort": 8095}], Test=["CMD-SHELL", PROBE],
+                              StartPeriod=60 * 10**9, StartInterval=5 * 10**8)
+            answered = float(client.stdout.read())
+        state = Engine(f"{DIR}/node{options.nodes}/skep.sock").call("GET", f"/containers/{container['ContainerID']}/json")["State"]
+        traffic_s.append(answered - datetime.datetime.fromisoformat(state["Health"]["Log"][0]["End"]).timestamp())
+        remove(engine, "checked")
+    return skep_s, ctr_s, traffic_s
+
+
 def memory_of(pid):
     def field(file, name):
         with open(f"/proc/{pid}/{file}", encoding="ascii") as lines:
@@ -244,6 +299,7 @@ def measure(options):
     unconfined, unconfined_ctr = start_one(engine, options, seccomp=False)
     plain, present, absent = start_on_overlay(engine, options)
     up, down, many_ctr = scale_many(engine, options)
+    probe, ctr_exec, traffic = health_checks(engine, options)
     pss, rss, count = idle_memory(options.nodes, options.idle_minutes)
     print(f"\n{os.cpu_count()} cores, load {' '.join(f'{x:.1f}' for x in os.getloadavg())}, {options.nodes} nodes")
     print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'ctr run -d':>24}  ratio")
@@ -254,6 +310,8 @@ def measure(options):
     row("  on an overlay new to the node", absent)
     row(f"scale 1 to {options.replicas}, all Running", up, many_ctr)
     row(f"scale {options.replicas} to 1, one container left", down)
+    row("CPU of a health check; ctr task exec", probe, ctr_exec)
+    row("first good check to traffic (goal 100)", traffic)
     added = [(statistics.median(one) - statistics.median(plain)) * 1e3 for one in (present, absent)]
     print(f"an overlay adds {added[0]:.0f} ms (goal: at most 20), and {added[1]:.0f} ms to its first task on a node")
     print(f"idle worker after {options.idle_minutes:g} min: PSS {pss / 1024:.1f} MiB, RSS {rss / 1024:.1f} MiB, "
