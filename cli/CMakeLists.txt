@@ -25,7 +25,7 @@ skep_library(skep_playground
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
   SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp output/table.cpp
-    output/task_history.cpp output/template.cpp
+    output/task_history.cpp output/format.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)

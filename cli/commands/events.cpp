@@ -5,7 +5,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/output/template.hpp"
+#include "cli/output/format.hpp"
 #include "cli/values.hpp"
 #include "core/model/time_text.hpp"
 
@@ -39,9 +39,9 @@ Result<int> watch(const EventsOptions& options, const Session& session) {
     SKEP_TRY_ASSIGN(const std::string moment, parse_moment(*value, now()));
     path += std::string("&") + name + "=" + moment;
   }
-  std::optional<Template> layout;
+  std::optional<Format> layout;
   if (options.format && *options.format != "json") {
-    SKEP_TRY_ASSIGN(layout, Template::parse(*options.format));
+    SKEP_TRY_ASSIGN(layout, Format::parse(*options.format));
   }
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Status printed;

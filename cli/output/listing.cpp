@@ -5,8 +5,8 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/output/format.hpp"
 #include "cli/output/table.hpp"
-#include "cli/output/template.hpp"
 
 namespace skep::cli {
 namespace {
@@ -55,8 +55,8 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
     return {};
   }
   const bool as_table = format.starts_with("table ");
-  SKEP_TRY_ASSIGN(const Template layout,
-                  Template::parse(as_table ? format.substr(kTable.size() + 1) : format));
+  SKEP_TRY_ASSIGN(const Format layout,
+                  Format::parse(as_table ? format.substr(kTable.size() + 1) : format));
   std::vector<TableRow> table;
   if (as_table) {
     Json names = Json::object();
@@ -84,7 +84,7 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
     for (const Json& object : objects) put(compact(object) + "\n");
     return {};
   }
-  SKEP_TRY_ASSIGN(const Template layout, Template::parse(*format));
+  SKEP_TRY_ASSIGN(const Format layout, Format::parse(*format));
   for (const Json& object : objects) {
     SKEP_TRY_ASSIGN(const std::string line, layout.print(object));
     put(line + "\n");

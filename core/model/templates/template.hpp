@@ -7,32 +7,31 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "cli/json.hpp"
 #include "core/model/result.hpp"
+#include "core/model/templates/value.hpp"
 
-namespace skep::cli {
+namespace skep::templates {
 
 struct TemplateNode;
 
 class Template {
  public:
-  // As in docker, the two-character sequences `\t` and `\n` mean tab and newline.
   static Result<Template> parse(std::string_view text);
 
   // Fails when a named field does not exist in an object.
-  Result<std::string> print(const Json& object) const;
+  Result<std::string> print(const Value& object) const;
 
-  // The header line for "table TEMPLATE". Each field becomes its column name, or its own name in
-  // upper case.
-  std::string header(const Json& column_names) const;
+  // The text outside of all blocks, with each printed field replaced by `name("Spec.Name")`.
+  std::string outline(const std::function<std::string(const std::string&)>& name) const;
 
  private:
   std::shared_ptr<const std::vector<TemplateNode>> nodes_;
 };
 
-}  // namespace skep::cli
+}  // namespace skep::templates

@@ -1,17 +1,12 @@
 // A small recursive printer for Template: text, a value, `if` and `range` with their bodies.
-//
-// Go prints a missing map key as "<no value>" and rejects a missing struct field, but JSON doesn't
-// distinguish maps from structs. At the top level a missing key is nearly always a typo, so it is
-// an error. Below that, where the API omits empty values, it prints "<no value>".
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/output/template.hpp"
+#include "core/model/templates/template.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <nlohmann/json.hpp>
 
-namespace skep::cli {
+namespace skep::templates {
 
 struct TemplateNode {
   enum class Kind { text, value, conditional, loop };
@@ -33,18 +28,6 @@ Error unsupported(std::string_view expression) {
                                   "}}; it knows {{.Field}}, {{json .}}, {{index .Field \"key\"}}, "
                                   "{{range}}, {{if}}, {{else}}, {{end}}, upper, lower, title, "
                                   "len and join"};
-}
-
-std::string unescaped(std::string_view text) {
-  std::string out;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '\\' && i + 1 < text.size() && (text[i + 1] == 't' || text[i + 1] == 'n')) {
-      out += text[++i] == 't' ? '\t' : '\n';
-    } else {
-      out += text[i];
-    }
-  }
-  return out;
 }
 
 // Splits at whitespace. A quoted word keeps its opening quote as a marker. Fails on an unclosed
@@ -155,48 +138,21 @@ class Parser {
   std::string_view rest_;
 };
 
-bool is_true(const Json& value) {
-  if (value.is_null()) return false;
-  if (value.is_boolean()) return value.get<bool>();
-  if (value.is_number()) return value.get<double>() != 0;
-  if (value.is_string()) return !value.get_ref<const std::string&>().empty();
-  return !value.empty();
-}
-
-// How Go's template printer shows a value: maps and lists in its bracket form.
-std::string shown(const Json& value) {
-  if (value.is_string()) return value.get<std::string>();
-  if (value.is_null()) return "<no value>";
-  if (value.is_array()) {
-    std::string out = "[";
-    for (const Json& item : value) out += (out.size() > 1 ? " " : "") + shown(item);
-    return out + "]";
-  }
-  if (value.is_object()) {
-    std::string out = "map[";
-    for (const auto& [key, item] : value.items()) {
-      out += (out.size() > 4 ? " " : "") + key + ":" + shown(item);
-    }
-    return out + "]";
-  }
-  return compact(value);
-}
-
-Result<Json> operand(const std::string& word, const Json& object) {
-  if (word.starts_with('"')) return Json(word.substr(1));
-  if (!word.starts_with('.')) return Json(std::stoll(word));
-  const Json* at = &object;
+Result<Value> operand(const std::string& word, const Value& object) {
+  if (word.starts_with('"')) return Value(word.substr(1));
+  if (!word.starts_with('.')) return Value(int64_t{std::stoll(word)});
+  const Value* at = &object;
   bool top = true;
   std::string_view rest = std::string_view(word).substr(1);
   while (!rest.empty()) {
     const std::string key(rest.substr(0, rest.find('.')));
     rest.remove_prefix(std::min(rest.size(), key.size() + 1));
-    const auto found = at->is_object() ? at->find(key) : at->end();
-    if (!at->is_object() || found == at->end()) {
-      if (!top) return Json();
+    const Value* found = at->find(key);
+    if (!found) {
+      if (!top) return Value();
       return fail(ErrorKind::invalid, "template: can't evaluate field " + key + " in this object");
     }
-    at = &*found;
+    at = found;
     top = false;
   }
   return *at;
@@ -214,63 +170,61 @@ std::string changed_case(std::string text, const std::string& function) {
   return text;
 }
 
-Json indexed(const Json& in, const Json& key) {
-  if (in.is_object() && key.is_string()) {
-    const auto found = in.find(key.get<std::string>());
-    return found == in.end() ? Json() : *found;
-  }
-  if (in.is_array() && key.is_number_integer()) {
-    const size_t position = key.get<size_t>();
-    return position < in.size() ? in[position] : Json();
+Value indexed(const Value& in, const Value& key) {
+  if (key.text() && in.find(*key.text())) return *in.find(*key.text());
+  if (in.list() && key.integer() && static_cast<size_t>(*key.integer()) < in.size()) {
+    return (*in.list())[*key.integer()];
   }
   return {};
 }
 
-Result<Json> evaluated(const std::vector<std::string>& words, const Json& object) {
+Result<Value> evaluated(const std::vector<std::string>& words, const Value& object) {
   if (words.size() == 1) return operand(words.front(), object);
   const std::string& function = words.front();
-  SKEP_TRY_ASSIGN(Json first, operand(words[1], object));
-  if (function == "json") return Json(compact(first));
-  if (function == "print") return Json(shown(first));
-  if (function == "len")
-    return Json(first.is_string() ? first.get<std::string>().size() : first.size());
+  SKEP_TRY_ASSIGN(Value first, operand(words[1], object));
+  if (function == "json") return Value(first.json());
+  if (function == "print") return Value(first.shown());
+  if (function == "len") return Value(static_cast<int64_t>(first.size()));
   if (function == "index") {
     for (size_t i = 2; i < words.size(); ++i) {
-      SKEP_TRY_ASSIGN(const Json key, operand(words[i], object));
+      SKEP_TRY_ASSIGN(const Value key, operand(words[i], object));
       first = indexed(first, key);
     }
     return first;
   }
   if (function == "join") {
-    SKEP_TRY_ASSIGN(const Json between, operand(words.size() > 2 ? words[2] : "\"", object));
+    SKEP_TRY_ASSIGN(const Value between, operand(words.size() > 2 ? words[2] : "\"", object));
     std::string out;
-    for (size_t i = 0; i < first.size() && first.is_array(); ++i) {
-      out += (i > 0 ? shown(between) : "") + shown(first[i]);
+    for (size_t i = 0; i < first.size() && first.list(); ++i) {
+      out += (i > 0 ? between.shown() : "") + (*first.list())[i].shown();
     }
-    return Json(out);
+    return Value(out);
   }
-  return Json(changed_case(shown(first), function));
+  return Value(changed_case(first.shown(), function));
 }
 
-Status print_nodes(const std::vector<TemplateNode>& nodes, const Json& object, std::string& out) {
+Status print_nodes(const std::vector<TemplateNode>& nodes, const Value& object, std::string& out) {
   for (const TemplateNode& node : nodes) {
     if (node.kind == TemplateNode::Kind::text) {
       out += node.text;
       continue;
     }
-    SKEP_TRY_ASSIGN(const Json value, evaluated(node.words, object));
+    SKEP_TRY_ASSIGN(const Value value, evaluated(node.words, object));
     switch (node.kind) {
       case TemplateNode::Kind::text:
         break;
       case TemplateNode::Kind::value:
-        out += shown(value);
+        out += value.shown();
         break;
       case TemplateNode::Kind::conditional:
-        SKEP_TRY(print_nodes(is_true(value) ? node.body : node.other, object, out));
+        SKEP_TRY(print_nodes(value.is_true() ? node.body : node.other, object, out));
         break;
       case TemplateNode::Kind::loop:
-        if (value.empty()) SKEP_TRY(print_nodes(node.other, object, out));
-        for (const Json& item : value) SKEP_TRY(print_nodes(node.body, item, out));
+        if (value.size() == 0) SKEP_TRY(print_nodes(node.other, object, out));
+        for (size_t i = 0; i < value.size() && !value.text(); ++i) {
+          const Value& item = value.list() ? (*value.list())[i] : value.object()->members[i].second;
+          SKEP_TRY(print_nodes(node.body, item, out));
+        }
         break;
     }
   }
@@ -280,9 +234,8 @@ Status print_nodes(const std::vector<TemplateNode>& nodes, const Json& object, s
 }  // namespace
 
 Result<Template> Template::parse(std::string_view text) {
-  const std::string source = unescaped(text);
   std::string stop;
-  SKEP_TRY_ASSIGN(std::vector<TemplateNode> nodes, Parser(source).body(0, stop));
+  SKEP_TRY_ASSIGN(std::vector<TemplateNode> nodes, Parser(text).body(0, stop));
   if (!stop.empty())
     return fail(ErrorKind::invalid, "template parsing error: unexpected {{" + stop + "}}");
   Template made;
@@ -290,39 +243,20 @@ Result<Template> Template::parse(std::string_view text) {
   return made;
 }
 
-Result<std::string> Template::print(const Json& object) const {
+Result<std::string> Template::print(const Value& object) const {
   std::string out;
   SKEP_TRY(print_nodes(*nodes_, object, out));
   return out;
 }
 
-namespace {
-
-// docker's heading for a field without a column: "CreatedAt" becomes "CREATED AT"; "ID" stays one
-// word.
-std::string heading_of(const std::string& field) {
-  const auto capital = [](char c) { return c >= 'A' && c <= 'Z'; };
-  const auto small = [](char c) { return c >= 'a' && c <= 'z'; };
-  std::string heading;
-  for (size_t i = 0; i < field.size(); ++i) {
-    if (i > 0 && capital(field[i]) && small(field[i - 1])) heading += ' ';
-    heading += small(field[i]) ? static_cast<char>(field[i] - 32) : field[i];
-  }
-  return heading;
-}
-
-}  // namespace
-
-std::string Template::header(const Json& column_names) const {
+std::string Template::outline(const std::function<std::string(const std::string&)>& name) const {
   std::string out;
   for (const TemplateNode& node : *nodes_) {
     if (node.kind == TemplateNode::Kind::text) out += node.text;
     if (node.kind != TemplateNode::Kind::value) continue;
-    const std::string field = node.words.back().substr(1);
-    const std::string name = text_at(column_names, "/" + field);
-    out += name.empty() ? heading_of(field) : name;
+    out += name(node.words.back().substr(1));
   }
   return out;
 }
 
-}  // namespace skep::cli
+}  // namespace skep::templates

@@ -1,12 +1,12 @@
 // Tests our subset of Go templates.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/output/template.hpp"
+#include "cli/output/format.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+using skep::cli::Format;
 using skep::cli::Json;
-using skep::cli::Template;
 
 namespace {
 
@@ -15,7 +15,7 @@ const char* const kObject =
   "Networks":{"x":{"Address":"10.0.0.1"},"y":{"Address":"10.0.0.2"}},"Empty":[]})";
 
 std::string printed(std::string_view text) {
-  const auto made = Template::parse(text);
+  const auto made = Format::parse(text);
   if (!made) return "refused: " + made.error().message;
   const auto out = made->print(Json::parse(kObject));
   return out ? *out : "failed: " + out.error().message;
@@ -53,6 +53,6 @@ TEST_CASE("unsupported syntax is rejected") {
 
 TEST_CASE("a table heading is the column's, or the upper-case field name as in docker") {
   const Json names = Json::parse(R"({"Name":"VOLUME NAME"})");
-  CHECK(Template::parse("{{.Name}}\\t{{.Size}}\\t{{.CreatedAt}}\\t{{.ID}}")->header(names) ==
+  CHECK(Format::parse("{{.Name}}\\t{{.Size}}\\t{{.CreatedAt}}\\t{{.ID}}")->header(names) ==
         "VOLUME NAME\tSIZE\tCREATED AT\tID");
 }

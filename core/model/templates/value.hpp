@@ -1,0 +1,72 @@
+// The data that a template reads: what JSON can hold, and Go's structs.
+//
+// A value is immutable. Copies share their lists and objects, so a template can pass a large
+// document around at no cost. Values print as they do in Go: `[a b]`, `map[k:v]`, `{a b}`.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+namespace skep::templates {
+
+class Value;
+struct Object;
+using List = std::vector<Value>;
+
+class Value {
+ public:
+  Value() = default;  // prints as "<no value>"
+  Value(std::string text) : held_(std::move(text)) {}
+  Value(const char* text) : held_(std::string(text)) {}
+  explicit Value(bool flag) : held_(flag) {}
+  explicit Value(int64_t integer) : held_(integer) {}
+  explicit Value(double number) : held_(number) {}
+  explicit Value(List list);
+  explicit Value(Object object);
+
+  // Each is null if the value has another type, and lives as long as the value.
+  const std::string* text() const { return std::get_if<std::string>(&held_); }
+  const bool* flag() const { return std::get_if<bool>(&held_); }
+  const int64_t* integer() const { return std::get_if<int64_t>(&held_); }
+  const List* list() const;
+  const Object* object() const;
+  // An object's member; null if there is none, or if this is no object.
+  const Value* find(std::string_view name) const;
+
+  bool is_none() const { return held_.index() == 0; }
+  // An integer or a floating-point number.
+  std::optional<double> number() const;
+  // The bytes of a text, the items of a list, the members of an object; otherwise 0.
+  size_t size() const;
+  // False for no value, false, 0 and whatever is empty.
+  bool is_true() const;
+
+  std::string shown() const;
+  // On one line, without spaces.
+  std::string json() const;
+
+ private:
+  std::variant<std::monostate, bool, int64_t, double, std::string, std::shared_ptr<const List>,
+               std::shared_ptr<const Object>>
+      held_;
+};
+
+struct Object {
+  // What becomes of a name that is not a member.
+  enum class Kind : uint8_t {
+    record,      // Go's struct: an error
+    strict_map,  // an error in `.Name`, and "" for `index`
+    loose_map,   // no value
+  };
+  Kind kind = Kind::record;
+  std::vector<std::pair<std::string, Value>> members;  // in the order in which they print
+};
+
+}  // namespace skep::templates
