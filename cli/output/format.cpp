@@ -56,12 +56,15 @@ Value template_value(const Json& json, Object::Kind kind = Object::Kind::loose_m
 
 Result<Format> Format::parse(std::string_view text) {
   Format made;
-  SKEP_TRY_ASSIGN(made.template_, templates::Template::parse(unescaped(text)));
+  SKEP_TRY_ASSIGN(made.template_,
+                  templates::Template::parse(unescaped(text), templates::format_functions()));
   return made;
 }
 
 Result<std::string> Format::print(const Json& object) const {
-  return template_.print(template_value(object, Object::Kind::strict_map));
+  // The user's own process: the limits only end a runaway.
+  templates::Budget budget{.steps = 100'000'000, .output_bytes = 1024 * 1024 * 1024};
+  return template_.print(template_value(object, Object::Kind::strict_map), budget);
 }
 
 std::string Format::header(const Json& column_names) const {

@@ -36,3 +36,8 @@ skep_fuzzer(wire wire_fuzz.cpp
 skep_fuzzer(dns dns_fuzz.cpp
   FILES daemon/dns/answer.cpp daemon/dns/name_table.cpp
   LINK skep_model PkgConfig::SKEP_LDNS)
+# The {{...}} in specs, secrets and configs.
+skep_fuzzer(template template_fuzz.cpp
+  FILES core/model/templates/functions.cpp core/model/templates/syntax.cpp core/model/templates/template.cpp
+    core/model/templates/value.cpp
+  LINK skep_model)

@@ -1,4 +1,4 @@
-// Tests our subset of Go templates.
+// Tests --format: templates over the daemon's JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/format.hpp"
 
@@ -32,6 +32,14 @@ TEST_CASE("fields, JSON, index, and escaped tabs") {
   CHECK(printed("{{upper .Spec.Name}}{{len .Spec.Ports}}") == "WEB2");
 }
 
+TEST_CASE("docker's functions for output") {
+  CHECK(printed(R"({{join (split "a.b.c" ".") "-"}} {{join .Spec.Ports ","}})") == "a-b-c 80,443");
+  CHECK(printed(R"({{truncate .ID 2}}{{pad .ID 1 2}}{{title "a bC" }} {{lower "A"}})") ==
+        "ab abc  A BC a");
+  CHECK(printed(R"({{json "a\"\x01"}} {{json .Empty}} {{json .Spec.Nope}})") ==
+        R"("a\"\u0001" [] null)");
+}
+
 TEST_CASE("range and if print their bodies") {
   CHECK(printed("{{range .Networks}}{{.Address}} {{end}}") == "10.0.0.1 10.0.0.2 ");
   CHECK(printed("{{range .Empty}}x{{else}}none{{end}}") == "none");
@@ -43,9 +51,8 @@ TEST_CASE("a missing field is an error at the top level and no value below it") 
   CHECK(printed("{{.Spec.Nope}}") == "<no value>");
 }
 
-TEST_CASE("unsupported syntax is rejected") {
-  CHECK(printed("{{.ID | upper}}").starts_with("refused: "));
-  CHECK(printed("{{with .Spec}}x{{end}}").starts_with("refused: "));
+TEST_CASE("bad syntax is rejected") {
+  CHECK(printed("{{.ID | nope}}").starts_with("refused: "));
   CHECK(printed("{{if .ID}}x").starts_with("refused: "));
   CHECK(printed("{{.ID").starts_with("refused: "));
   CHECK(printed("x{{end}}").starts_with("refused: "));
