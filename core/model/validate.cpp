@@ -15,6 +15,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/size.hpp"
+#include "core/model/task_templates.hpp"
 
 namespace skep::model {
 namespace {
@@ -232,7 +233,6 @@ Status validate_task(const TaskSpec& task) {
   if (!task.runtime.empty() && task.runtime != "container") {
     return refuse("TaskTemplate.Runtime", "unknown runtime '" + task.runtime + "'");
   }
-  SKEP_TRY(validate_container(task.container));
   SKEP_TRY(validate_task_resources(task));
   SKEP_TRY(validate_attachments(task.networks));
   if (task.log_driver) SKEP_TRY(validate_log_driver(*task.log_driver));
@@ -303,12 +303,18 @@ Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels)
   return duration_label(service_labels, kNodeLossGraceLabel);
 }
 
+Status validate_container_spec(const ContainerSpec& container) {
+  return validate_container(container);
+}
+
 Status validate_service_spec(const ServiceSpec& spec) {
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
+  const ContainerSpec& container = spec.task.container;
+  SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
   SKEP_TRY(validate_task(spec.task));
   if (spec.replicas > kReplicasMax) {
     return refuse("Mode.Replicated.Replicas", "must be at most 1000000");

@@ -43,6 +43,8 @@ Status validate_image_reference(std::string_view field, std::string_view referen
 // Whether a health check's test is CMD or CMD-SHELL, followed by something to run.
 bool is_health_command(const std::vector<std::string>& test);
 
+// A container's spec that has no templates, or whose templates were expanded.
+Status validate_container_spec(const ContainerSpec& container);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
 // The label's value ("15m"), or the default. `invalid` unless it is a positive duration.
