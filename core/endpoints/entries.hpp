@@ -55,7 +55,7 @@ struct TaskEntry {
   // It was started, has no health check, and isn't known to listen yet. It stands in while no task of
   // its service serves.
   bool starting = false;
-  std::string hostname = {};  // from its spec, if any; not in `ingress`
+  std::string hostname = {};  // from its spec, expanded; not in `ingress`
   // An update has changed the service, and this task is from before it. These are the service's
   // names on this network in the task's spec, if the present spec lacks them.
   std::vector<std::string> former_names = {};

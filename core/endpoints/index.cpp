@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include "core/model/task_templates.hpp"
+#include "core/model/templates/template.hpp"
 #include "core/update/match.hpp"
 
 namespace skep::endpoints {
@@ -68,6 +70,21 @@ std::vector<std::string> former_names(const model::ServiceSpec& own,
   return names;
 }
 
+// As the node gives it to the container. The node rejects a task for which this fails.
+std::string hostname_of(const model::Task& task, const model::ServiceSpec& spec,
+                        const model::Node& node) {
+  const std::string& wanted = spec.task.container.hostname;
+  if (!templates::is_template(wanted)) return wanted;
+  return model::expand_hostname(wanted, template_context(task, spec.labels, node.description))
+      .value_or("");
+}
+
+// Whether a template sees the same node in both.
+bool same_for_templates(const store::Row<model::Node>& a, const store::Row<model::Node>& b) {
+  return a && b && a->description.hostname == b->description.hostname &&
+         a->description.platform == b->description.platform;
+}
+
 template <class T>
 auto changed_id(const store::Replaced<T>& row) {
   return row.after ? row.after->id : row.before->id;
@@ -125,7 +142,8 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
     } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       refresh(changed_id(*node));
       if (live_address(node->before) == live_address(node->after) &&
-          has_balancer(node->before) == has_balancer(node->after)) {
+          has_balancer(node->before) == has_balancer(node->after) &&
+          same_for_templates(node->before, node->after)) {
         continue;
       }
       view_.each_task_of_node(changed_id(*node), visit);
@@ -243,7 +261,7 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   };
   for (const model::NetworkAddress& one : task.addresses) {
     TaskEntry& entry = add(one.network, one.address.address, /*reachable=*/true);
-    entry.hostname = own->task.container.hostname;
+    entry.hostname = hostname_of(task, *own, *host);
     entry.former_names = former_names(*own, *present, one.network);
   }
   if (!service || !task.status.local_address) return entries;

@@ -92,6 +92,21 @@ TEST_CASE_METHOD(FedNode, "a node lists all networks but gets endpoints only for
   CHECK_FALSE(tables.contains(net.id));
 }
 
+TEST_CASE_METHOD(FedNode, "peers learn a task's host name with its template expanded") {
+  model::ServiceSpec spec = *rows.spec_of(web);
+  spec.labels = {{"zone", "a"}};
+  spec.task.container.hostname = "{{.Service.Labels.zone}}{{.Task.Slot}}.{{.Node.Hostname}}";
+  model::Task named = task(2, here);
+  named.spec_version = web.spec_version = 2;
+  apply({store::SpecRow{{web.id, 2}, std::make_shared<const model::ServiceSpec>(spec)},
+         store::upsert(web), store::upsert(named)});
+  here.description.hostname = "rack7";
+  apply({store::upsert(here)});
+  deliver();
+  CHECK(tables.at(net.id).find<TaskEntry>(named.id.bits)->hostname == "a2.rack7");
+  check_against_rows();
+}
+
 TEST_CASE_METHOD(FedNode,
                  "a backend serves until it is told to stop, and is removed with its node") {
   model::Task backend = task(2, there);
