@@ -65,11 +65,13 @@ std::vector<LogFile> list_files(const std::string& folder) {
   for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
        at.increment(error)) {
     const std::string name = at->path().filename().string();
+    constexpr std::string_view kEnding = "json.log";
+    const size_t ending = name.rfind(kEnding);
+    if (ending == name.npos) continue;
     int number = 0;
-    if (name != "json.log") {
-      if (!name.starts_with("json.log.")) continue;
+    if (const size_t dot = ending + kEnding.size(); dot < name.size()) {
       const char* last = name.data() + name.size();
-      const auto [stop, bad] = std::from_chars(name.data() + 9, last, number);
+      const auto [stop, bad] = std::from_chars(name.data() + dot + 1, last, number);
       if (bad != std::errc() || stop != last) continue;
     }
     struct stat about {};
@@ -84,11 +86,10 @@ std::vector<LogFile> list_files(const std::string& folder) {
 
 // Like list_files(), but the listing never straddles a rotation.
 std::vector<LogFile> log_files(const std::string& folder) {
-  const std::string newest = folder + "/json.log";
   while (true) {
-    const ino_t before = inode_of(newest);
+    const ino_t before = inode_of(current_log_file(folder));
     std::vector<LogFile> files = list_files(folder);
-    if (inode_of(newest) == before) return files;
+    if (inode_of(current_log_file(folder)) == before) return files;
   }
 }
 
@@ -434,6 +435,11 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
 }
 
 }  // namespace
+
+std::string current_log_file(const std::string& folder) {
+  if (const std::string old = folder + "/json.log"; inode_of(old) != 0) return old;
+  return folder + folder.substr(folder.rfind('/')) + "-json.log";
+}
 
 asio::awaitable<Status> read_log(asio::any_io_executor loop, LogSource source, LogQuery query,
                                  LogSink sink) {

@@ -1,5 +1,5 @@
-// Reads a container's log back: DATA_DIR/logs/CONTAINER/json.log and its rotated predecessors
-// json.log.1 (newer) .. json.log.N (older), one JSON object per line with time, stream and log.
+// Reads a container's log back: DATA_DIR/logs/ID/ID-json.log and its rotated predecessors, which
+// end in .1 (newer) to .N (older), one JSON object per line with log, stream and time.
 //
 // Lines are returned oldest first. Files are tracked by inode, because rotation renames them during
 // a read. The next file is the one numbered just below the current inode's present number, or the
@@ -37,6 +37,10 @@ struct LogSource {
   // Waits for the next change to the state that `ended` checks.
   std::function<boost::asio::awaitable<void>()> change;
 };
+
+// The path of the current file in a container's log folder: ID-json.log, as in Docker, or json.log
+// if that exists. Runtime drivers up to 0.5 write that one.
+std::string current_log_file(const std::string& folder);
 
 using LogSink = std::function<boost::asio::awaitable<bool>(const LogLine&)>;
 

@@ -1,5 +1,5 @@
-/* Encodes lines as JSON: {"time": RFC 3339 with nanoseconds, "stream": ..., "log": TEXT}. TEXT
- * keeps its newline, so that a reader can reconstruct the stream exactly. A piece of a
+/* Encodes lines as JSON: {"log": TEXT, "stream": ..., "time": RFC 3339 with nanoseconds}, in Docker's
+ * order, which some log shippers rely on. TEXT keeps its newline, so that a reader can reconstruct the stream exactly. A piece of a
  * line has no newline, nor does an unterminated last line. "partial":true marks a split. Invalid
  * UTF-8 becomes U+FFFD, since JSON can't carry it.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -69,12 +69,11 @@ static void emit(struct line* line, struct sink* sink, int partial) {
   struct tm utc;
   clock_gettime(CLOCK_REALTIME, &now);
   gmtime_r(&now.tv_sec, &utc);
-  char* out = record + strftime(record, 64, "{\"time\":\"%Y-%m-%dT%H:%M:%S", &utc);
-  out += sprintf(out, ".%09ldZ\",\"stream\":\"%s\",", now.tv_nsec, line->stream);
-  if (partial) out += sprintf(out, "\"partial\":true,");
-  out += sprintf(out, "\"log\":\"");
+  char* out = record + sprintf(record, "{\"log\":\"");
   out = put_escaped(out, line->bytes, line->length);
-  memcpy(out, "\"}\n", 3), out += 3;
+  out += sprintf(out, "\",\"stream\":\"%s\",", line->stream);
+  out += strftime(out, 64, "\"time\":\"%Y-%m-%dT%H:%M:%S", &utc);
+  out += sprintf(out, ".%09ldZ\"%s}\n", now.tv_nsec, partial ? ",\"partial\":true" : "");
   sink_write(sink, record, (size_t)(out - record));
   line->length = 0;
 }

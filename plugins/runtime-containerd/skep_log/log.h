@@ -21,7 +21,7 @@ struct sink {
   int64_t size;
 };
 
-/* Creates the directory and opens json.log in it for appending. Returns 0, or -1 with errno. */
+/* Creates the directory and opens the file in it for appending. Returns 0, or -1 with errno. */
 int sink_open(struct sink* sink);
 /* Appends one record that is never split over two files. */
 void sink_write(struct sink* sink, const char* record, size_t length);

@@ -1,21 +1,25 @@
-/* The rotated file: json.log is the current one, json.log.1 the previous one, and so on up to
- * json.log.(max_files - 1); older ones are dropped. A reader that follows json.log sees its
+/* The rotated file. As in Docker it is named after its directory, which the host names after the
+ * container: ID/ID-json.log is the current one, ID-json.log.1 the previous one, and so on up to
+ * max_files - 1; older ones are dropped. A reader that follows the current file sees its
  * inode change. Each record is written immediately with one write(2). A record that can't be
  * written (disk full, directory gone) is dropped, and the file is reopened before the next.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "log.h"
 
 static void path_of(const struct sink* sink, int number, char* path, size_t size) {
+  const char* slash = strrchr(sink->directory, '/');
+  const char* id = slash ? slash + 1 : sink->directory;
   if (number == 0) {
-    snprintf(path, size, "%s/json.log", sink->directory);
+    snprintf(path, size, "%s/%.64s-json.log", sink->directory, id);
   } else {
-    snprintf(path, size, "%s/json.log.%d", sink->directory, number);
+    snprintf(path, size, "%s/%.64s-json.log.%d", sink->directory, id, number);
   }
 }
 

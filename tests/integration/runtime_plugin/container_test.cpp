@@ -236,11 +236,12 @@ TEST_CASE("a log is rotated by size and keeps the configured number of files") {
   plugin->call(plugin->runtime->wait, {{"id", id}});
   remove(*plugin, id);
   const std::filesystem::path dir = request["log"]["dir"].get<std::string>();
-  for (const char* name : {"json.log", "json.log.1", "json.log.2"}) {
+  const std::string current = dir.filename().string().substr(0, 64) + "-json.log";
+  for (const std::string& name : {current, current + ".1", current + ".2"}) {
     REQUIRE(std::filesystem::exists(dir / name));
     CHECK(std::filesystem::file_size(dir / name) <= 20'000);
   }
-  CHECK_FALSE(std::filesystem::exists(dir / "json.log.3"));
+  CHECK_FALSE(std::filesystem::exists(dir / (current + ".3")));
 }
 
 TEST_CASE("user names, environment, hostname and limits reach the program") {

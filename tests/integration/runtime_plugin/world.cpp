@@ -155,7 +155,7 @@ json World::request(const std::string& id, const std::string& script) const {
 }
 
 std::string World::log_of(const std::string& id) const {
-  std::ifstream in(folder_ + "/logs-" + id + "/json.log");
+  std::ifstream in(folder_ + "/logs-" + id + "/" + ("logs-" + id).substr(0, 64) + "-json.log");
   std::stringstream text;
   text << in.rdbuf();
   return text.str();

@@ -87,11 +87,14 @@ struct Reading {
   bool ok = false;
 };
 
-TEST_CASE("rotated files are read oldest first") {
+TEST_CASE("rotated files are read oldest first, under Docker's name and under that of 0.5") {
   const Folder folder;
-  folder.append("json.log.2", line(1, "a"));
-  folder.append("json.log.1", line(2, "b") + "damage\n" + line(3, "c", "stderr"));
-  folder.append("json.log", line(4, "d") + "{\"time\":\"half");
+  const std::string dockers = fs::path(folder.path).filename().string() + "-json.log";
+  const std::string name = GENERATE(false, true) ? dockers : "json.log";
+  folder.append(name + ".2", line(1, "a"));
+  folder.append(name + ".1", line(2, "b") + "damage\n" + line(3, "c", "stderr"));
+  folder.append(name, line(4, "d") + "{\"time\":\"half");
+  CHECK(current_log_file(folder.path) == folder.path + "/" + name);
   Reading reading(folder, {});
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.ok);
