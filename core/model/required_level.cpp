@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -21,6 +22,8 @@ struct NewSetting {
 constexpr NewSetting kNewSettings[] = {
     {"the label skep.node-loss-grace", FeatureLevel::node_loss_grace, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kNodeLossGraceLabel)); }},
+    {"a template", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return has_templates(s.task.container); }},
     {"a health check", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.container.health_check.has_value(); }},
     {"a config", FeatureLevel::stacks, ReadBy::all_nodes,

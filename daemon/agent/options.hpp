@@ -10,6 +10,7 @@
 #include <functional>
 #include <string>
 
+#include "core/model/objects.hpp"
 #include "core/model/time.hpp"
 
 namespace skep::agent {
@@ -20,6 +21,7 @@ struct AgentOptions {
   std::string node_name;      // the node's name on this machine; in the cgroup path
   std::string hostname;       // the node's name in the cluster
   std::string cgroup_parent;  // default: "/skep/NODENAME"
+  model::Platform platform;   // as in the node's description
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;

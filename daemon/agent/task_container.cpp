@@ -2,11 +2,20 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_container.hpp"
 
+#include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {
 namespace {
+
+Status fill_in_templates(const AssignedTask& assigned, const AgentOptions& options,
+                         model::TaskSpec* spec) {
+  if (!model::has_templates(spec->container)) return {};
+  SKEP_TRY_ASSIGN(spec->container,
+                  model::expand_templates(spec->container, template_context(assigned, options)));
+  return {};
+}
 
 Status add_swarm_labels(const AssignedTask& assigned, const AgentOptions&, model::TaskSpec* spec) {
   model::Labels& labels = spec->container.labels;
@@ -21,10 +30,16 @@ Status add_swarm_labels(const AssignedTask& assigned, const AgentOptions&, model
 
 using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
 constexpr SpecRewrite kSpecRewrites[] = {
+    fill_in_templates,
     add_swarm_labels,
 };
 
 }  // namespace
+
+templates::Value template_context(const AssignedTask& assigned, const AgentOptions& options) {
+  const model::NodeDescription node{.hostname = options.hostname, .platform = options.platform};
+  return model::template_context(assigned.task, assigned.service_labels, node);
+}
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options) {
   const model::Task& task = assigned.task;

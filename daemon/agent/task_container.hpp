@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/templates/value.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/options.hpp"
@@ -15,6 +16,9 @@ struct TaskContainer {
   ContainerConfig config;  // after an error it is still good for stopping and removing
   Status usable;  // otherwise the task is rejected with this error, before anything is made
 };
+
+// What this task's templates can name: .Service, .Node and .Task.
+templates::Value template_context(const AssignedTask& assigned, const AgentOptions& options);
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options);
 

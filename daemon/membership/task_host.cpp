@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
+#include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
@@ -134,6 +135,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.run_dir = config_.run_dir;
   options.node_name = name_;
   options.hostname = hostname_;
+  options.platform = agent::describe_node(hostname_).platform;
   options.clock = base::wall_now;
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;

@@ -232,8 +232,8 @@ others() {
   service absent $(here 1) --restart-condition none --mount type=bind,source=/no/such/path,target=/t
   wait_until 20 error_is absent 'invalid mount config for type "bind": bind source path does not exist: /no/such/path'
   gone absent
-  refused 'not implemented yet: VolumeOptions.DriverConfig.Options: placeholders' \
-    docker_at 1 service create --detach --mount 'src=aa,dst=/a,volume-opt=device=:/x/{{.Task.Slot}}' $image
+  refused "option device: template: line 1: can't evaluate field Slots" \
+    docker_at 1 service create --detach --mount 'src=aa,dst=/a,volume-opt=device=:/x/{{.Task.Slots}}' $image
   refused 'invalid MountType: "floppy"' docker_at 1 service create --detach --mount type=floppy,dst=/a $image
   refused 'must be "enabled", "disabled", "writable", or "readonly"' \
     at 1 service create --detach --mount type=bind,src=/a,dst=/a,bind-propagation=rprivate,bind-recursive=no $image

@@ -15,7 +15,6 @@ enum class Refuse : uint8_t {
   when_set,         // anything but null, false, 0, "", [], {}
   when_present,     // anything but null: an empty object means something
   unless_ours,      // anything but our only log driver
-  templates,        // strings with a placeholder, also inside lists or maps
   propagation,      // any mount propagation but the supported one
   log_options,      // log options other than file size and file count
   unless_tty,       // input for a container without a terminal
@@ -29,7 +28,6 @@ enum class Refuse : uint8_t {
 constexpr std::string_view kLogDriver = "json-file";
 constexpr std::array kPropagations = {"private", "shared", "rshared", "slave", "rslave"};
 constexpr std::array kLogOptions = {"max-size", "max-file"};
-constexpr std::string_view kPlaceholder = "{{";
 
 struct Unsupported {
   std::string_view noun;
@@ -40,10 +38,6 @@ struct Unsupported {
 constexpr std::array kUnsupported = {
     Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
     Unsupported{"FileSpec", "Driver"},
-    Unsupported{"Mount", "Source", Refuse::templates},
-    Unsupported{"Mount", "Target", Refuse::templates},
-    Unsupported{"Mount", "VolumeOptions.Labels", Refuse::templates},
-    Unsupported{"Mount", "VolumeOptions.DriverConfig.Options", Refuse::templates},
     Unsupported{"Mount", "BindOptions.NonRecursive"},
     Unsupported{"Mount", "BindOptions.CreateMountpoint"},
     Unsupported{"Mount", "BindOptions.ReadOnlyNonRecursive"},
@@ -69,8 +63,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Init"},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Env", Refuse::templates},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Hostname", Refuse::templates},
     Unsupported{"ServiceSpec", "TaskTemplate.LogDriver.Name", Refuse::unless_ours},
     Unsupported{"ServiceSpec", "TaskTemplate.LogDriver.Options", Refuse::log_options},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.OpenStdin", Refuse::unless_tty},
@@ -91,14 +83,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"SwarmJoin", "DataPathAddr"},
 };
 
-bool holds_placeholder(const Json& value) {
-  if (value.is_string()) {
-    return value.get_ref<const std::string&>().find(kPlaceholder) != std::string::npos;
-  }
-  // For objects, check only the values. Docker ignores keys too.
-  return value.is_structured() && std::any_of(value.begin(), value.end(), holds_placeholder);
-}
-
 bool is_word(const Json& value, std::string_view word) {
   return value.is_string() && same_word(value.get_ref<const std::string&>(), word);
 }
@@ -117,8 +101,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
       return true;
     case Refuse::unless_ours:
       return !is_empty_value(value) && value != kLogDriver;
-    case Refuse::templates:
-      return holds_placeholder(value);
     case Refuse::propagation:
       return std::ranges::any_of(kPropagations,
                                  [&](std::string_view other) { return is_word(value, other); });
@@ -144,7 +126,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
 
 // The message text that follows the path.
 std::string_view detail(Refuse refuse) {
-  if (refuse == Refuse::templates) return ": placeholders ({{...}})";
   if (refuse == Refuse::propagation) return ": the only propagation is rprivate";
   if (refuse == Refuse::unless_ours) return ": the only log driver is json-file";
   if (refuse == Refuse::log_options) return ": the only options are max-size and max-file";

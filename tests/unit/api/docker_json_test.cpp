@@ -155,7 +155,7 @@ TEST_CASE("empty values of unimplemented features are accepted") {
       "EndpointSpec":{"Ports":null},"Mode":{"Global":null}})"));
 }
 
-TEST_CASE("a log driver or placeholder that would be ignored is rejected by name") {
+TEST_CASE("a log driver that would be ignored is rejected by name") {
   const auto refusal = [](const std::string& task) {
     const auto spec = parse_service_spec(R"({"TaskTemplate":)" + task + "}");
     return spec ? std::string() : spec.error().message;
@@ -164,8 +164,6 @@ TEST_CASE("a log driver or placeholder that would be ignored is rejected by name
   CHECK(refusal(R"({"ContainerSpec":{"Init":false,"Env":["A={"]}})").empty());
   CHECK(refusal(R"({"LogDriver":{"Name":"syslog"}})") ==
         "not implemented yet: TaskTemplate.LogDriver.Name: the only log driver is json-file");
-  CHECK(refusal(R"({"ContainerSpec":{"Env":["B=1","A={{.Node.Hostname}}"]}})") ==
-        "not implemented yet: TaskTemplate.ContainerSpec.Env: placeholders ({{...}})");
   CHECK(refusal(R"({"ContainerSpec":{"Init":true}})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.Init");
   CHECK(refusal(R"({"LogDriver":{"Options":{"max-file":"2","tag":"x"}}})") ==

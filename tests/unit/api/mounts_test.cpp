@@ -169,29 +169,11 @@ TEST_CASE("unimplemented mount types and options are rejected by name") {
         "not implemented yet: BindOptions.Propagation: the only propagation is rprivate");
   CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
       "BindOptions":{"Propagation":"rprivate","NonRecursive":false}})") == "accepted");
-  CHECK(refused(R"({"Type":"volume","Source":"{{.Task.Slot}}","Target":"/x"})") ==
-        "not implemented yet: Source: placeholders ({{...}})");
   CHECK(refused(R"({"Type":"Cluster","Source":"x","Target":"/x"})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster");
   CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
       "BindOptions":{"Propagation":"RShared"}})") ==
         "not implemented yet: BindOptions.Propagation: the only propagation is rprivate");
-}
-
-TEST_CASE(
-    "placeholders in a volume's labels and its driver's options are refused, not kept as text") {
-  const auto refused = [](const std::string& options) {
-    const auto spec = parse_service_spec(service_with(
-        R"([{"Type":"volume","Source":"data","Target":"/x","VolumeOptions":)" + options + "}]"));
-    return spec ? "accepted" : spec.error().message;
-  };
-  CHECK(refused(R"({"Labels":{"a":"b","slot":"x{{.Task.Slot}}"}})") ==
-        "not implemented yet: VolumeOptions.Labels: placeholders ({{...}})");
-  CHECK(refused(R"({"DriverConfig":{"Options":{"device":":/x/{{.Node.Hostname}}"}}})") ==
-        "not implemented yet: VolumeOptions.DriverConfig.Options: placeholders ({{...}})");
-  // Docker doesn't look for them in keys and in the driver's name.
-  CHECK(refused(R"({"Labels":{"{{a}}":"b"},"DriverConfig":{"Name":"x","Options":{"{{":"}}"}}})") ==
-        "accepted");
 }
 
 TEST_CASE("mount keywords may be upper case, and the default type is bind") {
