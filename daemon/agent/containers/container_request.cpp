@@ -92,8 +92,7 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
                    [](const auto& a, const auto& b) { return a.target < b.target; });
 }
 
-Container container_record(const ContainerConfig& config, const ImageConfig& image,
-                           const AgentOptions& options) {
+Container container_record(const ContainerConfig& config, const ImageConfig& image) {
   Container container;
   container.id = config.id;
   container.name = config.name;
@@ -108,7 +107,6 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.limits = config.spec.limits;
   container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;
-  container.log_path = container_log_folder(options, container.id) + "/json.log";
   return container;
 }
 

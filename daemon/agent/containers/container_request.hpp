@@ -41,8 +41,7 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
 
 // The initial row for the container table, before any state from the runtime.
-Container container_record(const ContainerConfig& config, const ImageConfig& image,
-                           const AgentOptions& options);
+Container container_record(const ContainerConfig& config, const ImageConfig& image);
 
 // Updates the row with the state reported by the runtime.
 void apply_state(const drivers::ContainerState& state, Container* container);

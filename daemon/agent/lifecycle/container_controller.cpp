@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/time_text.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
@@ -160,8 +161,9 @@ std::string ContainerController::warnings() const {
 
 Container ContainerController::new_row() const {
   const ImageConfig image = parse_image_config(stored().image_config);
-  Container row = container_record(config(), image, node_.options);
+  Container row = container_record(config(), image);
   row.health = stored().health;
+  row.log_path = current_log_file(container_log_folder(node_.options, id_));
   row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
   return row;
 }
