@@ -66,6 +66,7 @@ Result<base::Config> configuration(const Arguments& arguments) {
     *folder = std::filesystem::absolute(*folder).lexically_normal().string();
   }
   if (config.api_socket.empty()) config.api_socket = config.run_dir + "/skep.sock";
+  config.api_socket = std::filesystem::absolute(config.api_socket).string();  // tasks bind it
   // The modes of files, which containers must be able to read, don't depend on who starts us.
   umask(022);
   // The group of the API socket has to reach it.

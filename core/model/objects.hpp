@@ -396,6 +396,9 @@ struct TaskSpec {
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"
   std::string registry_auth;  // base64url JSON as the client sent it; never shown
+  // Binds of Docker's socket and data folder get skep's (docker_paths.hpp). Set by the API, never
+  // shown.
+  bool maps_docker_paths = false;
   bool operator==(const TaskSpec&) const = default;
 };
 

@@ -3,6 +3,8 @@
 //
 // Managers store the templates and only try them out. A node expands them once for each task, and
 // from then on knows only the result. Pure; any thread.
+//
+// The rules: docs/stacks.md#templates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -24,7 +24,7 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel,
-                                             kNodeLossGraceLabel};
+                                             kNodeLossGraceLabel, kApiLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -313,6 +313,10 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
+  const auto api = spec.labels.find(std::string(kApiLabel));
+  if (api != spec.labels.end() && api->second != "host") {
+    return refuse("Labels", "label '" + api->first + "' is '" + api->second + "'; expected host");
+  }
   const ContainerSpec& container = spec.task.container;
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
   SKEP_TRY(validate_task(spec.task));

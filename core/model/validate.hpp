@@ -29,6 +29,8 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Service label: how long before its stop signal a task stops getting new connections.
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
+// Service label: with its one value, "host", binds of Docker's paths are the machine's own.
+inline constexpr std::string_view kApiLabel = "skep.api";
 // Service label: how long after its node is declared down a task is replaced. The default applies
 // to tasks that keep data on the node; others are replaced at once.
 inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";

@@ -22,6 +22,9 @@ struct AgentOptions {
   std::string hostname;       // the node's name in the cluster
   std::string cgroup_parent;  // default: "/skep/NODENAME"
   model::Platform platform;   // as in the node's description
+  // What tasks get for Docker's socket and for its folder of volumes.
+  std::string api_socket;
+  std::string local_volumes;
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;

@@ -8,6 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <chrono>
 #include <filesystem>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "core/model/mounts.hpp"
@@ -21,6 +22,16 @@
 
 namespace skep::membership {
 namespace {
+
+// Where the plugin volume-local, configured under `name`, keeps NAME/_data.
+std::string local_volumes_folder(const base::Config& config, const std::string& name) {
+  const auto section = config.plugins.find(name);
+  if (section != config.plugins.end()) {
+    const auto own = nlohmann::json::parse(section->second.config_json, nullptr, false);
+    if (own.contains("root") && own["root"].is_string()) return own["root"].get<std::string>();
+  }
+  return config.data_dir + "/plugins/" + name + "/volumes";
+}
 
 std::string machine_hostname() {
   std::array<char, 256> name{};
@@ -136,13 +147,17 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.node_name = name_;
   options.hostname = hostname_;
   options.platform = agent::describe_node(hostname_).platform;
+  options.api_socket = config_.api_socket;
+  std::string local_name(model::kLocalVolumePlugin);
   options.clock = base::wall_now;
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
     const std::string& name = member.id == drivers::kDockerVolumeBridge ? member.name : member.id;
     volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
+    if (member.id == model::kLocalVolumePlugin) local_name = member.name;
   }
+  options.local_volumes = local_volumes_folder(config_, local_name);
   agent_ = std::make_unique<agent::Agent>(loop_, *runtime, networks, std::move(volumes), options,
                                           events_.report);
   co_return co_await agent_->start();

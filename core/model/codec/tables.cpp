@@ -312,6 +312,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(force_update);
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
+  SKEP_FIELD(maps_docker_paths);
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {

@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <set>
 
+#include "core/model/docker_paths.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
 namespace skep::agent {
@@ -42,16 +43,25 @@ class MountsStep final : public ContainerStep {
     co_return Status();
   }
 
-  std::string warning() const override { return container_.node.volumes.ignored_options(wanted()); }
+  std::string warning() const override {
+    const std::string volumes = container_.node.volumes.ignored_options(wanted());
+    const std::string binds = model::docker_paths_warning(container_.config.spec);
+    return volumes + (volumes.empty() || binds.empty() ? "" : "; ") + binds;
+  }
 
  private:
-  const std::vector<model::Mount>& wanted() const {
-    return container_.config.spec.container.mounts;
+  // `inspect` goes on showing Docker's paths, by which programs recognise these binds.
+  std::vector<model::Mount> wanted() const {
+    const AgentOptions& options = container_.node.options;
+    return model::node_mounts(
+        container_.config.spec,
+        {options.api_socket, options.data_dir + "/logs", options.local_volumes});
   }
 
   asio::awaitable<Status> check_binds() {
     std::set<PathKind> writable;
-    for (const model::Mount& mount : wanted()) {
+    const std::vector<model::Mount> all = wanted();
+    for (const model::Mount& mount : all) {
       if (mount.type != model::MountType::bind) continue;
       const Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
       if (!there) co_return fail(there.error().within("bind source path " + mount.source));

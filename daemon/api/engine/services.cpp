@@ -6,7 +6,9 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/model/docker_paths.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -38,14 +40,22 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
+// The last step before a spec is stored. `before` is the service's present spec, or null.
+void settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
+                 std::vector<std::string>& warnings) {
+  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
+  for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
+}
+
 asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request));
   spec.task.registry_auth = request.registry_auth.value_or("");
-  const std::vector<std::string> warnings =
+  std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
+  settle_spec(spec, nullptr, warnings);
   manager::CreateService create{std::move(spec)};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201);
@@ -153,9 +163,10 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
     attachment.target = network->id.str();
   }
   // The store must not be used after this wait.
-  const std::vector<std::string> warnings =
+  std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   keep_template(before->task, after);
+  settle_spec(after, before.get(), warnings);
   manager::UpdateService update{service->id, version, std::move(after)};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));

@@ -127,6 +127,7 @@ inline model::ServiceSpec service_spec() {
       model::Placement{{"node.role==worker"}, {"node.labels.zone"}, 2, {{"aarch64", "linux"}}};
   s.task.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}}};
   s.task.force_update = 3;
+  s.task.maps_docker_paths = true;
   s.task.networks = {{kAddress.network.str(), {"www"}}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";

@@ -1,0 +1,98 @@
+// Paths are compared after cleaning, and without following links.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/docker_paths.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "core/model/mounts.hpp"
+#include "core/model/validate.hpp"
+
+namespace skep::model {
+namespace {
+
+constexpr std::string_view kDockerFolder = "/var/lib/docker";
+
+struct Counterpart {
+  std::string_view dockers;
+  std::string NodePaths::*ours;
+};
+
+constexpr std::array kCounterparts = {
+    Counterpart{"/var/run/docker.sock", &NodePaths::api_socket},
+    Counterpart{"/run/docker.sock", &NodePaths::api_socket},
+    Counterpart{"/var/lib/docker/containers", &NodePaths::logs},
+    Counterpart{"/var/lib/docker/volumes", &NodePaths::volumes},
+};
+
+bool is_within(std::string_view path, std::string_view folder) {
+  return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+}
+
+// Empty unless the mount is a bind of an absolute path.
+std::string bound_path(const Mount& mount) {
+  const bool is_path = mount.type == MountType::bind && mount.source.starts_with('/');
+  return is_path ? clean_path(mount.source) : "";
+}
+
+const Counterpart* counterpart_of(const std::string& path) {
+  for (const Counterpart& one : kCounterparts) {
+    if (is_within(path, one.dockers)) return &one;
+  }
+  return nullptr;
+}
+
+bool wants_docker_paths(const ServiceSpec& spec) {
+  return !spec.labels.contains(std::string(kApiLabel)) &&
+         std::ranges::any_of(spec.task.container.mounts, [](const Mount& mount) {
+           const std::string path = bound_path(mount);
+           return counterpart_of(path) || is_within(path, kDockerFolder);
+         });
+}
+
+}  // namespace
+
+bool predates_docker_paths(const ServiceSpec& spec) {
+  return wants_docker_paths(spec) && !spec.task.maps_docker_paths;
+}
+
+bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before) {
+  const bool stays_old = before && predates_docker_paths(*before) &&
+                         before->task.container == spec.task.container &&
+                         before->task.force_update == spec.task.force_update;
+  return wants_docker_paths(spec) && !stays_old;
+}
+
+std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
+  std::vector<Mount> mounts;
+  for (const Mount& mount : task.container.mounts) {
+    const std::string path = task.maps_docker_paths ? bound_path(mount) : "";
+    if (path != kDockerFolder) {
+      mounts.push_back(mount);
+      if (const Counterpart* one = counterpart_of(path)) {
+        mounts.back().source = paths.*one->ours + path.substr(one->dockers.size());
+      }
+      continue;
+    }
+    for (const Counterpart& one : kCounterparts) {
+      if (!is_within(one.dockers, path)) continue;
+      // In front, so that a mount of the user's at the same target wins.
+      Mount& part = *mounts.insert(mounts.begin(), mount);
+      part.source = paths.*one.ours;
+      part.target += one.dockers.substr(path.size());
+    }
+  }
+  return mounts;
+}
+
+std::string docker_paths_warning(const TaskSpec& task) {
+  for (const Mount& mount : task.container.mounts) {
+    const std::string path = task.maps_docker_paths ? bound_path(mount) : "";
+    if (!is_within(path, kDockerFolder) || counterpart_of(path)) continue;
+    return "of Docker's data folder, skep has only containers (the logs) and volumes" +
+           (path == kDockerFolder ? "" : ", so " + path + " is the machine's own path");
+  }
+  return {};
+}
+
+}  // namespace skep::model

@@ -1,0 +1,42 @@
+// Binds of Docker's socket and data folder, which stack files for Swarm are full of.
+//
+//   /var/run/docker.sock, /run/docker.sock   the node's skep API
+//   /var/lib/docker/containers               the logs: ID/ID-json.log
+//   /var/lib/docker/volumes                  the local volumes: NAME/_data
+//   /var/lib/docker                          those two, each below the bind's target
+//
+// Any other path below /var/lib/docker is the machine's own. So are all of them with the service
+// label `skep.api=host`, and in a spec that skep 0.5 stored. TaskSpec::maps_docker_paths records
+// which meaning a spec has (docs/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// Where a node has skep's counterparts. All are absolute.
+struct NodePaths {
+  std::string api_socket;
+  std::string logs;
+  std::string volumes;
+};
+
+// Whether skep 0.5 or older stored this spec, and its binds still get the machine's own paths.
+bool predates_docker_paths(const ServiceSpec& spec);
+
+// The value of `maps_docker_paths` for a spec that is about to be stored. `before` is the service's
+// present spec, or null. An old spec keeps its meaning until its container is changed or forced to
+// restart, so an unchanged deploy after an upgrade replaces no task.
+bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before);
+
+// The task's mounts as the node makes them.
+std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
+
+// One sentence about a bind that doesn't get what it would from Docker; empty if there is none.
+std::string docker_paths_warning(const TaskSpec& task);
+
+}  // namespace skep::model

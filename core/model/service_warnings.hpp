@@ -1,0 +1,19 @@
+// What a user should hear about a valid spec: it will run, but not as they probably expect.
+//
+// The API returns these with its answer to a create or an update, and clients print them. Pure; any
+// thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// One sentence each. `spec` is as it will be stored; `before` is the service's present spec, or
+// null.
+std::vector<std::string> service_warnings(const ServiceSpec& spec, const ServiceSpec* before);
+
+}  // namespace skep::model

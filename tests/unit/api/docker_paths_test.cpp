@@ -1,0 +1,105 @@
+// Tests what binds of Docker's socket and data folder get, and that an upgrade doesn't change it.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/docker_paths.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/model/required_level.hpp"
+#include "core/store/draft.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+namespace {
+
+model::ServiceSpec service_binding(const std::string& source) {
+  model::ServiceSpec spec{.name = "web"};
+  spec.task.container.image = "app@sha256:" + std::string(64, 'a');
+  spec.task.container.mounts = {{.type = model::MountType::bind, .source = source, .target = "/t"}};
+  return spec;
+}
+
+// "SOURCE at TARGET" for each mount on the node, then the warning.
+std::string bound_on_node(const std::string& source, model::Labels labels = {}) {
+  model::ServiceSpec spec = service_binding(source);
+  spec.labels = std::move(labels);
+  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, nullptr);
+  std::string text;
+  for (const model::Mount& mount : model::node_mounts(spec.task, {"/api", "/logs", "/volumes"})) {
+    text += mount.source + " at " + mount.target + ". ";
+  }
+  return text + model::docker_paths_warning(spec.task);
+}
+
+TEST_CASE("binds of Docker's paths get skep's counterparts, or a warning") {
+  const std::string only =
+      "of Docker's data folder, skep has only containers (the logs) and volumes";
+  CHECK(bound_on_node("/var/run/docker.sock") == "/api at /t. ");
+  CHECK(bound_on_node("//run/./docker.sock") == "/api at /t. ");
+  CHECK(bound_on_node("/var/lib/docker/containers/") == "/logs at /t. ");
+  CHECK(bound_on_node("/var/lib/docker/volumes/db/_data") == "/volumes/db/_data at /t. ");
+  CHECK(bound_on_node("/var/lib/docker/") ==
+        "/volumes at /t/volumes. /logs at /t/containers. " + only);
+  CHECK(bound_on_node("/var/lib/docker/volumes/../image") ==
+        "/var/lib/docker/volumes/../image at /t. " + only +
+            ", so /var/lib/docker/image is the machine's own path");
+  for (const std::string other : {"/var/lib/docker-data", "/var/run", "/run/docker.socket"}) {
+    CHECK(bound_on_node(other) == other + " at /t. ");
+  }
+  CHECK(bound_on_node("/var/lib/docker", {{"skep.api", "host"}}) == "/var/lib/docker at /t. ");
+}
+
+// A manager with one service that binds the socket.
+struct SocketWorld : ApiWorld {
+  explicit SocketWorld(const model::ServiceSpec& spec) {
+    cluster.membership.state = manager::LocalState::active;
+    cluster.membership.is_manager = true;
+    cluster.leader.bits = {1, 1};
+    store::Draft draft(cluster.store);
+    draft.put(model::Cluster{.id = {{1, 1}}});
+    const model::Service service{.id = {{5, 5}}, .name = spec.name};
+    draft.put_spec({service.id, 1}, spec);
+    draft.put(service);
+    cluster.store.apply(1, draft.transaction({1}));
+  }
+
+  // The arguments are further members of the service and of its task template.
+  std::string update(const std::string& service, const std::string& task = "") {
+    return told(
+        ask("POST", "/services/web/update?version=1",
+            R"({"Name":"web",)" + service + R"("TaskTemplate":{)" + task +
+                R"("ContainerSpec":{"Image":"app@sha256:)" + std::string(64, 'a') +
+                R"(","Mounts":[{"Type":"bind","Source":"/run/docker.sock","Target":"/t"}]}}})"));
+  }
+  const model::ServiceSpec& stored() const { return cluster.updated_service; }
+};
+
+TEST_CASE("a service from 0.5 keeps the machine's socket until its container changes") {
+  const model::ServiceSpec old = service_binding("/run/docker.sock");
+  SocketWorld world(old);
+  CHECK(world.update(R"("Mode":{"Replicated":{"Replicas":3}},)") == R"(200 {"Warnings":null})");
+  CHECK((world.stored().task == old.task));
+  CHECK(model::required_level(world.stored()).managers == model::FeatureLevel::base);
+
+  CHECK(world.update(R"("Labels":{"skep.api":"host"},)") == R"(200 {"Warnings":null})");
+  CHECK((world.stored().task == old.task));
+  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::base);
+
+  CHECK_THAT(world.update("", R"("ForceUpdate":1,)"), Catch::Contains("now get skep's"));
+  CHECK(world.stored().task.maps_docker_paths);
+  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
+}
+
+TEST_CASE("the label skep.api changes the template, and has one value") {
+  model::ServiceSpec spec = service_binding("/run/docker.sock");
+  spec.task.maps_docker_paths = true;
+  SocketWorld world(spec);
+  CHECK(world.update("") == R"(200 {"Warnings":null})");
+  CHECK((world.stored().task == spec.task));
+  world.update(R"("Labels":{"skep.api":"host"},)");
+  CHECK_FALSE(world.stored().task.maps_docker_paths);
+  CHECK(world.update(R"("Labels":{"skep.api":"Docker"},)") ==
+        "400 Labels: label 'skep.api' is 'Docker'; expected host");
+}
+
+}  // namespace
+}  // namespace skep::api::test
