@@ -3,11 +3,29 @@
 #include "core/model/service_warnings.hpp"
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/validate.hpp"
 
 namespace skep::model {
+namespace {
+
+bool stops_all_at_once(const ServiceSpec& spec) {
+  const uint64_t replicas = spec.replicas;
+  const UpdateConfig update = spec.update.value_or(UpdateConfig());
+  return update.order == UpdateOrder::stop_first && replicas > 0 &&
+         (update.parallelism == 0 || update.parallelism >= replicas);
+}
+
+}  // namespace
 
 std::vector<std::string> service_warnings(const ServiceSpec& spec, const ServiceSpec* before) {
   std::vector<std::string> warnings;
+  const bool chose_drain = spec.labels.contains(std::string(kDrainLabel));
+  if (traefik_routes_to_tasks(spec.labels) && !chose_drain && stops_all_at_once(spec)) {
+    warnings.emplace_back(
+        "an update stops all tasks of this service before it starts new ones, so Traefik will fail "
+        "its requests for about half a minute: use the update order start-first, or more replicas "
+        "than are updated at once, or shorten the gap with the label skep.drain=0s");
+  }
   if (before && predates_docker_paths(*before) && spec.task.maps_docker_paths) {
     warnings.emplace_back(
         "binds of Docker's socket and data folder now get skep's; to keep the machine's own, add "

@@ -294,9 +294,28 @@ Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::str
 
 }  // namespace
 
+bool traefik_routes_to_tasks(const Labels& service_labels) {
+  bool labelled = false;
+  for (const auto& [name, value] : service_labels) {
+    std::string key = name;  // Traefik ignores its case
+    for (char& c : key) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (!key.starts_with("traefik.")) continue;
+    const bool on = value == "1" || value.starts_with('t') || value.starts_with('T');
+    if (key == "traefik.enable" && !on) return false;
+    // The second is the name before Traefik 3, and the third that in Traefik 1.
+    const bool uses_virtual_ip = key == "traefik.swarm.lbswarm" ||
+                                 key == "traefik.docker.lbswarm" ||
+                                 key == "traefik.backend.loadbalancer.swarm";
+    if (uses_virtual_ip && on) return false;
+    labelled = true;
+  }
+  return labelled;
+}
+
 Result<Nanoseconds> drain_time(const Labels& service_labels) {
   SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainLabel));
-  return time.value_or(kDrainDefault);
+  return time.value_or(traefik_routes_to_tasks(service_labels) ? kDrainBehindTraefik
+                                                               : kDrainDefault);
 }
 
 Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels) {

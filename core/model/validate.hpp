@@ -29,6 +29,8 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Service label: how long before its stop signal a task stops getting new connections.
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
+// Traefik asks for the tasks every 15 s, and may take 2 s more to apply what it has learnt.
+inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
 // Service label: with its one value, "host", binds of Docker's paths are the machine's own.
 inline constexpr std::string_view kApiLabel = "skep.api";
 // Service label: how long after its node is declared down a task is replaced. The default applies
@@ -51,7 +53,9 @@ Status validate_container_spec(const ContainerSpec& container);
 Status validate_service_spec(const ServiceSpec& spec);
 // The label's value ("15m"), or the default. `invalid` unless it is a positive duration.
 Result<Nanoseconds> progress_deadline(const Labels& service_labels);
-// The label's value ("2s"), or the default. `invalid` unless it is a non-negative duration.
+// Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
+bool traefik_routes_to_tasks(const Labels& service_labels);
+// The label's value ("2s"), or the default for these labels. `invalid` unless it is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
 // The label's value ("5m"), or nullopt without it. `invalid` unless it is a non-negative duration.
 Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels);

@@ -291,8 +291,11 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     // A longer wait is for proxies that poll, and they still see an unhealthy task as running.
     if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
-    while (!container_.exit() && base::mono_time() < end) {
-      co_await container_.changed().changed_within(end - base::mono_time());
+    // Once its service is removed, no other task could take over the requests.
+    while (!container_.exit() && base::mono_time() < end &&
+           !node_.networks.lost_its_service(stored_.assigned.task)) {
+      const model::Nanoseconds left = end - base::mono_time();
+      co_await container_.changed().changed_within(std::min(left, model::kDrainDefault));
     }
   }
   co_return co_await container_.stop();

@@ -319,6 +319,15 @@ bool TaskNetworks::is_backend(const model::Task& task) const {
   return !task.addresses.empty() || !cluster_.ports_of(task).empty();
 }
 
+bool TaskNetworks::lost_its_service(const model::Task& task) const {
+  const auto has_service = [&](const auto& network) {
+    const endpoints::Table& table = network.second.table();
+    return table.find<endpoints::ServiceEntry>(task.service.bits) != nullptr;
+  };
+  return task.desired == model::TaskState::remove && cluster_.informed() &&
+         std::ranges::none_of(cluster_.all(), has_service);
+}
+
 model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {
   if (endpoints.empty()) return {};
   return model::Cidr::parse(endpoints.front().address).value_or(model::Cidr()).address;

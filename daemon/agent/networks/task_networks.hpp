@@ -76,6 +76,8 @@ class TaskNetworks final : public Networks {
   boost::asio::awaitable<Result<bool>> is_sending(model::TaskId task);
   // Whether balancers or DNS names point to this task.
   bool is_backend(const model::Task& task) const;
+  // Whether the task is being removed together with its service.
+  bool lost_its_service(const model::Task& task) const;
   // For TaskStatus::local_address.
   static model::Ipv4 local_address(const Endpoints& endpoints);
   // As `docker inspect` shows them.

@@ -278,6 +278,19 @@ TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the d
   CHECK(std::chrono::steady_clock::now() - begun >= std::chrono::milliseconds(400));
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a task drains when scaled away, until its service is removed") {
+  skep::testing::need_root();
+  task.service_labels["traefik.enable"] = "true";
+  start();
+  task.task.desired = TaskState::remove;
+  world.assign({task});
+  world.loop.restart();
+  world.loop.run_for(std::chrono::milliseconds(400));
+  CHECK(world.runtime.stop_grace_ms < 0);
+  tell({net, true, {}});
+  CHECK(world.until([&] { return world.runtime.stop_grace_ms >= 0; }));
+}
+
 TEST_CASE_METHOD(NetworkedNode,
                  "a node without networks guards the tunnels before its first task") {
   skep::testing::need_root();

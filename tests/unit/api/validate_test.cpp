@@ -4,6 +4,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/model/service_warnings.hpp"
+
 namespace skep::model {
 namespace {
 
@@ -30,6 +32,34 @@ TEST_CASE("a cluster's durations are at most ten years, so that no date overflow
     spec.*field = std::chrono::hours(87'601);
     CHECK_FALSE(validate_cluster_spec(spec));
   }
+}
+
+TEST_CASE("a service drains for 20 s if Traefik sends requests straight to its tasks") {
+  const auto milliseconds = [](Labels labels) {
+    labels.emplace("traefik.http.routers.web.rule", "Path(`/`)");
+    return drain_time(labels).value().count() / 1'000'000;
+  };
+  CHECK(milliseconds({}) == 20'000);
+  CHECK(milliseconds({{"traefik.enable", "True"}, {"traefik.swarm.lbswarm", "false"}}) == 20'000);
+  CHECK(milliseconds({{"traefik.swarm.lbswarm", "true"}}) == 250);
+  CHECK(milliseconds({{"traefik.docker.LBSwarm", "1"}}) == 250);
+  CHECK(milliseconds({{"traefik.enable", "false"}}) == 250);
+  CHECK(milliseconds({{"skep.drain", "1s"}}) == 1000);
+  CHECK(drain_time({{"traefiks", "true"}}).value() == kDrainDefault);
+}
+
+TEST_CASE("a service behind Traefik gets a warning if an update stops all its tasks at once") {
+  ServiceSpec spec = good();
+  const auto warns = [&] { return !service_warnings(spec, nullptr).empty(); };
+  CHECK_FALSE(warns());
+  spec.labels["traefik.enable"] = "true";
+  CHECK(warns());
+  spec.replicas = 2;
+  CHECK_FALSE(warns());
+  spec.update.emplace().parallelism = 0;
+  CHECK(warns());
+  spec.update->order = UpdateOrder::start_first;
+  CHECK_FALSE(warns());
 }
 
 TEST_CASE("a plain service is accepted, named or not") {
