@@ -1,48 +1,22 @@
-// Filters, ranking, and the error message for tasks that fit nowhere.
+// Ranks the nodes that pass the filters, and assigns tasks to them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
 #include <algorithm>
-#include <array>
 #include <compare>
 #include <functional>
 #include <map>
 #include <optional>
 #include <utility>
 
-#include "core/model/constraint.hpp"
-#include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
+#include "core/scheduler/filters.hpp"
 
 namespace skep::scheduler {
 namespace {
 
 using model::Task;
 using model::TaskState;
-
-// In the order in which the filters are applied.
-enum class Refusal : uint8_t {
-  not_available,
-  resources,
-  plugin,
-  constraints,
-  platform,
-  copies,
-  overlay,
-  balancer
-};
-constexpr size_t kRefusals = 8;
-
-struct Demand {
-  const model::ServiceSpec* spec = nullptr;
-  model::SpecKey key;
-  std::vector<model::Constraint> constraints;
-  model::Resources reserved;
-  uint64_t copies_max = 0;
-  std::vector<model::Platform> platforms;
-  std::vector<std::string> volume_drivers;  // that a node may lack
-  bool publishes = false;                   // the service has ports now, whatever this spec says
-};
 
 // Counts one service's replicas on each node, for the per-node limit. Tasks count until they
 // terminate. A task that a rolling update will stop and the successor waiting for it count as one.
@@ -77,87 +51,6 @@ class Copies {
   };
   std::map<model::NodeId, std::map<uint64_t, Slot>> nodes_;
 };
-
-std::string normal_architecture(std::string name) {
-  if (name == "x86_64") return "amd64";
-  if (name == "aarch64") return "arm64";
-  return name;
-}
-
-bool platform_fits(const std::vector<model::Platform>& wanted, const model::Platform& have) {
-  if (wanted.empty()) return true;
-  return std::any_of(wanted.begin(), wanted.end(), [&](const model::Platform& platform) {
-    return (platform.os.empty() || platform.os == have.os) &&
-           (platform.architecture.empty() ||
-            normal_architecture(platform.architecture) == normal_architecture(have.architecture));
-  });
-}
-
-// "nfs" matches the plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
-bool has_volume_driver(const model::Node& node, const std::string& name) {
-  const std::vector<model::EnginePlugin>& plugins = node.description.plugins;
-  return std::any_of(plugins.begin(), plugins.end(), [&](const model::EnginePlugin& plugin) {
-    return plugin.type == "Volume" && (plugin.name == name || plugin.name == name + ":latest");
-  });
-}
-
-// `copies`: how many replicas of the service the node holds already.
-std::optional<Refusal> refusal(const Demand& demand, const NodeLoad& load, size_t copies) {
-  const model::Node& node = *load.node;
-  if (node.status.state != model::NodeState::ready || node.description.takes_no_tasks ||
-      node.spec.availability != model::NodeAvailability::active) {
-    return Refusal::not_available;
-  }
-  const model::Resources& total = node.description.resources;
-  if ((demand.reserved.nano_cpus > 0 &&
-       demand.reserved.nano_cpus > total.nano_cpus - load.reserved_nano_cpus) ||
-      (demand.reserved.memory_bytes > 0 &&
-       demand.reserved.memory_bytes > total.memory_bytes - load.reserved_memory_bytes)) {
-    return Refusal::resources;
-  }
-  for (const std::string& driver : demand.volume_drivers) {
-    if (!has_volume_driver(node, driver)) return Refusal::plugin;
-  }
-  if (!model::matches_all(demand.constraints, node)) return Refusal::constraints;
-  if (!platform_fits(demand.platforms, node.description.platform)) return Refusal::platform;
-  if (demand.copies_max > 0 && copies >= demand.copies_max) return Refusal::copies;
-  const std::vector<model::EnginePlugin>& plugins = node.description.plugins;
-  if (!demand.spec->task.networks.empty() &&
-      std::ranges::count(plugins, model::EnginePlugin{"Network", "overlay"}) == 0) {
-    return Refusal::overlay;
-  }
-  if (demand.publishes &&
-      std::ranges::count(plugins, "Balancer", &model::EnginePlugin::type) == 0) {
-    return Refusal::balancer;
-  }
-  return std::nullopt;
-}
-
-std::string nodes_text(size_t count) {
-  return std::to_string(count) + (count == 1 ? " node" : " nodes");
-}
-
-// Docker's wording; tests and users rely on it.
-std::string explain(const std::array<size_t, kRefusals>& counts) {
-  const std::array<std::string, kRefusals> pieces = {
-      nodes_text(counts[0]) + " not available for new tasks",
-      "insufficient resources on " + nodes_text(counts[1]),
-      "missing plugin on " + nodes_text(counts[2]),
-      "scheduling constraints not satisfied on " + nodes_text(counts[3]),
-      "unsupported platform on " + nodes_text(counts[4]),
-      "max replicas per node limit exceed",
-      "no overlay network driver on " + nodes_text(counts[6]),
-      "no load balancer for published ports on " + nodes_text(counts[7])};
-  std::vector<size_t> order;
-  for (size_t i = 0; i < kRefusals; ++i) {
-    if (counts[i] > 0) order.push_back(i);
-  }
-  std::stable_sort(order.begin(), order.end(),
-                   [&](size_t a, size_t b) { return counts[a] > counts[b]; });
-  std::string text = "no suitable node";
-  for (size_t i = 0; i < order.size(); ++i) text += (i == 0 ? " (" : "; ") + pieces[order[i]];
-  return order.empty() ? text : text + ")";
-}
 
 // The branch of the spread tree that a node is in: one label value per preference, outermost first.
 std::vector<std::string> branch_of(const Demand& demand, const model::Node& node) {
@@ -233,7 +126,7 @@ class Candidates {
       std::push_heap(nodes.begin(), nodes.end(), std::greater<>());
     }
   }
-  const std::array<size_t, kRefusals>& refused() const { return refused_; }
+  const Refusals& refused() const { return refused_; }
 
  private:
   struct Branch {
@@ -244,10 +137,7 @@ class Candidates {
 
   // Appends the node to the branch if it passes the filters, and returns whether it did.
   bool consider(Branch& branch, const NodeLoad& load) {
-    if (const auto why = refusal(demand_, load, copies_.on(load.node->id))) {
-      ++refused_[static_cast<size_t>(*why)];
-      return false;
-    }
+    if (!refused_.passes(demand_, {load, copies_.on(load.node->id)})) return false;
     const size_t failures = load.recent_failures(demand_.key, now_);
     branch.nodes.push_back({failures >= kFailuresThatCount ? failures : 0,
                             load.active(demand_.key.service), load.active_tasks, load.node->id});
@@ -279,28 +169,9 @@ class Candidates {
   model::WallTime now_;
   std::map<std::vector<std::string>, Branch> branches_;  // keyed by label values
   std::map<std::vector<std::string>, size_t> totals_;    // keyed by prefixes of those
-  std::array<size_t, kRefusals> refused_{};
+  Refusals refused_;
   Branch* best_ = nullptr;
 };
-
-Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
-                 const model::SpecKey& key) {
-  Demand demand{&spec, key};
-  const store::Row<model::Service> service = view.service(key.service);
-  demand.publishes = service && !service->ports.empty();
-  if (spec.task.reservations) demand.reserved = *spec.task.reservations;
-  demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
-  if (!spec.task.placement) return demand;
-  demand.copies_max = spec.task.placement->max_replicas_per_node;
-  demand.platforms = spec.task.placement->platforms;
-  for (const std::string& text : spec.task.placement->constraints) {
-    // Constraints were validated with the spec. An invalid one that an older version accepted never
-    // matches.
-    demand.constraints.push_back(
-        model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
-  }
-  return demand;
-}
 
 // An empty `node` leaves the task unplaced.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
@@ -337,7 +208,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   for (const auto& [slot, id] : tasks) {
     const store::Row<Task> task = draft.task(id);
     if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
-    if (!reason && !candidates.any()) reason = explain(candidates.refused());
+    if (!reason && !candidates.any()) reason = candidates.refused().explain();
     if (reason) {
       if (task->status.error != *reason) settle(task, {}, *reason);
       continue;
@@ -358,7 +229,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
     if (task->id != old.id) load.add(draft, *task);
   });
   const Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
-  if (refusal(demand, load, Copies(draft, demand, old.id).on(old.node))) return false;
+  if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
   Task placed = at_node(next, old.node, now);
   placed.desired = TaskState::ready;
   placed.start_at = now;

@@ -1,11 +1,10 @@
 // Chooses a node for each task, or explains in one sentence why none fits.
 //
-// Tasks with the same service and spec are placed as a group. A node must pass every filter (ready,
-// resources, volume drivers, constraints, platform, replicas per node, overlay driver, balancer,
-// feature level); the first filter that rejects it is counted for the explanation. The remaining
-// nodes are ranked by fewest recent failures of this service, fewest tasks of this service, fewest
-// tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict where a
-// replica goes. Spread preferences, if any, first divide the group across the values of a label.
+// Tasks with the same service and spec are placed as a group. The nodes that pass every filter
+// (filters.hpp) are ranked by fewest recent failures of this service, fewest tasks of this service,
+// fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
+// where a replica goes. Spread preferences, if any, first divide the group across the values of a
+// label.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0

@@ -1,0 +1,137 @@
+// Each filter's test, and then the table.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/filters.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <string_view>
+#include <utility>
+
+#include "core/model/mounts.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+const model::NodeDescription& description_of(const Offer& offer) {
+  return offer.load.node->description;
+}
+
+bool is_available(const Demand&, const Offer& offer) {
+  const model::Node& node = *offer.load.node;
+  return node.status.state == model::NodeState::ready && !node.description.takes_no_tasks &&
+         node.spec.availability == model::NodeAvailability::active;
+}
+
+bool has_resources(const Demand& demand, const Offer& offer) {
+  const model::Resources& total = description_of(offer).resources;
+  const auto fits = [](int64_t wanted, int64_t left) { return wanted <= 0 || wanted <= left; };
+  return fits(demand.reserved.nano_cpus, total.nano_cpus - offer.load.reserved_nano_cpus) &&
+         fits(demand.reserved.memory_bytes, total.memory_bytes - offer.load.reserved_memory_bytes);
+}
+
+bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {
+  return std::ranges::count(description_of(offer).plugins, plugin) > 0;
+}
+
+// "nfs" matches the plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
+bool has_volume_drivers(const Demand& demand, const Offer& offer) {
+  return std::ranges::all_of(demand.volume_drivers, [&](const std::string& name) {
+    return has_plugin(offer, {"Volume", name}) || has_plugin(offer, {"Volume", name + ":latest"});
+  });
+}
+
+bool meets_constraints(const Demand& demand, const Offer& offer) {
+  return model::matches_all(demand.constraints, *offer.load.node);
+}
+
+std::string_view normal_architecture(std::string_view name) {
+  if (name == "x86_64") return "amd64";
+  if (name == "aarch64") return "arm64";
+  return name;
+}
+
+bool has_platform(const Demand& demand, const Offer& offer) {
+  const model::Platform& have = description_of(offer).platform;
+  const auto fits = [&](const model::Platform& platform) {
+    return (platform.os.empty() || platform.os == have.os) &&
+           (platform.architecture.empty() ||
+            normal_architecture(platform.architecture) == normal_architecture(have.architecture));
+  };
+  return demand.platforms.empty() || std::ranges::any_of(demand.platforms, fits);
+}
+
+bool is_below_limit(const Demand& demand, const Offer& offer) {
+  return demand.copies_max == 0 || offer.copies < demand.copies_max;
+}
+
+bool has_overlay(const Demand& demand, const Offer& offer) {
+  return demand.spec->task.networks.empty() || has_plugin(offer, {"Network", "overlay"});
+}
+
+bool has_balancer(const Demand& demand, const Offer& offer) {
+  return !demand.publishes || std::ranges::count(description_of(offer).plugins, "Balancer",
+                                                 &model::EnginePlugin::type) > 0;
+}
+
+struct Filter {
+  bool (*passes)(const Demand& demand, const Offer& offer);
+  std::string_view explanation;  // "{}" stands for "1 node" or "N nodes"
+};
+
+// The wording is Docker's where it has the filter; tests and users rely on it.
+constexpr Filter kFilters[] = {
+    {&is_available, "{} not available for new tasks"},
+    {&has_resources, "insufficient resources on {}"},
+    {&has_volume_drivers, "missing plugin on {}"},
+    {&meets_constraints, "scheduling constraints not satisfied on {}"},
+    {&has_platform, "unsupported platform on {}"},
+    {&is_below_limit, "max replicas per node limit exceed"},
+    {&has_overlay, "no overlay network driver on {}"},
+    {&has_balancer, "no load balancer for published ports on {}"},
+};
+
+}  // namespace
+
+Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
+                 const model::SpecKey& key) {
+  Demand demand{&spec, key};
+  const store::Row<model::Service> service = view.service(key.service);
+  demand.publishes = service && !service->ports.empty();
+  if (spec.task.reservations) demand.reserved = *spec.task.reservations;
+  demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
+  if (!spec.task.placement) return demand;
+  demand.copies_max = spec.task.placement->max_replicas_per_node;
+  demand.platforms = spec.task.placement->platforms;
+  for (const std::string& text : spec.task.placement->constraints) {
+    // Constraints were validated with the spec. An invalid one that an older version accepted never
+    // matches.
+    demand.constraints.push_back(
+        model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
+  }
+  return demand;
+}
+
+bool Refusals::passes(const Demand& demand, const Offer& offer) {
+  for (size_t row = 0; row < std::size(kFilters); ++row) {
+    if (kFilters[row].passes(demand, offer)) continue;
+    ++nodes_[row];
+    return false;
+  }
+  return true;
+}
+
+std::string Refusals::explain() const {
+  std::vector<std::pair<size_t, size_t>> counted(nodes_.begin(), nodes_.end());
+  std::ranges::stable_sort(counted, std::greater<>(), &std::pair<size_t, size_t>::second);
+  std::string reasons;
+  for (const auto& [row, count] : counted) {
+    std::string reason(kFilters[row].explanation);
+    if (const size_t at = reason.find("{}"); at != std::string::npos) {
+      reason.replace(at, 2, std::to_string(count) + (count == 1 ? " node" : " nodes"));
+    }
+    reasons += (reasons.empty() ? "" : "; ") + reason;
+  }
+  return reasons.empty() ? "no suitable node" : "no suitable node (" + reasons + ")";
+}
+
+}  // namespace skep::scheduler

@@ -1,0 +1,54 @@
+// The tests that a node must pass to get a task, and the sentence for a task that no node takes.
+//
+// The filters are one table in filters.cpp, applied in order. Each row has a test and the words
+// that explain its refusal. A new filter is a row there, what it asks of a node in Demand, and, if
+// tasks use that up, a count in NodeLoad.
+//
+// The rules: docs/semantics.md#placement
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/model/constraint.hpp"
+#include "core/scheduler/node_load.hpp"
+
+namespace skep::scheduler {
+
+// What the tasks of one spec ask of a node. It is worked out once for all nodes.
+struct Demand {
+  const model::ServiceSpec* spec = nullptr;
+  model::SpecKey key;
+  std::vector<model::Constraint> constraints;
+  model::Resources reserved;
+  uint64_t copies_max = 0;  // replicas on one node; 0: no limit
+  std::vector<model::Platform> platforms;
+  std::vector<std::string> volume_drivers;  // that a node may lack
+  bool publishes = false;                   // the service has ports now, whatever this spec says
+};
+
+// `spec` is the row `key` of `view`, and must outlive the result.
+Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
+                 const model::SpecKey& key);
+
+// A node as the filters see it.
+struct Offer {
+  const NodeLoad& load;
+  size_t copies = 0;  // replicas of the service that it holds already
+};
+
+// Applies the filters to nodes, and counts each refused node under the first filter that it fails.
+class Refusals {
+ public:
+  // Whether the node passes all filters.
+  bool passes(const Demand& demand, const Offer& offer);
+  // "no suitable node (...)", with the most frequent reason first.
+  std::string explain() const;
+
+ private:
+  std::map<size_t, size_t> nodes_;  // by row of the table
+};
+
+}  // namespace skep::scheduler
