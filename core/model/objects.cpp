@@ -50,7 +50,7 @@ std::string port_text(Port port) {
 }
 
 std::string task_name(const Task& task) {
-  return task.service_name + "." + std::to_string(task.slot) + "." + task.id.str();
+  return task.service_name + "." + task.slot.str() + "." + task.id.str();
 }
 
 }  // namespace skep::model

@@ -19,6 +19,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 
 #include "core/model/address.hpp"
@@ -432,11 +433,37 @@ struct EndpointSpec {
   bool operator==(const EndpointSpec&) const = default;
 };
 
+// A fixed number of tasks that keep running.
+struct Replicated {
+  uint64_t replicas = 1;
+  bool operator==(const Replicated&) const = default;
+};
+
+// A task that keeps running on every node that meets the constraints.
+struct Global {
+  bool operator==(const Global&) const = default;
+};
+
+// Tasks that run until a number of them have exited with code 0.
+struct ReplicatedJob {
+  uint64_t max_concurrent = 1;  // 0: no limit
+  uint64_t total_completions = 1;
+  bool operator==(const ReplicatedJob&) const = default;
+};
+
+// A task that runs to completion on every node that meets the constraints.
+struct GlobalJob {
+  bool operator==(const GlobalJob&) const = default;
+};
+
+// Says which slots a service has (core/orchestrator/modes.hpp). Only its numbers can be changed.
+using Mode = std::variant<Replicated, Global, ReplicatedJob, GlobalJob>;
+
 struct ServiceSpec {
   std::string name;
   Labels labels;
   TaskSpec task;
-  uint64_t replicas = 1;  // the only mode yet is replicated
+  Mode mode;
   std::optional<UpdateConfig> update;
   std::optional<UpdateConfig> rollback;
   std::optional<EndpointSpec> endpoint;
@@ -472,6 +499,13 @@ struct UpdateStatus {
   bool operator==(const UpdateStatus&) const = default;
 };
 
+// A job's current run.
+struct JobStatus {
+  uint64_t iteration = 0;   // the spec version that began it; older tasks belong to earlier runs
+  WallTime last_execution;  // when it began, by the leader's clock
+  bool operator==(const JobStatus&) const = default;
+};
+
 struct Service {
   ServiceId id;
   Meta meta;
@@ -484,6 +518,7 @@ struct Service {
   // mode is dnsrr.
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
+  std::optional<JobStatus> job;  // present if and only if the mode is one of the two jobs
   bool operator==(const Service&) const = default;
 };
 
@@ -547,12 +582,27 @@ struct TaskStatus {
   bool operator==(const TaskStatus&) const = default;
 };
 
+// The place in a service that a task fills, and its successors after it: a number or a node.
+struct Slot {
+  // From 1, but from 0 in a job, as Docker's clients expect.
+  Slot(uint64_t slot_number = 0) : number(slot_number) {}
+  // In the global modes. The slot's tasks are *pinned*: they can run on this node only.
+  Slot(NodeId slot_node) : node(slot_node) {}
+
+  uint64_t number = 0;
+  NodeId node;  // none: the slot is a number
+  auto operator<=>(const Slot&) const = default;
+
+  // "3", or the node's id.
+  std::string str() const { return node ? node.str() : std::to_string(number); }
+};
+
 struct Task {
   TaskId id;
   Meta meta;
   ServiceId service;
   std::string service_name;
-  uint64_t slot = 0;
+  Slot slot;
   uint64_t spec_version = 0;  // its spec is the row (service, spec_version)
   NodeId node;                // none until placed
   TaskState desired = TaskState::running;
@@ -583,7 +633,7 @@ struct Task {
   bool ended() const { return status.state > TaskState::running; }
 };
 
-// "web.1.TASKID": the task's container name (Docker's form for replicated services).
+// "web.1.TASKID" or "web.NODEID.TASKID": the task's container name, as in Docker.
 std::string task_name(const Task& task);
 
 // --- network

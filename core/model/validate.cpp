@@ -339,7 +339,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   const ContainerSpec& container = spec.task.container;
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
   SKEP_TRY(validate_task(spec.task));
-  if (spec.replicas > kReplicasMax) {
+  if (std::get<model::Replicated>(spec.mode).replicas > kReplicasMax) {
     return refuse("Mode.Replicated.Replicas", "must be at most 1000000");
   }
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update, true));

@@ -12,19 +12,19 @@ namespace {
 
 using model::Task;
 using model::TaskState;
-using Slot = std::vector<store::Row<Task>>;
+using Tasks = std::vector<store::Row<Task>>;
 
 // Excludes tasks that are marked for removal.
-std::map<uint64_t, Slot> slots_of(const store::Draft& draft, model::ServiceId id) {
-  std::map<uint64_t, Slot> slots;
+std::map<uint64_t, Tasks> slots_of(const store::Draft& draft, model::ServiceId id) {
+  std::map<uint64_t, Tasks> slots;
   draft.each_task_of_service(id, [&](const store::Row<Task>& task) {
-    if (task->desired != TaskState::remove) slots[task->slot].push_back(task);
+    if (task->desired != TaskState::remove) slots[task->slot.number].push_back(task);
   });
   return slots;
 }
 
 // True if the slot has a wanted task or has terminated permanently.
-bool present(const store::Draft& draft, const Slot& slot, model::WallTime now) {
+bool present(const store::Draft& draft, const Tasks& slot, model::WallTime now) {
   if (std::any_of(slot.begin(), slot.end(), [](const auto& t) { return t->wanted(); })) return true;
   return !may_restart(draft, newest(slot), now);
 }
@@ -38,7 +38,7 @@ struct Rank {
   size_t nth_on_node = 0;
 };
 
-std::vector<uint64_t> slots_to_drop(const store::View& view, const std::map<uint64_t, Slot>& slots,
+std::vector<uint64_t> slots_to_drop(const store::View& view, const std::map<uint64_t, Tasks>& slots,
                                     size_t keep) {
   std::vector<Rank> ranks;
   for (const auto& [number, slot] : slots) {
@@ -70,7 +70,7 @@ std::vector<uint64_t> slots_to_drop(const store::View& view, const std::map<uint
 }
 
 void remove_all(store::Draft& draft, model::ServiceId id) {
-  Slot tasks;
+  Tasks tasks;
   draft.each_task_of_service(id, [&](const store::Row<Task>& task) { tasks.push_back(task); });
   for (const store::Row<Task>& task : tasks) remove_task(draft, *task);
 }
@@ -96,10 +96,10 @@ void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now,
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
   SKEP_ASSERT(spec != nullptr, "a service's present spec is in the store as long as the service");
 
-  std::map<uint64_t, Slot> slots = slots_of(draft, id);
+  std::map<uint64_t, Tasks> slots = slots_of(draft, id);
   std::erase_if(slots, [&](const auto& entry) { return !present(draft, entry.second, now); });
 
-  const uint64_t replicas = spec->replicas;
+  const uint64_t replicas = std::get<model::Replicated>(spec->mode).replicas;
   if (slots.size() > replicas) {
     for (const uint64_t number : slots_to_drop(draft, slots, replicas)) {
       for (const store::Row<Task>& task : slots[number]) remove_task(draft, *task);

@@ -20,7 +20,7 @@ RestartPolicy policy_of(const store::View& view, const Task& task) {
 }
 
 std::vector<store::Row<Task>> tasks_of_slot(const store::View& view, model::ServiceId service,
-                                            uint64_t slot) {
+                                            model::Slot slot) {
   std::vector<store::Row<Task>> tasks;
   view.each_task_of_slot(service, slot,
                          [&](const store::Row<Task>& task) { tasks.push_back(task); });
@@ -73,7 +73,7 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
 
 }  // namespace
 
-Task make_task(const model::Service& service, uint64_t slot, model::TaskId id,
+Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                model::WallTime now) {
   Task task;
   task.id = id;
@@ -197,7 +197,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   return std::nullopt;
 }
 
-void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot) {
+void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slot) {
   const store::Row<model::Cluster> cluster = draft.cluster();
   int64_t keep = cluster ? cluster->spec.task_history_limit : 5;
   std::vector<store::Row<Task>> over;

@@ -28,7 +28,7 @@ inline constexpr model::Nanoseconds kOldTaskWaitMax = std::chrono::minutes(1);
 enum class RestartCause : uint8_t { ended, node_gone, node_drained };
 
 // A new task for a slot, not yet placed.
-model::Task make_task(const model::Service& service, uint64_t slot, model::TaskId id,
+model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
 // A new task that replaces `before` in its slot. Both specs must be in `view`.
@@ -63,7 +63,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
                                    model::WallTime now);
 
 // Deletes a slot's terminated tasks beyond the history limit, oldest first.
-void trim_history(store::Draft& draft, model::ServiceId service, uint64_t slot);
+void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slot);
 
 // True if the managers may assume that the task is no longer running. A task that is still wanted
 // on a node that is down is in its grace period, and may well be running.

@@ -51,9 +51,8 @@ void Addresses::follow(const store::View& view, const store::RowChange& change) 
     follow_network(*network);
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     if (node->after) return;
-    view.each_task_of_node(node->before->id, [&](const store::Row<Task>& row) {
-      due_.insert({row->slot, row->id.bits});
-    });
+    view.each_task_of_node(node->before->id,
+                           [&](const store::Row<Task>& row) { due_.insert(Claim(*row)); });
   }
 }
 
@@ -64,7 +63,7 @@ void Addresses::follow_network(const store::Replaced<model::Network>& change) {
     pool.last = change.after->last_address;
   } else if (!change.after) {
     Pool& pool = pools_[change.before->id];
-    for (const auto& [service, count] : pool.tasks) due_.insert({0, service.bits});
+    for (const auto& [service, count] : pool.tasks) due_.insert(Claim(service));
     due_.merge(pool.waiting);
     pools_.erase(change.before->id);
   }
@@ -74,12 +73,12 @@ void Addresses::follow_service(const store::Replaced<model::Service>& change) {
   const auto& [before, after] = change;
   follow_holder(before ? before->virtual_ips : List(), after ? after->virtual_ips : List());
   if (before && after && before->spec_version == after->spec_version) return;
-  due_.insert({0, (after ? after : before)->id.bits});
+  due_.insert(Claim((after ? after : before)->id));
 }
 
 void Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
   const Task& task = change.after ? *change.after : *change.before;
-  const Claim claim{task.slot, task.id.bits};
+  const Claim claim(task);
   if (waits_for_.contains(claim) ||
       (change.after && (needs_addresses(view, task) || returns_addresses(view, task)))) {
     due_.insert(claim);
@@ -96,7 +95,7 @@ void Addresses::follow_task(const store::View& view, const store::Replaced<Task>
     Pool* pool = pool_of(address.network);
     if (pool == nullptr || --pool->tasks[task.service] > 0) continue;
     pool->tasks.erase(task.service);
-    due_.insert({0, task.service.bits});
+    due_.insert(Claim(task.service));
   }
 }
 
@@ -145,7 +144,7 @@ void Addresses::serve(store::Draft& draft, Claim claim) {
   if (const auto waited = waits_for_.extract(claim)) {
     if (Pool* pool = pool_of(waited.mapped())) pool->waiting.erase(claim);
   }
-  if (claim.slot == 0) {
+  if (!claim.slot) {
     if (const store::Row<model::Service> service = draft.service({claim.id}))
       serve_service(draft, *service);
   } else if (const store::Row<Task> task = draft.task({claim.id})) {
@@ -161,7 +160,7 @@ void Addresses::serve_service(store::Draft& draft, model::Service service) {
       const model::NetworkId network = model::network_of(attachment);
       if (const NetworkAddress* kept = model::address_on(held, network)) {
         service.virtual_ips.push_back(*kept);
-      } else if (available(network, {0, service.id.bits})) {
+      } else if (available(network, Claim(service.id))) {
         service.virtual_ips.push_back(take(draft, network));
       }
     }
@@ -185,7 +184,7 @@ void Addresses::serve_task(store::Draft& draft, Task task) {
   task.addresses.clear();  // an update may have changed its spec before placement
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     const model::NetworkId network = model::network_of(attachment);
-    if (available(network, {task.slot, task.id.bits})) continue;
+    if (available(network, Claim(task))) continue;
     task.status.error = why_no_address(draft, network);
     return draft.put(std::move(task));
   }

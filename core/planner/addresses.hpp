@@ -35,9 +35,12 @@ class Addresses final : public Module {
 
  private:
   using List = std::vector<model::NetworkAddress>;
-  // A task, or a service if slot is 0. Virtual IPs are served first, then low slots.
+  // A task's or a service's need of an address. Virtual IPs are served first, then low slots.
   struct Claim {
-    uint64_t slot = 0;
+    explicit Claim(const model::Task& task) : slot(task.slot), id(task.id.bits) {}
+    explicit Claim(model::ServiceId service) : id(service.bits) {}
+
+    std::optional<model::Slot> slot;  // none: `id` is a service
     model::IdBits id;
     auto operator<=>(const Claim&) const = default;
   };

@@ -82,9 +82,9 @@ void Evictions::follow(const store::View& view, const store::RowChange& change) 
     follow_node(view, *node);
   } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
     const Task& row = task->after ? *task->after : *task->before;
-    wake(row.service, row.slot, row.slot);
+    wake(row.service, row.slot);
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    wake((service->after ? service->after : service->before)->id, 0, UINT64_MAX);
+    wake((service->after ? service->after : service->before)->id, std::nullopt);
   }
 }
 
@@ -104,10 +104,11 @@ void Evictions::follow_node(const store::View& view, const store::Replaced<model
   if (changed) changed_.insert(id);
 }
 
-void Evictions::wake(model::ServiceId service, uint64_t first_slot, uint64_t last_slot) {
-  for (auto it = watched_.lower_bound({service, first_slot, {}}); it != watched_.end();) {
+void Evictions::wake(model::ServiceId service, std::optional<model::Slot> only) {
+  for (auto it = watched_.lower_bound({service, only.value_or(model::Slot()), {}});
+       it != watched_.end();) {
     const auto [its_service, slot, task] = *it;
-    if (its_service != service || slot > last_slot) break;
+    if (its_service != service || (only && slot != *only)) break;
     due_.insert(task);
     it = watched_.erase(it);
   }

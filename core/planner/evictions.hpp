@@ -36,8 +36,8 @@ class Evictions final : public Module {
 
  private:
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
-  // Makes the watched tasks of these slots due.
-  void wake(model::ServiceId service, uint64_t first_slot, uint64_t last_slot);
+  // Makes the watched tasks of one slot due, or of all the service's slots.
+  void wake(model::ServiceId service, std::optional<model::Slot> only);
   // Checks `task` again when its slot or service changes, and at `deadline` if there is one.
   void watch(const model::Task& task, model::WallTime deadline = {});
 
@@ -49,7 +49,7 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::set<model::TaskId> due_;
-  std::set<std::tuple<model::ServiceId, uint64_t, model::TaskId>> watched_;  // by slot
+  std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot
   Deadlines deadlines_;
   std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again
 };

@@ -31,25 +31,25 @@ class Copies {
   }
   void add(const Task& task) {
     if (!task.node || task.ended()) return;
-    Slot& slot = nodes_[task.node][task.slot];
-    ++(task.outgoing ? slot.leaving : slot.staying);
+    Count& count = nodes_[task.node][task.slot];
+    ++(task.outgoing ? count.leaving : count.staying);
   }
   size_t on(model::NodeId node) const {
     const auto held = nodes_.find(node);
     if (held == nodes_.end()) return 0;
     size_t sum = 0;
-    for (const auto& [number, slot] : held->second) {
-      sum += std::max(slot.staying, slot.leaving);
+    for (const auto& [slot, count] : held->second) {
+      sum += std::max(count.staying, count.leaving);
     }
     return sum;
   }
 
  private:
-  struct Slot {
+  struct Count {
     size_t staying = 0;
     size_t leaving = 0;
   };
-  std::map<model::NodeId, std::map<uint64_t, Slot>> nodes_;
+  std::map<model::NodeId, std::map<model::Slot, Count>> nodes_;
 };
 
 // The branch of the spread tree that a node is in: one label value per preference, outermost first.

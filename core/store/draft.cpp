@@ -141,7 +141,7 @@ void Draft::each_task_of_service(model::ServiceId id, const Visit<model::Task>& 
   for (const auto& [slot, task_id] : ids) visit(own<model::Task>().at(task_id));
 }
 
-void Draft::each_task_of_slot(model::ServiceId id, uint64_t slot,
+void Draft::each_task_of_slot(model::ServiceId id, model::Slot slot,
                               const Visit<model::Task>& visit) const {
   base_.each_task_of_slot(id, slot, [&](const Row<model::Task>& row) {
     if (!touched(row->id)) visit(row);

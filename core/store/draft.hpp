@@ -70,7 +70,7 @@ class Draft final : public View, private DraftOfNouns {
   Row<AnsweredRequest> answered(model::RequestId id) const override;
   std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const override;
   void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const override;
-  void each_task_of_slot(model::ServiceId id, uint64_t slot,
+  void each_task_of_slot(model::ServiceId id, model::Slot slot,
                          const Visit<model::Task>& visit) const override;
   void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const override;
 

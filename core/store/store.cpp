@@ -179,7 +179,7 @@ void Store::index(const Row<model::Task>& before, const Row<model::Task>& after)
 
 // Keys that are inserted in order are appended, and fill their pages.
 void Store::index_all_tasks() {
-  std::vector<std::tuple<model::ServiceId, uint64_t, model::TaskId>> by_slot;
+  std::vector<std::tuple<model::ServiceId, model::Slot, model::TaskId>> by_slot;
   std::vector<std::tuple<model::NodeId, model::TaskId>> by_node;
   by_slot.reserve(task_count());
   by_node.reserve(task_count());
@@ -250,10 +250,10 @@ void Store::each_task_of_service(model::ServiceId id, const Visit<model::Task>& 
   });
 }
 
-void Store::each_task_of_slot(model::ServiceId id, uint64_t slot,
+void Store::each_task_of_slot(model::ServiceId id, model::Slot slot,
                               const Visit<model::Task>& visit) const {
   tasks_by_service_.walk({id, slot, model::TaskId()}, [&](const auto& key, std::monostate) {
-    if (std::get<model::ServiceId>(key) != id || std::get<uint64_t>(key) != slot) return false;
+    if (std::get<model::ServiceId>(key) != id || std::get<model::Slot>(key) != slot) return false;
     visit(*stored<model::Task>().table.find(std::get<model::TaskId>(key)));
     return true;
   });

@@ -51,7 +51,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   Row<AnsweredRequest> answered(model::RequestId id) const override;
   std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const override;
   void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const override;
-  void each_task_of_slot(model::ServiceId id, uint64_t slot,
+  void each_task_of_slot(model::ServiceId id, model::Slot slot,
                          const Visit<model::Task>& visit) const override;
   void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const override;
 
@@ -97,7 +97,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   template <class... Parts>
   using Keys = Table<std::tuple<Parts...>, std::monostate>;
   Keys<std::string, model::NodeId> node_names_;
-  Keys<model::ServiceId, uint64_t, model::TaskId> tasks_by_service_;  // the number is the slot
+  Keys<model::ServiceId, model::Slot, model::TaskId> tasks_by_service_;
   Keys<model::NodeId, model::TaskId> tasks_by_node_;
   std::set<model::NodeId> managers_;
   std::map<model::SpecKey, uint64_t> spec_references_;

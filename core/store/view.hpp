@@ -26,7 +26,7 @@ template <class T>
 using Row = std::shared_ptr<const T>;  // null: no such object
 
 // Tasks of one service, in order of slot.
-using TasksBySlot = std::set<std::pair<uint64_t, model::TaskId>>;
+using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 
 // ASCII lower case: names are DNS labels.
 std::string lower_case(std::string_view text);
@@ -93,7 +93,7 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // In order of slot.
   virtual void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const = 0;
   // Linear in the slot's tasks, not the service's.
-  virtual void each_task_of_slot(model::ServiceId id, uint64_t slot,
+  virtual void each_task_of_slot(model::ServiceId id, model::Slot slot,
                                  const Visit<model::Task>& visit) const = 0;
   virtual void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const = 0;
 

@@ -28,7 +28,7 @@ using TaskRow = store::Row<Task>;
 constexpr std::string_view kCompleted = "update completed";
 constexpr std::string_view kRollbackCompleted = "rollback completed";
 
-struct Slot {
+struct SlotTasks {
   std::vector<TaskRow> all;  // as of the start of this pass
   TaskRow next;              // wanted, of the current spec; null: none yet
   std::vector<TaskRow> old;  // wanted, to be replaced
@@ -79,24 +79,24 @@ class UpdatePass {
  private:
   void collect_slots();
   void add(const TaskRow& task);
-  void keep_one(Slot& slot);
-  void hold_back(Slot& slot);
-  void let_take_over(Slot& slot);
+  void keep_one(SlotTasks& slot);
+  void hold_back(SlotTasks& slot);
+  void let_take_over(SlotTasks& slot);
   void dismiss(const Task& old);
   bool may_stop_old(const Task& old, const Task& next);
   bool may_take_slot_down();
 
-  bool is_slot_down(const Slot& slot, bool adopting);
-  bool is_unfinished(const Slot& slot) const;
-  bool to_change(const Slot& slot);
+  bool is_slot_down(const SlotTasks& slot, bool adopting);
+  bool is_unfinished(const SlotTasks& slot) const;
+  bool to_change(const SlotTasks& slot);
   void count_progress();
-  static bool waits_for_a_node(const Slot& slot, const Task& task);
-  model::WallTime free_since(const Slot& slot, const Task& task);
+  static bool waits_for_a_node(const SlotTasks& slot, const Task& task);
+  model::WallTime free_since(const SlotTasks& slot, const Task& task);
   bool failed_too_often(const std::vector<Failure>& failures);
   void apply_failure_action();
   size_t adopt();
   void begin_slots(size_t due_count);
-  void begin(const Slot& slot);
+  void begin(const SlotTasks& slot);
   void finish(size_t stuck);
   void recheck_reached(size_t due_count);
   bool keeps_running();
@@ -112,7 +112,7 @@ class UpdatePass {
   model::UpdateConfig config_;
   model::Nanoseconds deadline_;
 
-  std::map<uint64_t, Slot> slots_;
+  std::map<model::Slot, SlotTasks> slots_;
   size_t slots_down_ = 0;  // slots whose old task was stopped and whose next isn't running yet
   Watch watch_;
   // These describe the tasks that this update created:
@@ -146,7 +146,7 @@ void UpdatePass::add(const TaskRow& row) {
     draft_.put(std::move(changed));
     task = draft_.task(row->id);
   }
-  Slot& slot = slots_[task->slot];
+  SlotTasks& slot = slots_[task->slot];
   slot.all.push_back(task);
   const bool outdated = match_.outdated(*task);
   if (!outdated && task->by_update && status_ &&
@@ -215,7 +215,7 @@ bool UpdatePass::may_stop_old(const Task& old, const Task& next) {
   const bool no_node = !next.node && !next.status.error.empty();
   if (!no_node || frees_room_soon(draft_, next)) return false;
   if (scheduler::share_place(draft_, old, next, now_) && !held && is_active(status_)) {
-    status_->message = "update in progress; slot " + std::to_string(next.slot) +
+    status_->message = "update in progress; slot " + next.slot.str() +
                        " has no room for two tasks, so the old one is stopped first";
   }
   return false;
@@ -233,7 +233,7 @@ void UpdatePass::dismiss(const Task& old) {
 }
 
 // Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
-void UpdatePass::keep_one(Slot& slot) {
+void UpdatePass::keep_one(SlotTasks& slot) {
   if (slot.old.size() < 2) return;
   const auto kept =
       std::max_element(slot.old.begin(), slot.old.end(), [](const TaskRow& a, const TaskRow& b) {
@@ -247,7 +247,7 @@ void UpdatePass::keep_one(Slot& slot) {
 
 // The retry of a failed task uses the current order. After a switch to stop-first, it gets the
 // resources that the old task was holding.
-void UpdatePass::hold_back(Slot& slot) {
+void UpdatePass::hold_back(SlotTasks& slot) {
   const bool by_itself = slot.next->desired == TaskState::ready && !slot.next->start_after;
   if (config_.order != UpdateOrder::stop_first || !by_itself) return;
   if (slot.old.empty() || !serves(*slot.old.front())) return;
@@ -257,7 +257,7 @@ void UpdatePass::hold_back(Slot& slot) {
   slot.next = draft_.task(slot.next->id);
 }
 
-void UpdatePass::let_take_over(Slot& slot) {
+void UpdatePass::let_take_over(SlotTasks& slot) {
   keep_one(slot);
   if (!slot.next) return;
   if (slot.next->outgoing) {  // the spec reverted to this task's
@@ -277,7 +277,7 @@ void UpdatePass::let_take_over(Slot& slot) {
 
 // Whether its old task was stopped and the next one is about to run. `adopting`: this pass will call
 // adopt(), which ends restart delays.
-bool UpdatePass::is_slot_down(const Slot& slot, bool adopting) {
+bool UpdatePass::is_slot_down(const SlotTasks& slot, bool adopting) {
   if (!slot.next || serves(*slot.next) || slot.next->status.state < TaskState::ready) return false;
   const bool starts = slot.next->start_at <= now_ || (adopting && is_unfinished(slot));
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
@@ -286,13 +286,13 @@ bool UpdatePass::is_slot_down(const Slot& slot, bool adopting) {
 }
 
 // Whether an earlier update started this slot but didn't finish it.
-bool UpdatePass::is_unfinished(const Slot& slot) const {
+bool UpdatePass::is_unfinished(const SlotTasks& slot) const {
   if (!slot.next) return false;
   const bool older = slot.next->spec_version != service_->spec_version;
   return !slot.old.empty() || (older && !serves(*slot.next));
 }
 
-bool UpdatePass::to_change(const Slot& slot) {
+bool UpdatePass::to_change(const SlotTasks& slot) {
   if (slot.next || slot.tried) return false;
   if (!slot.old.empty()) return true;
   // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
@@ -301,7 +301,7 @@ bool UpdatePass::to_change(const Slot& slot) {
 
 // When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
 // it is still waiting.
-model::WallTime UpdatePass::free_since(const Slot& slot, const Task& task) {
+model::WallTime UpdatePass::free_since(const SlotTasks& slot, const Task& task) {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : now_;
   model::WallTime since = std::max(made, status_->started_at);
   for (const TaskRow& seen : slot.all) {
@@ -315,12 +315,12 @@ model::WallTime UpdatePass::free_since(const Slot& slot, const Task& task) {
 
 // For example, a task that lost its node and finds no other. It waits like any other task and
 // doesn't count for or against the update.
-bool UpdatePass::waits_for_a_node(const Slot& slot, const Task& task) {
+bool UpdatePass::waits_for_a_node(const SlotTasks& slot, const Task& task) {
   return !task.node && !task.status.error.empty() && slot.old.empty();
 }
 
 void UpdatePass::count_progress() {
-  for (const auto& [number, slot] : slots_) {
+  for (const auto& [key, slot] : slots_) {
     for (const TaskRow& seen : slot.all) {
       const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
       if (!task || !task->by_update || match_.outdated(*task)) continue;
@@ -385,7 +385,7 @@ void UpdatePass::apply_failure_action() {
 // immediately, and their failures count under the current settings. Returns the number of slots.
 size_t UpdatePass::adopt() {
   size_t count = 0;
-  for (auto& [number, slot] : slots_) {
+  for (auto& [key, slot] : slots_) {
     if (!is_unfinished(slot)) continue;
     ++count;
     const TaskRow task = draft_.task(slot.next->id);
@@ -412,11 +412,11 @@ void UpdatePass::begin_slots(size_t due_count) {
   const size_t at_once =
       config_.parallelism == 0 ? due_count + busy_ : static_cast<size_t>(config_.parallelism);
   if (busy_ >= at_once) return;
-  std::vector<const Slot*> due;
-  for (const auto& [number, slot] : slots_) {
+  std::vector<const SlotTasks*> due;
+  for (const auto& [key, slot] : slots_) {
     if (to_change(slot)) due.push_back(&slot);
   }
-  const auto serving = std::stable_partition(due.begin(), due.end(), [](const Slot* slot) {
+  const auto serving = std::stable_partition(due.begin(), due.end(), [](const SlotTasks* slot) {
     return std::none_of(slot->old.begin(), slot->old.end(),
                         [](const TaskRow& t) { return serves(*t); });
   });
@@ -425,10 +425,10 @@ void UpdatePass::begin_slots(size_t due_count) {
   // If no node accepts these tasks, starting them one at a time would cost a planner round each.
   if (count < idle) count = std::min(idle, count + unplaced_);
   due.resize(std::min(due.size(), count));
-  for (const Slot* slot : due) begin(*slot);
+  for (const SlotTasks* slot : due) begin(*slot);
 }
 
-void UpdatePass::begin(const Slot& slot) {
+void UpdatePass::begin(const SlotTasks& slot) {
   Task next =
       orchestrator::make_task(*service_, slot.all.front()->slot, model::TaskId{ids_.next()}, now_);
   next.by_update = true;
@@ -481,7 +481,7 @@ void UpdatePass::finish(size_t stuck) {
 // work.
 bool UpdatePass::keeps_running() {
   bool does = false;
-  for (const auto& [number, slot] : slots_) {
+  for (const auto& [key, slot] : slots_) {
     for (const TaskRow& task : slot.all) {
       if (match_.outdated(*task)) continue;
       if (task->status.state == TaskState::complete && !slot.next) does = true;
@@ -526,7 +526,7 @@ Watch UpdatePass::run(const std::vector<Failure>& failures) {
   const bool adopting = is_active(status_) ? status_->slots == 0 : !is_paused(status_) && count > 0;
   slots_down_ = static_cast<size_t>(std::ranges::count_if(
       slots_, [&](const auto& entry) { return is_slot_down(entry.second, adopting); }));
-  for (auto& [number, slot] : slots_) let_take_over(slot);
+  for (auto& [key, slot] : slots_) let_take_over(slot);
   if (is_paused(status_) || (!is_active(status_) && count == 0)) {
     recheck_reached(count);
     store_status();

@@ -135,7 +135,8 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
 
 docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service) {
   docker_json::ServiceCounts counts;
-  if (const auto spec = store.spec_of(service)) counts.desired = spec->replicas;
+  if (const auto spec = store.spec_of(service))
+    counts.desired = std::get<model::Replicated>(spec->mode).replicas;
   store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     // A task on a down node may still be recorded as running, but that can't be confirmed.
     const auto node = store.node(task->node);

@@ -71,9 +71,13 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
     if (service->before && service->after) {
       const auto now = view.spec_of(row);
       const auto then = view.spec_of(*service->before);
-      if (now && then && now->replicas != then->replicas) {
-        attributes["replicas.new"] = std::to_string(now->replicas);
-        attributes["replicas.old"] = std::to_string(then->replicas);
+      if (now && then &&
+          std::get<model::Replicated>(now->mode).replicas !=
+              std::get<model::Replicated>(then->mode).replicas) {
+        attributes["replicas.new"] =
+            std::to_string(std::get<model::Replicated>(now->mode).replicas);
+        attributes["replicas.old"] =
+            std::to_string(std::get<model::Replicated>(then->mode).replicas);
       }
       if (now && then && now->task.container.image != then->task.container.image) {
         attributes["image.new"] = now->task.container.image;

@@ -52,7 +52,8 @@ std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
   const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
   if (!spec) return std::nullopt;
   const std::optional<model::UpdateStatus>& status = after->update_status;
-  const std::string what = counted(spec->replicas, "replica") + " of " + spec->task.container.image;
+  const std::string what = counted(std::get<model::Replicated>(spec->mode).replicas, "replica") +
+                           " of " + spec->task.container.image;
   if (!before) return LogLine{LogLevel::info, name + " was created: " + what};
   if (before->spec_version != after->spec_version) {
     if (status && status->state == UpdateState::rollback_started) {

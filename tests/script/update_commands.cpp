@@ -55,7 +55,8 @@ const std::map<std::string, Setting> kSettings = {
     {"image", [](ServiceSpec& s, const std::string& v) { s.task.container.image = v; }},
     {"force", [](ServiceSpec& s, const std::string& v) { s.task.force_update = std::stoull(v); }},
     {"auth", [](ServiceSpec& s, const std::string& v) { s.task.registry_auth = v; }},
-    {"replicas", [](ServiceSpec& s, const std::string& v) { s.replicas = std::stoull(v); }},
+    {"replicas",
+     [](ServiceSpec& s, const std::string& v) { s.mode = model::Replicated{std::stoull(v)}; }},
     {"label", [](ServiceSpec& s, const std::string& v) { s.labels["label"] = v; }},
     {"deadline",
      [](ServiceSpec& s, const std::string& v) { s.labels["skep.progress-deadline"] = v; }},
@@ -267,13 +268,13 @@ class UpdateScript {
       text += model::update_state_name(service->update_status->state);
       text += ": " + service->update_status->message + "\n";
     }
-    std::map<uint64_t, std::string> slots;
+    std::map<model::Slot, std::string> slots;
     for (const auto& task : world_->tasks(service_)) {
       std::string& line = slots[task->slot];
       if (!task->ended()) line += (line.empty() ? "" : ", ") + task_text(*task);
     }
     for (const auto& [slot, line] : slots) {
-      text += std::to_string(slot) + ": " + (line.empty() ? "ended" : line) + "\n";
+      text += slot.str() + ": " + (line.empty() ? "ended" : line) + "\n";
     }
     return text;
   }

@@ -34,6 +34,10 @@ using namespace std::chrono_literals;
 constexpr int kStepsMax = 400;
 constexpr auto kSettleMax = 12h;  // the longest delay times the most slots, and the deadlines
 
+uint64_t replicas_of(const model::ServiceSpec& spec) {
+  return std::get<model::Replicated>(spec.mode).replicas;
+}
+
 class Run {
  public:
   Run(uint64_t seed, bool trace)
@@ -45,7 +49,7 @@ class Run {
     draw_config(*spec.rollback);
     if (!calm_ && random_.per_mille(300)) {
       // Enough room for all replicas, sometimes with none to spare.
-      const uint64_t full = (spec.replicas + world_.nodes() - 1) / world_.nodes();
+      const uint64_t full = (replicas_of(spec) + world_.nodes() - 1) / world_.nodes();
       spec.task.placement.emplace().max_replicas_per_node = full + random_.below(2);
     }
     if (random_.per_mille(400))
@@ -109,7 +113,7 @@ class Run {
     const Task task = *tasks[random_.below(tasks.size())];
     const std::optional<TaskState> next = next_state(task);
     if (!next) return world_.pass(std::chrono::milliseconds(random_.between(1, 500)));
-    say("slot " + std::to_string(task.slot) + " v" + std::to_string(task.spec_version) + ": " +
+    say("slot " + task.slot.str() + " v" + std::to_string(task.spec_version) + ": " +
         std::string(model::task_state_name(task.status.state)) + " -> " +
         std::string(model::task_state_name(*next)));
     world_.report(task, *next);
@@ -165,9 +169,9 @@ class Run {
       }
       model::ServiceSpec next = *draft.spec_of(*row);
       if (calm_ || random_.per_mille(700)) next.task.container.image = image();
-      if (!calm_ && random_.per_mille(300)) next.replicas = random_.between(1, 8);
+      if (!calm_ && random_.per_mille(300)) next.mode = model::Replicated{random_.between(1, 8)};
       if (!calm_ && random_.per_mille(200)) draw_config(*next.update);
-      say("update to " + next.task.container.image + ", " + std::to_string(next.replicas));
+      say("update to " + next.task.container.image + ", " + std::to_string(replicas_of(next)));
       return planner::update_service(draft, service_, row->meta.version, next);
     });
     SKEP_ASSERT(done.has_value(), "the simulated user asks for what is allowed");
@@ -180,15 +184,15 @@ class Run {
   size_t serving() const { return world_.running(service_); }
 
   void check() {
-    std::set<uint64_t> changing;  // slots whose new task doesn't run yet
-    std::set<uint64_t> prepared;  // ... but is ready to
-    std::map<uint64_t, size_t> wanted;
-    std::map<uint64_t, size_t> made;  // by updates to the current image
-    std::set<uint64_t> begun;
+    std::set<model::Slot> changing;  // slots whose new task doesn't run yet
+    std::set<model::Slot> prepared;  // ... but is ready to
+    std::map<model::Slot, size_t> wanted;
+    std::map<model::Slot, size_t> made;  // by updates to the current image
+    std::set<model::Slot> begun;
     for (const auto& task : world_.tasks(service_)) {
       TaskState& desired = desired_[task->id];
       if (task->desired < desired) {
-        return fail_with("a task of slot " + std::to_string(task->slot) + " is wanted again");
+        return fail_with("a task of slot " + task->slot.str() + " is wanted again");
       }
       // A node that is down hears nothing.
       const auto node = world_.store().node(task->node);
@@ -206,10 +210,10 @@ class Run {
     }
     // A slot without an old task has nothing to lose, and may wait a long time for a node.
     std::erase_if(changing,
-                  [&](uint64_t slot) { return wanted[slot] < 2 && !prepared.contains(slot); });
+                  [&](model::Slot slot) { return wanted[slot] < 2 && !prepared.contains(slot); });
     // The update began only the slots that still have their old task. These are restarts instead:
     // an empty slot, one that lost its node, and one begun by a failed update to the same spec.
-    std::erase_if(begun, [&](uint64_t slot) { return wanted[slot] < 2 || made[slot] > 1; });
+    std::erase_if(begun, [&](model::Slot slot) { return wanted[slot] < 2 || made[slot] > 1; });
     check_hand_overs();
     check_limit_per_node();
     check_lost_nodes();
@@ -223,7 +227,7 @@ class Run {
       if (count > 2) return fail_with("slot " + std::to_string(slot) + " has more than two tasks");
     }
     if (!calm_ || config.parallelism == 0) return;
-    const size_t replicas = spec()->replicas;
+    const size_t replicas = replicas_of(*spec());
     const size_t floor = config.order == model::UpdateOrder::start_first
                              ? replicas
                              : replicas - std::min<size_t>(replicas, config.parallelism);
@@ -237,10 +241,10 @@ class Run {
   // stopped at once.
   void check_hand_overs() {
     const uint64_t at_once = config().parallelism;
-    std::set<uint64_t> serve;
-    std::set<uint64_t> had_old;
-    std::set<uint64_t> next_comes;
-    std::set<uint64_t> stopped;  // just now, by the update
+    std::set<model::Slot> serve;
+    std::set<model::Slot> had_old;
+    std::set<model::Slot> next_comes;
+    std::set<model::Slot> stopped;  // just now, by the update
     for (const auto& task : world_.tasks(service_)) {
       const bool old =
           world_.store().spec_of(*task)->task.container.image != spec()->task.container.image;
@@ -262,10 +266,10 @@ class Run {
         next_comes.insert(task->slot);
       }
     }
-    std::erase_if(stopped, [&](uint64_t slot) { return serve.contains(slot); });
+    std::erase_if(stopped, [&](model::Slot slot) { return serve.contains(slot); });
     if (stopped.empty() || at_once == 0) return;
     const auto without =
-        static_cast<uint64_t>(std::ranges::count_if(next_comes, [&](uint64_t slot) {
+        static_cast<uint64_t>(std::ranges::count_if(next_comes, [&](model::Slot slot) {
           return had_old.contains(slot) && !serve.contains(slot);
         }));
     if (without > at_once) {
@@ -293,11 +297,11 @@ class Run {
         return fail_with("a task stays on a drained node");
       }
     }
-    std::set<uint64_t> slots;
+    std::set<model::Slot> slots;
     for (const auto& task : tasks) {
       if (task->wanted()) slots.insert(task->slot);
     }
-    if (slots.size() != spec()->replicas)
+    if (slots.size() != replicas_of(*spec()))
       fail_with("the slots with a wanted task are not the replicas");
   }
 
@@ -358,7 +362,7 @@ class Run {
       right += task->status.state == TaskState::running && task->desired == TaskState::running &&
                world_.store().spec_of(*task)->task.container.image == image;
     }
-    return right == spec()->replicas && serving() == right;
+    return right == replicas_of(*spec()) && serving() == right;
   }
 
   std::string state() const {
@@ -366,7 +370,7 @@ class Run {
     std::string text = status ? status->message : "no status";
     for (const auto& task : world_.tasks(service_)) {
       if (task->ended() && !trace_) continue;
-      text += "; " + std::to_string(task->slot) + " v" + std::to_string(task->spec_version) + " " +
+      text += "; " + task->slot.str() + " v" + std::to_string(task->spec_version) + " " +
               std::string(model::task_state_name(task->status.state)) + "/" +
               std::string(model::task_state_name(task->desired)) +
               (task->by_update ? " by update " : " ") + task->status.error;

@@ -340,11 +340,31 @@ void fields(auto& visit, Is<model::EndpointSpec> auto& value) {
   SKEP_FIELD(ports);
 }
 
+// Flat, so that a replicated service is stored as it was before there were other modes.
+void mode_fields(auto& visit, Is<model::Mode> auto& mode) {
+  const auto* replicated = std::get_if<model::Replicated>(&mode);
+  const auto* batch = std::get_if<model::ReplicatedJob>(&mode);
+  uint64_t replicas = replicated ? replicated->replicas : batch ? batch->total_completions : 0;
+  uint64_t max_concurrent = batch ? batch->max_concurrent : 0;
+  bool job = batch || std::holds_alternative<model::GlobalJob>(mode);
+  bool global = !replicated && !batch;
+  visit(replicas, SKEP_WIRE(replicas));
+  visit(global, SKEP_WIRE(global));
+  visit(job, SKEP_WIRE(job));
+  visit(max_concurrent, SKEP_WIRE(max_concurrent));
+  if constexpr (kReads<decltype(visit)>) {
+    const model::Mode modes[2][2] = {
+        {model::Replicated{replicas}, model::ReplicatedJob{max_concurrent, replicas}},
+        {model::Global(), model::GlobalJob()}};
+    mode = modes[global][job];
+  }
+}
+
 void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(labels);
   SKEP_FIELD(task);
-  SKEP_FIELD(replicas);
+  mode_fields(visit, value.mode);
   SKEP_FIELD(update);
   SKEP_FIELD(rollback);
   SKEP_FIELD(endpoint);
@@ -361,6 +381,11 @@ void fields(auto& visit, Is<model::UpdateStatus> auto& value) {
   SKEP_FIELD(reached);
 }
 
+void fields(auto& visit, Is<model::JobStatus> auto& value) {
+  SKEP_FIELD(iteration);
+  SKEP_FIELD_AS(last_execution, last_execution_unix_ns);
+}
+
 void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -370,6 +395,7 @@ void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(update_status);
   SKEP_FIELD(ports);
   SKEP_FIELD(virtual_ips);
+  SKEP_FIELD(job);
 }
 
 // --- task
@@ -399,7 +425,8 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(meta);
   SKEP_FIELD(service);
   SKEP_FIELD(service_name);
-  SKEP_FIELD(slot);
+  SKEP_FIELD_AS(slot.number, slot);
+  visit(OrNone{value.slot.node}, SKEP_WIRE(slot_node));
   SKEP_FIELD(spec_version);
   visit(OrNone{value.node}, SKEP_WIRE(node));
   SKEP_FIELD(desired);

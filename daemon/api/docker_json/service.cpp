@@ -41,11 +41,15 @@ Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) 
   const Json* replicas = find_member(*replicated, "Replicas");
   if (!replicas) return {};
   const Path innermost{&inner, "Replicas"};
-  return Codec<uint64_t>::parse(*replicas, spec.replicas, innermost);
+  return Codec<uint64_t>::parse(*replicas, std::get<model::Replicated>(spec.mode).replicas,
+                                innermost);
 }
 
 void print_mode(const model::ServiceSpec& spec, Writer& out) {
-  out.object([&] { out.object("Replicated", [&] { out.member("Replicas", spec.replicas); }); });
+  out.object([&] {
+    out.object("Replicated",
+               [&] { out.member("Replicas", std::get<model::Replicated>(spec.mode).replicas); });
+  });
 }
 
 // Older clients put the networks beside the template. They are moved into it, unless it has its own.

@@ -108,7 +108,7 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       shown<T>("Labels", [](const T&, Writer& out) { out.raw("{}"); }),
       field<T, &T::spec>("Spec"),
       field<T, [](auto& t) -> auto& { return t.task.service; }>("ServiceID"),
-      field<T, [](auto& t) -> auto& { return t.task.slot; }>("Slot", Show::if_not_empty),
+      field<T, [](auto& t) -> auto& { return t.task.slot.number; }>("Slot", Show::if_not_empty),
       field<T, [](auto& t) -> auto& { return t.task.node; }>("NodeID", Show::if_not_empty),
       group<T, &task_status_rows>("Status"),
       field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),

@@ -49,7 +49,7 @@ store::Row<model::Task> first_task(const store::View& store, const model::Servic
   };
   store::Row<model::Task> best;
   store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    if (!slot.empty() && slot != std::to_string(task->slot)) return;
+    if (!slot.empty() && slot != task->slot.str()) return;
     if (!best || rank(*task) < rank(*best)) best = task;
   });
   return best;
@@ -76,7 +76,7 @@ class Tracer {
   const endpoints::Table& directory() const { return topics_.at(endpoints::kDirectory); }
   std::string hostname(model::NodeId id) const { return store_.node(id)->description.hostname; }
   static std::string label(const model::Task& task) {
-    return fmt::format("{}.{}", task.service_name, task.slot);
+    return fmt::format("{}.{}", task.service_name, task.slot.str());
   }
   bool is_on(model::NetworkId id) const {
     return task_ && std::ranges::count(task_->addresses, id, &model::NetworkAddress::network) > 0;

@@ -73,7 +73,7 @@ class Cluster {
     ask(what, [&](store::Draft& draft) {
       model::ServiceSpec spec;
       spec.name = name;
-      spec.replicas = tasks;
+      spec.mode = model::Replicated{tasks};
       spec.task.container.image = "httpd:2.4.34";
       spec.task.placement = std::move(placement);
       if (!planner::create_service(draft, spec, ids_)) std::abort();

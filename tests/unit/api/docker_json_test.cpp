@@ -38,7 +38,7 @@ TEST_CASE("every field of a service from the stock client is parsed") {
   const model::ServiceSpec spec = parsed(kCreate);
   CHECK(spec.name == "web");
   CHECK(spec.labels.at("a") == "b");
-  CHECK(spec.replicas == 2);
+  CHECK(spec.mode == model::Mode(model::Replicated{2}));
   CHECK(spec.task.container.image == "httpd");
   CHECK(spec.task.container.args == std::vector<std::string>{"-x"});
   CHECK(spec.task.container.init == std::optional<bool>(false));
@@ -65,10 +65,11 @@ TEST_CASE("a spec that is printed and parsed again is the same spec") {
 
 TEST_CASE("an absent mode or replica count means one") {
   const std::string rest = R"("TaskTemplate":{"ContainerSpec":{"Image":"httpd"}}})";
-  CHECK(parsed("{" + rest).replicas == 1);
-  CHECK(parsed(R"({"Mode":{},)" + rest).replicas == 1);
-  CHECK(parsed(R"({"Mode":{"Replicated":{}},)" + rest).replicas == 1);
-  CHECK(parsed(R"({"Mode":{"Replicated":{"Replicas":0}},)" + rest).replicas == 0);
+  CHECK(parsed("{" + rest).mode == model::Mode(model::Replicated{1}));
+  CHECK(parsed(R"({"Mode":{},)" + rest).mode == model::Mode(model::Replicated{1}));
+  CHECK(parsed(R"({"Mode":{"Replicated":{}},)" + rest).mode == model::Mode(model::Replicated{1}));
+  CHECK(parsed(R"({"Mode":{"Replicated":{"Replicas":0}},)" + rest).mode ==
+        model::Mode(model::Replicated{0}));
   const UnorderedJson printed = UnorderedJson::parse(value_text(parsed("{" + rest)));
   CHECK(printed["Mode"]["Replicated"]["Replicas"] == 1);
   CHECK(printed["Labels"] == UnorderedJson::object());

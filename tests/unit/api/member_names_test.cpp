@@ -23,7 +23,7 @@ std::string refusal(const std::string& text) {
 TEST_CASE("replicas and rollback order are read in docker-py's spelling") {
   const model::ServiceSpec spec =
       service(R"({"Mode":{"replicated":{"Replicas":5}},"RollbackConfig":{"order":"start-first"}})");
-  CHECK(spec.replicas == 5);
+  CHECK(spec.mode == model::Mode(model::Replicated{5}));
   CHECK(spec.rollback->order == model::UpdateOrder::start_first);
 }
 

@@ -49,7 +49,7 @@ void every_field_is_set(const google::protobuf::Message& message) {
     INFO(field->full_name());
     if (field->is_repeated()) {
       CHECK(reflection->FieldSize(message, field) > 0);
-    } else if (field->full_name() != "skep.proto.ServiceSpec.replicas" &&
+    } else if (field->full_name() != "skep.proto.ServiceSpec.global" &&
                field->full_name() != "skep.proto.Resources.pids" &&
                field->full_name() != "skep.proto.UpdateConfig.parallelism") {
       CHECK(reflection->HasField(message, field));
@@ -104,6 +104,28 @@ TEST_CASE("absent optional parts stay absent") {
   model::Node node = samples::node();
   node.manager.reset();
   survives<proto::Node>(node);
+}
+
+TEST_CASE("every mode survives, and a replicated service and its task are stored as in 0.4") {
+  model::ServiceSpec spec;
+  spec.mode = GENERATE(model::Mode(model::Replicated{0}), model::Mode(model::Global()),
+                       model::Mode(model::ReplicatedJob{0, 0}), model::Mode(model::GlobalJob()));
+  survives<proto::ServiceSpec>(spec);
+
+  proto::ServiceSpec old;
+  old.set_replicas(3);
+  old.mutable_task()->mutable_container()->mutable_privileges();
+  spec.mode = model::Replicated{3};
+  CHECK(to_bytes<proto::ServiceSpec>(spec) == old.SerializeAsString());
+  CHECK(codec::decode(old).value() == spec);
+
+  model::Task task = samples::task();
+  task.slot = 2;
+  proto::Task stored;
+  codec::encode(task, &stored);
+  CHECK(stored.slot() == 2);
+  CHECK(stored.slot_node().empty());
+  survives<proto::Task>(task);
 }
 
 TEST_CASE("every task state survives") {

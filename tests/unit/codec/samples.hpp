@@ -131,7 +131,7 @@ inline model::ServiceSpec service_spec() {
   s.task.networks = {{kAddress.network.str(), {"www"}}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";
-  s.replicas = 0;
+  s.mode = model::ReplicatedJob{2, 5};
   s.update = model::UpdateConfig{0,
                                  model::Nanoseconds(1),
                                  model::UpdateFailureAction::rollback,
@@ -152,7 +152,7 @@ inline model::ServiceSpec service_spec() {
 inline model::Service service() {
   const model::UpdateStatus update{
       model::UpdateState::rollback_paused, {7}, {8}, "rollback paused", 9, 2, true};
-  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}};
+  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, model::JobStatus{4, {5}}};
 }
 
 inline model::Task task() {
@@ -162,6 +162,7 @@ inline model::Task task() {
   t.service = {{6, 7}};
   t.service_name = "web";
   t.slot = 2;
+  t.slot.node = {{10, 11}};  // a real slot has only one of the two
   t.spec_version = 4;
   t.node = {{10, 11}};
   t.desired = model::TaskState::shutdown;

@@ -140,7 +140,7 @@ class Bench {
     return [this, name, replicas](store::Draft& draft) -> Status {
       model::ServiceSpec spec;
       spec.name = name;
-      spec.replicas = replicas;
+      spec.mode = model::Replicated{replicas};
       spec.task.container.image = "httpd:2.4.34";
       SKEP_TRY(planner::create_service(draft, spec, ids));
       return {};
@@ -382,7 +382,7 @@ TEST_CASE(
   const auto huge = [&](store::Draft& draft) {
     model::ServiceSpec spec;
     spec.name = "huge";
-    spec.replicas = 2;
+    spec.mode = model::Replicated{2};
     spec.task.container.image = std::string(raft::kEntryBytesMax, 'x');
     model::Service service;
     service.id = model::ServiceId{bench.ids.next()};

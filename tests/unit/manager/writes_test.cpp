@@ -84,7 +84,7 @@ std::string wire(const Write& write) {
 TEST_CASE("every write round-trips through the wire format") {
   model::ServiceSpec service;
   service.name = "web";
-  service.replicas = 7;
+  service.mode = model::Replicated{7};
   model::ClusterSpec cluster;
   cluster.task_history_limit = 3;
   planner::TrustChange trust;
@@ -197,7 +197,7 @@ TEST_CASE("a write that an old manager can't read is detected before it is forwa
   const auto made = group.ask(CreateService{spec});
   REQUIRE(made);
   const model::ServiceId id = *model::ServiceId::parse(*made);
-  ++spec.replicas;
+  ++std::get<model::Replicated>(spec.mode).replicas;
   CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
   spec.labels["skep.node-loss-grace"] = "1m";
   CHECK_FALSE(readable_by_all(UpdateService{id, 0, spec}, group.store));

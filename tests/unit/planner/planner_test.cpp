@@ -55,7 +55,7 @@ TEST_CASE("slots are numbered from one and a missing number is filled first") {
   World world(2);
   const model::ServiceId web = world.create("web", 3);
   std::set<uint64_t> slots;
-  for (const auto& task : world.tasks(web)) slots.insert(task->slot);
+  for (const auto& task : world.tasks(web)) slots.insert(task->slot.number);
   CHECK(slots == std::set<uint64_t>{1, 2, 3});
 }
 

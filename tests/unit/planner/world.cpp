@@ -43,7 +43,7 @@ model::ServiceSpec World::spec(const std::string& name, uint64_t replicas) {
   model::ServiceSpec spec;
   spec.name = name;
   spec.task.container.image = "httpd:2.4.34";
-  spec.replicas = replicas;
+  spec.mode = model::Replicated{replicas};
   return spec;
 }
 
@@ -61,7 +61,7 @@ Status World::scale(model::ServiceId service, uint64_t replicas) {
   return ask([&](store::Draft& draft) {
     const auto row = draft.service(service);
     model::ServiceSpec spec = *draft.spec_of(*row);
-    spec.replicas = replicas;
+    spec.mode = model::Replicated{replicas};
     return planner::update_service(draft, service, row->meta.version, spec);
   });
 }
