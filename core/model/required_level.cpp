@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/modes.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 
@@ -34,6 +35,11 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return !s.task.container.configs.empty(); }},
     {"a secret", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return !s.task.container.secrets.empty(); }},
+    // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
+    {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return is_global(s.mode); }},
+    {"a job", FeatureLevel::stacks, ReadBy::managers,
+     [](const ServiceSpec& s) { return is_job(s.mode); }},
 };
 
 }  // namespace

@@ -11,6 +11,7 @@
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/signal.hpp"
@@ -292,6 +293,21 @@ Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::str
                               "'; expected a duration from 0s to 87600h, such as 2s");
 }
 
+Status validate_mode(const ServiceSpec& spec) {
+  const auto* replicated = std::get_if<Replicated>(&spec.mode);
+  if (replicated && replicated->replicas > kReplicasMax) {
+    return refuse("Mode.Replicated.Replicas", "must be at most 1000000");
+  }
+  const auto* job = std::get_if<ReplicatedJob>(&spec.mode);
+  if (job && job->total_completions > kReplicasMax) {
+    return refuse("Mode.ReplicatedJob.TotalCompletions", "must be at most 1000000");
+  }
+  if (is_job(spec.mode) && spec.update) {
+    return refuse("UpdateConfig", "a job can't have one, since every update runs it again");
+  }
+  return {};
+}
+
 }  // namespace
 
 bool traefik_routes_to_tasks(const Labels& service_labels) {
@@ -339,9 +355,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   const ContainerSpec& container = spec.task.container;
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
   SKEP_TRY(validate_task(spec.task));
-  if (std::get<model::Replicated>(spec.mode).replicas > kReplicasMax) {
-    return refuse("Mode.Replicated.Replicas", "must be at most 1000000");
-  }
+  SKEP_TRY(validate_mode(spec));
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update, true));
   if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback, false));
   if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));

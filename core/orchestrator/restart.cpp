@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/modes.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::orchestrator {
@@ -27,6 +28,13 @@ std::vector<store::Row<Task>> tasks_of_slot(const store::View& view, model::Serv
   return tasks;
 }
 
+// Whether this task has done the work of a slot of a job's current run.
+bool completes_slot(const store::View& view, const Task& task) {
+  if (task.status.state != TaskState::complete) return false;
+  const store::Row<model::Service> service = view.service(task.service);
+  return service && service->job && model::of_current_run(*service, task);
+}
+
 bool node_gone(const store::View& view, const Task& task) {
   if (!task.node) return false;
   const store::Row<model::Node> node = view.node(task.node);
@@ -42,6 +50,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   const model::WallTime end = newest.ended() ? newest.status.applied_at : now;
   for (const store::Row<Task>& task : tasks_of_slot(view, newest.service, newest.slot)) {
     if (task->spec_version != newest.spec_version) continue;
+    if (task->id != newest.id && was_interrupted(*task)) continue;
     ++made;
     const model::WallTime born = task->meta.created_at ? task->meta.created_at : now;
     if (end - born < policy.window) ++young;
@@ -57,6 +66,16 @@ bool has_successor(const store::View& view, const Task& task) {
     return other->id != task.id && other->wanted() && !other->ended() &&
            other->spec_version >= task.spec_version;
   });
+}
+
+// Whether the slot of `task` has any use for another task, whatever the restart policy says.
+bool needs_successor(const store::View& view, const model::Service& service, const Task& task) {
+  if (!is_open(view, service, task.slot) || !model::of_current_run(service, task)) return false;
+  const auto done = [&](const store::Row<Task>& other) { return completes_slot(view, *other); };
+  if (service.job && std::ranges::any_of(tasks_of_slot(view, task.service, task.slot), done)) {
+    return false;
+  }
+  return !has_successor(view, task);
 }
 
 // How long the node may take to stop the task and report it.
@@ -112,6 +131,17 @@ bool may_erase(const store::View& view, const Task& task) {
   return node_gone(view, task) || (!task.status.holds_addresses && presumed_stopped(view, task));
 }
 
+bool is_open(const store::View& view, const model::Service& service, model::Slot slot) {
+  if (!slot.node) return true;
+  const store::Row<model::Node> node = view.node(slot.node);
+  return node && model::node_fit(*view.spec_of(service), *node) == model::NodeFit::run;
+}
+
+bool was_interrupted(const Task& task) {
+  return task.slot.node && !task.wanted() &&
+         (!task.ended() || task.status.state == TaskState::shutdown);
+}
+
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
   const RestartPolicy policy = policy_of(view, newest);
   switch (policy.condition) {
@@ -153,7 +183,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   stop(draft, task, now);
   const store::Row<Task> old = draft.task(task.id);
   const store::Row<model::Service> service = draft.service(task.service);
-  if (!service || has_successor(draft, *old) || !may_restart(draft, *old, now)) return;
+  if (!service || !needs_successor(draft, *service, *old) || !may_restart(draft, *old, now)) return;
 
   Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in
@@ -225,7 +255,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
     return std::tie(a->status.applied_at, a->id) < std::tie(b->status.applied_at, b->id);
   });
   for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) {
-    if (may_erase(draft, *over[i])) draft.erase(over[i]->id);
+    if (may_erase(draft, *over[i]) && !completes_slot(draft, *over[i])) draft.erase(over[i]->id);
   }
 }
 

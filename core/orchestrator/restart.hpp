@@ -47,8 +47,14 @@ void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 // True if the policy allows a successor for `newest`, which has ended or must end.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 
-// Retires `task` and creates its successor, if the policy allows and a rolling update has not
-// already created one. Requires: task.desired <= RUNNING.
+// False for the slot of a node that gets no new tasks of the service's global mode at the moment.
+bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
+
+// Whether a pinned task was told to stop instead of ending by itself. It then uses up no attempt.
+bool was_interrupted(const model::Task& task);
+
+// Retires `task` and creates its successor, if the policy allows, the slot is open and a rolling
+// update has not already created one. Requires: task.desired <= RUNNING.
 void restart(store::Draft& draft, const model::Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids);
 
@@ -62,7 +68,8 @@ struct Wait {
 std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
                                    model::WallTime now);
 
-// Deletes a slot's terminated tasks beyond the history limit, oldest first.
+// Deletes a slot's terminated tasks beyond the history limit, oldest first. Keeps a job's
+// completed task, which is the record that the slot is done.
 void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slot);
 
 // True if the managers may assume that the task is no longer running. A task that is still wanted

@@ -8,7 +8,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/validate.hpp"
-#include "core/orchestrator/replicated.hpp"
+#include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/scheduler.hpp"
 
@@ -185,7 +185,7 @@ void Evictions::check_on_drained_node(store::Draft& draft, const Task& task, mod
   const store::Row<model::ServiceSpec> spec = service ? draft.spec_of(*service) : nullptr;
   const bool starts_first =
       spec && spec->update && spec->update->order == model::UpdateOrder::start_first;
-  if (!starts_first || task.status.state != TaskState::running ||
+  if (!starts_first || task.slot.node || task.status.state != TaskState::running ||
       !orchestrator::may_restart(draft, task, now)) {
     return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
   }

@@ -6,7 +6,8 @@
 //     the loss, so a new leader continues the wait.
 //   - A task that lost its node is wanted again if the node returns before a replacement is placed
 //     and told to run. The node never learns that the task was given up.
-//   - On a drained node, a task of a start-first service serves until its replacement runs.
+//   - On a drained node, a task of a start-first service serves until its replacement runs. A
+//     pinned task has no replacement, and stops at once.
 //
 // The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. The
 // constraints of a *changed service* are enforced by its rolling update, not here.

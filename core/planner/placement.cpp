@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/placement.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/model/constraint.hpp"
@@ -92,7 +93,13 @@ void Placement::decide(store::Draft& draft, model::WallTime now) {
   if (std::exchange(retry_all_, false)) {
     for (const auto& [key, group] : unplaced_) due.insert(key);
   }
-  for (const model::SpecKey& key : due) place(draft, key, now);
+  // Pinned tasks go first, or tasks that could run anywhere might take their room.
+  std::vector<model::SpecKey> order(due.begin(), due.end());
+  std::ranges::stable_partition(order, [this](const model::SpecKey& key) {
+    const auto group = unplaced_.find(key);
+    return group != unplaced_.end() && !group->second.begin()->first.node.none();
+  });
+  for (const model::SpecKey& key : order) place(draft, key, now);
 }
 
 void Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now) {

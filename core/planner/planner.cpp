@@ -17,7 +17,7 @@
 
 namespace skep::planner {
 
-// The order is evictions, restarts, replica counts, addresses, placement. Updates come after these,
+// The order is evictions, restarts, slots, addresses, placement. Updates come after these,
 // because an update may stop a serving task only if there is currently no room next to it. Its new
 // tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
@@ -129,6 +131,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
   service.spec_version = 1;
+  if (model::is_job(spec.mode)) service.job = model::JobStatus{service.spec_version, {}};
   SKEP_TRY_ASSIGN(service.ports, allocator::allocate_ports(draft, service.id, spec));
   draft.put_spec({service.id, service.spec_version}, std::move(spec));
   draft.put(service);
@@ -145,6 +148,28 @@ Result<store::Row<model::Service>> service_of_version(const store::Draft& draft,
   return service;
 }
 
+// Begins a rolling update to `after`, if it needs one. `service` still has the version of `before`.
+void begin_update(model::Service& service, const model::ServiceSpec& before,
+                  const model::ServiceSpec& after) {
+  // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
+  const auto status = std::exchange(service.update_status, std::nullopt);
+  if (!status || status->reached) service.previous_spec_version = service.spec_version;
+  // An update that has not succeeded continues under the new settings, whatever was changed.
+  const bool goes_on = status && !(status->reached && status->completed_at);
+  if (goes_on || update::replaces_tasks(before.task, after.task)) {
+    service.update_status = model::UpdateStatus{};
+    service.update_status->message = "update in progress";
+  }
+}
+
+// The same for a job, which runs again if it was changed or has failed (decisions/0035).
+void begin_run(model::Service& job, const model::ServiceSpec& before, model::ServiceSpec after) {
+  after.as_given = before.as_given;
+  after.task.registry_auth = before.task.registry_auth;
+  const bool failed = std::exchange(job.update_status, std::nullopt).has_value();
+  if (failed || after != before) job.job = model::JobStatus{job.spec_version + 1, {}};
+}
+
 }  // namespace
 
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
@@ -155,22 +180,20 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   if (spec.name != present->name) {
     return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
+  if (spec.mode.index() != present->mode.index()) {
+    return fail(ErrorKind::unimplemented, "service mode change is not allowed");
+  }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
-  // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
-  const std::optional<model::UpdateStatus>& status = service->update_status;
-  if (!status || status->reached) updated.previous_spec_version = service->spec_version;
-  updated.spec_version = service->spec_version + 1;
-  // An update that has not succeeded continues under the new settings, whatever was changed.
-  const bool goes_on = status && !(status->reached && status->completed_at);
-  updated.update_status.reset();
-  if (goes_on || update::replaces_tasks(present->task, spec.task)) {
-    updated.update_status = model::UpdateStatus{};
-    updated.update_status->message = "update in progress";
+  if (updated.job) {
+    begin_run(updated, *present, spec);
+  } else {
+    begin_update(updated, *present, spec);
   }
+  ++updated.spec_version;
   draft.put_spec({id, updated.spec_version}, std::move(spec));
   draft.put(updated);
   return {};
@@ -183,6 +206,10 @@ Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec)
 
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
+  if (service->job) {
+    return fail(ErrorKind::invalid,
+                "service " + service->name + " is a job, and a job can't be rolled back");
+  }
   return update::roll_back(draft, *service, update::Afterwards::swapped,
                            "manually requested rollback");
 }

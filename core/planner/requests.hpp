@@ -42,12 +42,13 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 // Stores the new spec. The current spec becomes the previous one, unless the update to it never
 // completed; a rollback then returns to the last spec that worked (decisions/0017). A rolling
 // update replaces the tasks, and starts over if one is in progress. Returns a conflict unless the
-// row had its current spec at `version`.
+// row had its current spec at `version`. A job keeps no previous spec, and runs again instead. The
+// name and the kind of mode can't change (unimplemented).
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
 // Whether all managers understand everything that the spec sets. Errors: those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);
-// Swaps the current and previous specs. Errors: those of update::roll_back().
+// Swaps the current and previous specs. Errors: invalid (a job), and those of update::roll_back().
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);
 Status remove_service(store::Draft& draft, model::ServiceId id);
 

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "core/orchestrator/replicated.hpp"
+#include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 
 namespace skep::planner {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/updates.hpp"
 
+#include "core/model/modes.hpp"
+
 namespace skep::planner {
 
 using model::Task;
@@ -31,6 +33,7 @@ void Updates::follow(const store::View& view, const store::RowChange& change) {
 }
 
 // A node that is usable again may have a task that is outdated, or that a drain had begun to replace.
+// An update also passes over the slot of a node that is paused or doesn't meet the constraints.
 void Updates::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   const auto& [before, after] = change;
   if (!before || !after) return;
@@ -38,9 +41,10 @@ void Updates::follow_node(const store::View& view, const store::Replaced<model::
   constexpr auto kDrain = model::NodeAvailability::drain;
   const bool returned = before->status.state == kDown && after->status.state != kDown;
   const bool undrained = before->spec.availability == kDrain && after->spec.availability != kDrain;
-  if (!returned && !undrained) return;
+  const bool may_open = after->status.state != kDown && model::fit_may_differ(*before, *after);
+  if (!undrained && !may_open) return;
   view.each_task_of_node(after->id, [&](const store::Row<Task>& task) {
-    if (!task->ended()) due_.insert(task->service);
+    if (task->slot.node || ((returned || undrained) && !task->ended())) due_.insert(task->service);
   });
 }
 
@@ -76,7 +80,8 @@ void Updates::decide(store::Draft& draft, model::WallTime now) {
   for (const model::ServiceId service : std::exchange(due_, {})) {
     const auto failed = failures_.extract(service);
     forget(service);
-    if (!draft.service(service)) continue;
+    const store::Row<model::Service> row = draft.service(service);
+    if (!row || row->job) continue;  // a changed job runs again instead
     const update::Watch watch = update::advance(
         draft, service, failed ? failed.mapped() : std::vector<update::Failure>{}, now, ids_);
     if (!watch.tasks) continue;

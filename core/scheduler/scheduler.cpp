@@ -90,9 +90,14 @@ struct Rank {
 // is one branch.
 class Candidates {
  public:
-  Candidates(const NodeLoads& loads, const Demand& demand, Copies copies, model::WallTime now)
-      : loads_(loads), demand_(demand), copies_(std::move(copies)), now_(now) {
-    for (const auto& [id, load] : loads.all()) {
+  // Considers all nodes, unless `only` names one. The references must outlive this object.
+  Candidates(const NodeLoads& loads, model::NodeId only, const Demand& demand, Copies& copies,
+             model::WallTime now)
+      : loads_(loads), demand_(demand), copies_(copies), now_(now) {
+    const auto& all = loads.all();
+    const auto [first, end] = only ? all.equal_range(only) : std::pair(all.begin(), all.end());
+    for (auto entry = first; entry != end; ++entry) {
+      const NodeLoad& load = entry->second;
       const std::vector<std::string> labels = branch_of(demand, *load.node);
       Branch& branch = branches_[labels];
       if (branch.totals.empty()) branch.totals = totals_of(labels);
@@ -165,7 +170,7 @@ class Candidates {
 
   const NodeLoads& loads_;
   const Demand& demand_;
-  Copies copies_;  // empty without a limit on them
+  Copies& copies_;  // empty without a limit on them
   model::WallTime now_;
   std::map<std::vector<std::string>, Branch> branches_;  // keyed by label values
   std::map<std::vector<std::string>, size_t> totals_;    // keyed by prefixes of those
@@ -203,18 +208,23 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
     loads.follow(draft, store::Replaced<Task>{before, changed.back()});
   };
 
-  Candidates candidates(loads, demand, Copies(draft, demand), now);
-  std::optional<std::string> reason;  // shared by all tasks after the first that fails
+  Copies copies(draft, demand);
+  std::optional<Candidates> candidates;  // all nodes, or the one that the task is pinned to
+  std::optional<std::string> reason;     // shared by the tasks that have the same candidates
   for (const auto& [slot, id] : tasks) {
     const store::Row<Task> task = draft.task(id);
     if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
-    if (!reason && !candidates.any()) reason = candidates.refused().explain();
+    if (!candidates || slot.node) {
+      candidates.emplace(loads, slot.node, demand, copies, now);
+      reason.reset();
+    }
+    if (!reason && !candidates->any()) reason = candidates->refused().explain();
     if (reason) {
       if (task->status.error != *reason) settle(task, {}, *reason);
       continue;
     }
-    settle(task, candidates.best(), "");
-    candidates.placed(*changed.back());
+    settle(task, candidates->best(), "");
+    candidates->placed(*changed.back());
   }
   return changed;
 }
@@ -262,6 +272,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
     if (!spec) continue;
     Demand demand = demand_of(draft, *spec, {row->service, row->spec_version});
     if (shares_place(draft, *row)) demand.reserved = {};
+    if (row->slot.node) demand.constraints.clear();  // they decide whether its slot exists
     left.nano_cpus -= demand.reserved.nano_cpus;
     left.memory_bytes -= demand.reserved.memory_bytes;
     const bool overfull = (demand.reserved.nano_cpus > 0 && left.nano_cpus < 0) ||

@@ -4,7 +4,7 @@
 // (filters.hpp) are ranked by fewest recent failures of this service, fewest tasks of this service,
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
-// label.
+// label. A pinned task has only its own node to choose from.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -27,7 +27,8 @@ std::vector<store::Row<model::Task>> place_group(store::Draft& draft, NodeLoads&
 
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
-// excludes this node, the rolling update replaces the task at its own pace.
+// excludes this node, the rolling update replaces the task at its own pace. The constraints of a
+// pinned task are left to core/orchestrator/modes.hpp.
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now);
 
 // Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.

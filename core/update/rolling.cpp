@@ -9,7 +9,7 @@
 #include <tuple>
 
 #include "core/model/validate.hpp"
-#include "core/orchestrator/replicated.hpp"
+#include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/update/match.hpp"
@@ -129,6 +129,10 @@ void UpdatePass::collect_slots() {
     if (task->desired != TaskState::remove) tasks.push_back(task);
   });
   for (const TaskRow& task : tasks) add(task);
+  // A node that gets no new tasks is updated when it does again. A swap that has begun is finished.
+  std::erase_if(slots_, [this](const auto& entry) {
+    return !entry.second.next && !orchestrator::is_open(draft_, *service_, entry.first);
+  });
 }
 
 void UpdatePass::add(const TaskRow& row) {
@@ -149,7 +153,7 @@ void UpdatePass::add(const TaskRow& row) {
   SlotTasks& slot = slots_[task->slot];
   slot.all.push_back(task);
   const bool outdated = match_.outdated(*task);
-  if (!outdated && task->by_update && status_ &&
+  if (!outdated && task->by_update && status_ && !orchestrator::was_interrupted(*task) &&
       (!task->meta.created_at || task->meta.created_at >= status_->started_at)) {
     slot.tried = true;
   }

@@ -9,19 +9,24 @@
 //   stopped SLOT                       reports that task as stopped
 //   obey                               all nodes step their tasks to the desired state
 //   lose N | regain N | leave N        changes a node's state
-//   drain N | activate N               changes its availability
+//   drain N | pause N | activate N     changes its availability
+//   zone N VALUE                       sets its label "zone"
+//   join | remove N                    adds a node, or removes one by force
 //   files SLOT                         its node reports that the task's binds are no folders
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
-// that have ended are not shown.
+// that have ended are not shown, except by `tasks`, which lists all. In a global mode, SLOT is the
+// number of a node.
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
+#include <set>
 #include <sstream>
 
 #include "core/model/duration.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/update_state.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -45,6 +50,10 @@ model::UpdateConfig& rollback_of(ServiceSpec& spec) {
   return spec.rollback ? *spec.rollback : spec.rollback.emplace();
 }
 
+model::ReplicatedJob& job_of(ServiceSpec& spec) {
+  return std::get<model::ReplicatedJob>(spec.mode);
+}
+
 model::UpdateFailureAction action(const std::string& word) {
   if (word == "continue") return model::UpdateFailureAction::proceed;
   return word == "rollback" ? model::UpdateFailureAction::rollback
@@ -57,6 +66,17 @@ const std::map<std::string, Setting> kSettings = {
     {"auth", [](ServiceSpec& s, const std::string& v) { s.task.registry_auth = v; }},
     {"replicas",
      [](ServiceSpec& s, const std::string& v) { s.mode = model::Replicated{std::stoull(v)}; }},
+    {"mode",
+     [](ServiceSpec& s, const std::string& v) {
+       for (const model::Mode& mode : std::initializer_list<model::Mode>{
+                model::Replicated(), model::Global(), model::ReplicatedJob(), model::GlobalJob()}) {
+         if (model::mode_name(mode) == v) s.mode = mode;
+       }
+     }},
+    {"total",
+     [](ServiceSpec& s, const std::string& v) { job_of(s).total_completions = std::stoull(v); }},
+    {"concurrent",
+     [](ServiceSpec& s, const std::string& v) { job_of(s).max_concurrent = std::stoull(v); }},
     {"label", [](ServiceSpec& s, const std::string& v) { s.labels["label"] = v; }},
     {"deadline",
      [](ServiceSpec& s, const std::string& v) { s.labels["skep.progress-deadline"] = v; }},
@@ -124,6 +144,7 @@ class UpdateScript {
       return {};
     }
     if (!world_) return "error: `nodes N` comes first\n";
+    if (verb == "tasks") return history();
     const std::string error = act(verb, words);
     if (!error.empty()) return "error: " + error + "\n";
     std::string now = state();
@@ -137,6 +158,11 @@ class UpdateScript {
     return value;
   }
 
+  model::Slot slot_of(std::istream& words) const {
+    if (model::is_global(spec().mode)) return world_->node(number(words) - 1);
+    return number(words);
+  }
+
   std::string act(const std::string& verb, std::istream& words) {
     std::string word;
     if (verb == "history") return keep_history(number(words));
@@ -146,23 +172,21 @@ class UpdateScript {
     if (verb == "rollback") return rollback();
     if (verb == "obey") return obey();
     if (verb == "report" || verb == "old") {
-      const size_t slot = number(words);
+      const model::Slot slot = slot_of(words);
       words >> word;
       return report(slot, word, verb == "old" ? Which::oldest : Which::newest_wanted);
     }
-    if (verb == "stopped") return report(number(words), "shutdown", Which::oldest);
+    if (verb == "stopped") return report(slot_of(words), "shutdown", Which::oldest);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
     if (verb == "leave") {
       const model::NodeId node = world_->node(number(words) - 1);
       return world_->ask([&](store::Draft& draft) { return planner::node_left(draft, node), ""; });
     }
-    if (verb == "files") return binds_files_only(number(words));
-    if (verb == "drain" || verb == "activate") {
-      using enum model::NodeAvailability;
-      const Status done =
-          world_->set_availability(number(words) - 1, verb == "drain" ? drain : active);
-      return done ? "" : done.error().message;
+    if (verb == "files") return binds_files_only(slot_of(words));
+    if (verb == "join") return world_->join(), "";
+    for (const char* known : {"drain", "pause", "activate", "zone", "remove"}) {
+      if (verb == known) return change_node(verb, words);
     }
     if (verb == "pass") {
       words >> word;
@@ -170,6 +194,20 @@ class UpdateScript {
     }
     if (verb == "leader") return world_->forget_and_replan(), "";
     return "no such command";
+  }
+
+  std::string change_node(const std::string& verb, std::istream& words) {
+    const model::NodeId id = world_->node(number(words) - 1);
+    const Status done = world_->ask([&](store::Draft& draft) {
+      if (verb == "remove") return planner::remove_node(draft, id, /*force=*/true, world_->now());
+      model::NodeSpec spec = draft.node(id)->spec;
+      if (verb == "zone") words >> spec.labels["zone"];
+      if (verb == "drain") spec.availability = model::NodeAvailability::drain;
+      if (verb == "pause") spec.availability = model::NodeAvailability::pause;
+      if (verb == "activate") spec.availability = model::NodeAvailability::active;
+      return planner::update_node(draft, id, draft.node(id)->meta.version, spec);
+    });
+    return done ? "" : done.error().message;
   }
 
   ServiceSpec spec() const { return *world_->store().spec_of(*world_->store().service(service_)); }
@@ -201,7 +239,7 @@ class UpdateScript {
     });
   }
 
-  std::string binds_files_only(size_t slot) {
+  std::string binds_files_only(model::Slot slot) {
     return world_->ask([&](store::Draft& draft) {
       for (const auto& task : world_->tasks(service_)) {
         model::TaskStatus status = task->status;
@@ -220,7 +258,7 @@ class UpdateScript {
   }
 
   enum class Which : uint8_t { newest_wanted, oldest };
-  std::string report(size_t slot, const std::string& word, Which which) {
+  std::string report(model::Slot slot, const std::string& word, Which which) {
     const std::optional<TaskState> state = model::parse_task_state(word);
     store::Row<model::Task> chosen;
     for (const auto& task : world_->tasks(service_)) {
@@ -260,21 +298,39 @@ class UpdateScript {
     return text;
   }
 
+  std::string slot_name(model::Slot slot) const {
+    return slot.node ? "node " + node_name(slot.node) : slot.str();
+  }
+
+  std::string history() const {
+    std::string text;
+    for (const auto& task : world_->tasks(service_)) {
+      model::Task shown = *task;
+      if (shown.ended()) shown.desired = TaskState::running;  // it isn't "stopping" any more
+      text += slot_name(task->slot) + ": " + task_text(shown) + "\n";
+    }
+    return text;
+  }
+
   std::string state() const {
     std::string text;
     const auto service = world_->store().service(service_);
     if (!service) return text;
+    if (service->job) text += "iteration " + std::to_string(service->job->iteration) + "\n";
     if (service->update_status) {
       text += model::update_state_name(service->update_status->state);
       text += ": " + service->update_status->message + "\n";
     }
     std::map<model::Slot, std::string> slots;
+    std::set<model::Slot> completed;
     for (const auto& task : world_->tasks(service_)) {
       std::string& line = slots[task->slot];
+      if (service->job && task->status.state == TaskState::complete) completed.insert(task->slot);
       if (!task->ended()) line += (line.empty() ? "" : ", ") + task_text(*task);
     }
     for (const auto& [slot, line] : slots) {
-      text += slot.str() + ": " + (line.empty() ? "ended" : line) + "\n";
+      const char* over = completed.contains(slot) ? "completed" : "ended";
+      text += slot_name(slot) + ": " + (line.empty() ? over : line) + "\n";
     }
     return text;
   }

@@ -18,15 +18,22 @@ World::World(size_t nodes) {
     planner::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
     return 0;
   });
-  for (size_t i = 1; i < nodes; ++i) {
-    nodes_.push_back(model::NodeId{ids_.next()});
-    ask([&](store::Draft& draft) {
-      planner::admit_node(draft, nodes_.back(), model::NodeRole::worker,
-                          model::NodeAvailability::active, now_ + std::chrono::hours(24));
-      return 0;
-    });
-  }
+  for (size_t i = 1; i < nodes; ++i) admit();
   for (size_t i = 0; i < nodes; ++i) regain(i);
+}
+
+void World::admit() {
+  nodes_.push_back(model::NodeId{ids_.next()});
+  ask([&](store::Draft& draft) {
+    planner::admit_node(draft, nodes_.back(), model::NodeRole::worker,
+                        model::NodeAvailability::active, now_ + std::chrono::hours(24));
+    return 0;
+  });
+}
+
+void World::join() {
+  admit();
+  regain(nodes_.size() - 1);
 }
 
 void World::commit(const store::Draft& draft) {

@@ -42,6 +42,8 @@ class World {
   model::ServiceId create(model::ServiceSpec spec);
   Status scale(model::ServiceId service, uint64_t replicas);
   Status set_availability(size_t node, model::NodeAvailability availability);
+  // Adds a ready worker, which gets the next index.
+  void join();
   void lose(size_t node);
   void regain(size_t node);
   // What the node's agent would report.
@@ -66,6 +68,7 @@ class World {
   void plan_without_commit();
 
  private:
+  void admit();
   void commit(const store::Draft& draft);
 
   CountingIds ids_;

@@ -1,0 +1,37 @@
+// What all layers need to know about a service's mode.
+//
+// The four modes differ in two ways. A *global* mode has a slot for each node instead of numbered
+// slots. In a *job*, a slot is finished once one of its tasks has exited with code 0. Everything
+// else (restarts, history, placement, addresses) is the same for all, and nodes don't know the mode.
+//
+// The rules: docs/semantics.md#global-services, docs/semantics.md#jobs
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string_view>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// Global or GlobalJob.
+bool is_global(const Mode& mode);
+// ReplicatedJob or GlobalJob.
+bool is_job(const Mode& mode);
+// "replicated", "global", "replicated-job" or "global-job".
+std::string_view mode_name(const Mode& mode);
+
+// What a global mode does with a node's slot.
+enum class NodeFit : uint8_t {
+  run,   // it gets tasks
+  hold,  // the node is paused or not ready: the slot keeps what it has, and gets nothing new
+  stop,  // the node is drained or doesn't meet the constraints
+};
+NodeFit node_fit(const ServiceSpec& spec, const Node& node);
+// Whether the two differ in anything that node_fit() reads.
+bool fit_may_differ(const Node& before, const Node& after);
+
+// False only for a task of a job's earlier run.
+bool of_current_run(const Service& service, const Task& task);
+
+}  // namespace skep::model
