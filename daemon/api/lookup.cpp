@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <vector>
 
+#include "core/model/modes.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {
@@ -122,6 +124,7 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   view.id = service.id;
   view.meta = service.meta;
   view.update = service.update_status;
+  view.job = service.job;
   view.ports = service.ports;
   view.virtual_ips = service.virtual_ips;
   if (const auto spec = store.spec_of(service)) view.spec = *spec;
@@ -135,16 +138,31 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
 
 docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service) {
   docker_json::ServiceCounts counts;
-  if (const auto spec = store.spec_of(service))
-    counts.desired = std::get<model::Replicated>(spec->mode).replicas;
+  const auto spec = store.spec_of(service);
+  if (!spec) return counts;
+  std::set<model::Slot> completed;
+  std::set<model::Slot> expected;  // of a global mode
   store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    if (!model::of_current_run(service, *task)) return;
     // A task on a down node may still be recorded as running, but that can't be confirmed.
-    const auto node = store.node(task->node);
-    const bool lost = node && node->status.state == model::NodeState::down;
-    if (task->wanted() && task->status.state == model::TaskState::running && !lost) {
-      ++counts.running;
+    const auto node = store.node(task->slot.node ? task->slot.node : task->node);
+    const bool wanted = task->wanted() && !(node && node->status.state == model::NodeState::down);
+    if (wanted && task->status.state == model::TaskState::running) ++counts.running;
+    if (service.job && task->status.state == model::TaskState::complete)
+      completed.insert(task->slot);
+    if (!task->slot.node || !node) return;
+    // A slot in which a job has failed is still owed.
+    if (wanted || (service.job && model::node_fit(*spec, *node) == model::NodeFit::run)) {
+      expected.insert(task->slot);
     }
   });
+  counts.completed = completed.size();
+  for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
+  if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
+    counts.desired = replicated->replicas;
+  } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
+    counts.desired = job->max_concurrent == 0 ? job->total_completions : job->max_concurrent;
+  }
   return counts;
 }
 

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "core/model/modes.hpp"
+
 namespace skep::api {
 namespace {
 
@@ -42,9 +44,20 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 
 }  // namespace
 
+model::TaskState shown_desired_state(const store::View& store, const model::Task& task) {
+  using model::TaskState;
+  const bool runs_or_ran =
+      task.desired == TaskState::running ||
+      (task.desired == TaskState::shutdown && task.status.state == TaskState::complete);
+  const auto spec = runs_or_ran ? store.spec_of(task) : nullptr;
+  return spec && model::is_job(spec->mode) ? TaskState::complete : task.desired;
+}
+
 docker_json::TaskView TaskViews::of(const model::Task& task) {
   docker_json::TaskView view;
   view.task = task;
+  view.task.desired = shown_desired_state(store_, task);
+  if (task.slot.node) view.task.node = task.slot.node;  // also while it is pending
   if (const auto spec = store_.spec_of(task)) view.spec = spec->task;
   for (const model::NetworkAddress& held : task.addresses) {
     if (const auto network = store_.network(held.network)) {
@@ -53,6 +66,10 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   }
   const bool serves = task.status.state == model::TaskState::running && task.wanted();
   const auto service = store_.service(task.service);
+  if (service && service->job) {
+    // The task of an earlier run is about to go. Its spec version is as good as that run's number.
+    view.job_iteration = std::min(task.spec_version, service->job->iteration);
+  }
   if (!serves || !service || service->ports.empty()) return view;
   if (task.status.error.empty()) view.task.status.error = port_warning(*service);
   return view;

@@ -3,6 +3,8 @@
 // One thing differs from Docker. If a process on some node holds one of the service's published
 // ports, a running task's Err reports it. Its state stays `running`, because the clients' progress
 // displays count that state. The message is not stored.
+//
+// A pinned task is shown on its node even while it is pending, as in Docker.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,6 +16,10 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::api {
+
+// The task's DesiredState. Docker's clients expect `complete` of a job's task that should run or has
+// completed; nodes and the planner know it as `running` and `shutdown`.
+model::TaskState shown_desired_state(const store::View& store, const model::Task& task);
 
 // Serves one request, and reads the nodes at most once for all of its tasks.
 class TaskViews {

@@ -71,13 +71,11 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
     if (service->before && service->after) {
       const auto now = view.spec_of(row);
       const auto then = view.spec_of(*service->before);
-      if (now && then &&
-          std::get<model::Replicated>(now->mode).replicas !=
-              std::get<model::Replicated>(then->mode).replicas) {
-        attributes["replicas.new"] =
-            std::to_string(std::get<model::Replicated>(now->mode).replicas);
-        attributes["replicas.old"] =
-            std::to_string(std::get<model::Replicated>(then->mode).replicas);
+      const auto* count_now = now ? std::get_if<model::Replicated>(&now->mode) : nullptr;
+      const auto* count_then = then ? std::get_if<model::Replicated>(&then->mode) : nullptr;
+      if (count_now && count_then && *count_now != *count_then) {
+        attributes["replicas.new"] = std::to_string(count_now->replicas);
+        attributes["replicas.old"] = std::to_string(count_then->replicas);
       }
       if (now && then && now->task.container.image != then->task.container.image) {
         attributes["image.new"] = now->task.container.image;

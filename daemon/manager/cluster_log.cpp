@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/cluster_log.hpp"
 
+#include "core/model/modes.hpp"
 #include "core/planner/feature_level.hpp"
 
 namespace skep::manager {
@@ -52,7 +53,9 @@ std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
   const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
   if (!spec) return std::nullopt;
   const std::optional<model::UpdateStatus>& status = after->update_status;
-  const std::string what = counted(std::get<model::Replicated>(spec->mode).replicas, "replica") +
+  const auto* replicated = std::get_if<model::Replicated>(&spec->mode);
+  const std::string what = (replicated ? counted(replicated->replicas, "replica")
+                                       : std::string(model::mode_name(spec->mode)) + " tasks") +
                            " of " + spec->task.container.image;
   if (!before) return LogLine{LogLevel::info, name + " was created: " + what};
   if (before->spec_version != after->spec_version) {

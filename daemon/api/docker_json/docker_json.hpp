@@ -62,6 +62,7 @@ struct ServiceView {
   std::optional<ServiceCounts> counts;   // asked for with status=true
   std::vector<model::PortConfig> ports;  // as allocated; the spec has them as requested
   std::vector<model::NetworkAddress> virtual_ips;
+  std::optional<model::JobStatus> job;  // printed only
   bool operator==(const ServiceView&) const = default;
 };
 
@@ -93,6 +94,7 @@ struct TaskView {
   model::Task task;  // service_name is not part of the JSON: clients look it up by ServiceID
   model::TaskSpec spec;
   std::vector<Attachment> attachments;  // printed only
+  uint64_t job_iteration = 0;           // printed only; 0: not a job's task
   bool operator==(const TaskView&) const = default;
 };
 

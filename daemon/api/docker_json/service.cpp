@@ -1,10 +1,12 @@
-// Service and ServiceSpec. Replicated is the only mode. A request without a mode or count means one
-// replica, because clients need a count to display.
+// Service and ServiceSpec. A request without a mode or count means one replica. A mode's numbers
+// are always printed, because clients need them for their displays.
 //
-// Endpoint and UpdateStatus are set by the managers. They are printed, and ignored in requests.
+// Endpoint, UpdateStatus and JobStatus are set by the managers, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/update_state.hpp"
 #include "daemon/api/docker_json/tables.hpp"
+
+#include "core/model/modes.hpp"
 
 namespace skep::docker_json {
 
@@ -32,23 +34,60 @@ struct Words<model::UpdateState> {
 
 namespace {
 
+// Mode's members, in the order of the variant.
+const std::pair<std::string_view, model::Mode> kModeMembers[] = {
+    {"Replicated", model::Replicated()},
+    {"Global", model::Global()},
+    {"ReplicatedJob", model::ReplicatedJob()},
+    {"GlobalJob", model::GlobalJob()},
+};
+
+Status parse_numbers(const Json& json, model::Mode& mode, const Path& path) {
+  if (!json.is_object()) return wrong_type(path, "an object", json);
+  const auto parse = [&](std::string_view name, uint64_t& number) -> Status {
+    const Json* given = find_member(json, name);
+    return given ? Codec<uint64_t>::parse(*given, number, Path{&path, name}) : Status();
+  };
+  if (auto* replicated = std::get_if<model::Replicated>(&mode)) {
+    return parse("Replicas", replicated->replicas);
+  }
+  auto* job = std::get_if<model::ReplicatedJob>(&mode);
+  if (job == nullptr) return {};
+  SKEP_TRY(parse("MaxConcurrent", job->max_concurrent));
+  job->total_completions = job->max_concurrent;  // Docker's default
+  return parse("TotalCompletions", job->total_completions);
+}
+
 Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
-  const Json* replicated = find_member(json, "Replicated");
-  if (!replicated) return {};
-  const Path inner{&path, "Replicated"};
-  if (!replicated->is_object()) return wrong_type(inner, "an object", *replicated);
-  const Json* replicas = find_member(*replicated, "Replicas");
-  if (!replicas) return {};
-  const Path innermost{&inner, "Replicas"};
-  return Codec<uint64_t>::parse(*replicas, std::get<model::Replicated>(spec.mode).replicas,
-                                innermost);
+  bool found = false;
+  for (const auto& [name, mode] : kModeMembers) {
+    const Json* member = find_member(json, name);
+    if (!member) continue;
+    if (std::exchange(found, true)) return wrong_value(path, "must specify only one service mode");
+    spec.mode = mode;
+    SKEP_TRY(parse_numbers(*member, spec.mode, Path{&path, name}));
+  }
+  return {};
 }
 
 void print_mode(const model::ServiceSpec& spec, Writer& out) {
+  const auto numbers = [&] {
+    if (const auto* replicated = std::get_if<model::Replicated>(&spec.mode)) {
+      out.member("Replicas", replicated->replicas);
+    } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec.mode)) {
+      out.member("MaxConcurrent", job->max_concurrent);
+      out.member("TotalCompletions", job->total_completions);
+    }
+  };
+  out.object([&] { out.object(kModeMembers[spec.mode.index()].first, numbers); });
+}
+
+void print_job_status(const ServiceView& service, Writer& out) {
+  if (!service.job) return;
   out.object([&] {
-    out.object("Replicated",
-               [&] { out.member("Replicas", std::get<model::Replicated>(spec.mode).replicas); });
+    out.object("JobIteration", [&] { out.member("Index", service.job->iteration); });
+    out.member("LastExecution", service.job->last_execution);
   });
 }
 
@@ -178,6 +217,7 @@ std::span<const Field<ServiceView>> Table<ServiceView>::fields() {
       group<T, &endpoint_rows>("Endpoint"),
       field<T, &T::update>("UpdateStatus", Show::if_not_null),
       field<T, &T::counts>("ServiceStatus", Show::if_not_null),
+      shown<T>("JobStatus", &print_job_status, Show::if_not_null),
   };
   return rows;
 }
@@ -206,8 +246,11 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec) {
   if (!spec.task.container.stop_grace_period) {
     spec.task.container.stop_grace_period = std::chrono::seconds(10);
   }
-  if (!spec.update) spec.update.emplace();
-  if (!spec.rollback) spec.rollback.emplace();
+  // Clients send this spec back, and a job with update settings would be refused.
+  if (!model::is_job(spec.mode)) {
+    if (!spec.update) spec.update.emplace();
+    if (!spec.rollback) spec.rollback.emplace();
+  }
   if (!spec.endpoint) spec.endpoint.emplace();
   // An absent or empty Monitor asks for the default, which the spec holds.
   std::erase_if(spec.as_given, [](const auto& entry) { return entry.first.ends_with("/Monitor"); });

@@ -65,6 +65,19 @@ void print_attachments(const TaskView& task, Writer& out) {
   });
 }
 
+Status parse_slot(const Json& json, TaskView& task, const Path& path) {
+  return Codec<uint64_t>::parse(json, task.task.slot.number, path);
+}
+
+// A pinned task has no Slot. A job's slot 0 is printed, though Docker leaves it out.
+void print_slot(const TaskView& task, Writer& out) {
+  if (!task.task.slot.node) out.print(task.task.slot.number);
+}
+
+void print_job_iteration(const TaskView& task, Writer& out) {
+  if (task.job_iteration != 0) out.object([&] { out.member("Index", task.job_iteration); });
+}
+
 std::span<const Field<TaskView>> task_status_rows() {
   using T = TaskView;
   // clang-format off
@@ -108,11 +121,12 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       shown<T>("Labels", [](const T&, Writer& out) { out.raw("{}"); }),
       field<T, &T::spec>("Spec"),
       field<T, [](auto& t) -> auto& { return t.task.service; }>("ServiceID"),
-      field<T, [](auto& t) -> auto& { return t.task.slot.number; }>("Slot", Show::if_not_empty),
+      {"Slot", Show::if_not_null, &parse_slot, &print_slot},
       field<T, [](auto& t) -> auto& { return t.task.node; }>("NodeID", Show::if_not_empty),
       group<T, &task_status_rows>("Status"),
       field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),
       shown<T>("NetworksAttachments", &print_attachments, Show::if_not_empty),
+      shown<T>("JobIteration", &print_job_iteration, Show::if_not_null),
   };
   return rows;
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
@@ -69,7 +70,8 @@ Result<List> select_services(const store::View& store, const Request& request) {
     const auto spec = store.spec_of(*service);
     if (spec && (!filters.has("id") || filters.allows_prefix("id", service->id.str())) &&
         filters.allows_prefix("name", service->name) &&
-        filters.allows_label("label", spec->labels) && filters.allows_equal("mode", "replicated") &&
+        filters.allows_label("label", spec->labels) &&
+        filters.allows_equal("mode", model::mode_name(spec->mode)) &&
         filters.allows_equal("runtime", "container")) {
       services.push_back(service.get());
     }

@@ -2,11 +2,13 @@
 //
 // Waiting clients use `_up-to-date` to select tasks created from the service's current spec. A task
 // with an older spec version but an equivalent template also matches, so that scaling doesn't drop
-// running tasks from the count.
+// running tasks from the count. Those clients wait for every node that has a global task in the
+// list, and for every job's task that hasn't ended. So tasks that were given up don't match.
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>
 
+#include "core/model/modes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -36,6 +38,7 @@ Selection resolve_owners(const store::View& store, const Filters& filters) {
 bool up_to_date(const store::View& store, const model::Task& task) {
   const auto service = store.service(task.service);
   if (!service) return false;
+  if (service->job) return model::of_current_run(*service, task);
   if (service->spec_version == task.spec_version) return true;
   const auto made_from = store.spec_of(task);
   const auto present = store.spec_of(*service);
@@ -43,10 +46,23 @@ bool up_to_date(const store::View& store, const model::Task& task) {
          !docker_json::first_template_difference(made_from->task, present->task);
 }
 
+// Whether a client would wait in vain for this task, or for its slot.
+bool is_left_behind(const store::View& store, const model::Task& task) {
+  const auto service = store.service(task.service);
+  if (!service) return true;
+  if (service->job && task.status.state == model::TaskState::complete) return false;
+  if (service->job && !task.wanted() && !task.ended()) return true;
+  if (!task.slot.node) return false;
+  const auto node = store.node(task.slot.node);
+  if (!node || node->status.state == model::NodeState::down) return true;
+  return !task.wanted() && model::node_fit(*store.spec_of(*service), *node) != model::NodeFit::run;
+}
+
 bool listed(const store::View& store, const Filters& filters, const Selection& selection,
             const model::Task& task) {
   if (filters.has("service") && !selection.services.contains(task.service)) return false;
-  if (filters.has("node") && !selection.nodes.contains(task.node)) return false;
+  const model::NodeId node = task.slot.node ? task.slot.node : task.node;
+  if (filters.has("node") && !selection.nodes.contains(node)) return false;
   if ((filters.has("id") && !filters.allows_prefix("id", task.id.str())) ||
       (filters.has("name") && !filters.allows_prefix("name", model::task_name(task))) ||
       !filters.allows_equal("runtime", "container")) {
@@ -57,7 +73,7 @@ bool listed(const store::View& store, const Filters& filters, const Selection& s
     if (!spec || !filters.allows_label("label", spec->labels)) return false;
   }
   return filters.allows("desired-state", [&](const std::string& wanted) {
-    return wanted == model::task_state_name(task.desired);
+    return wanted == model::task_state_name(shown_desired_state(store, task));
   });
 }
 
@@ -79,14 +95,22 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
     if (only_up_to_date.value_or(false)) {
       const auto [known, is_new] = current.try_emplace({task->service, task->spec_version});
       if (is_new) known->second = up_to_date(store, *task);
-      if (!known->second) return;
+      if (!known->second || is_left_behind(store, *task)) return;
     }
     tasks.push_back(task.get());
   };
   if (filters.has("service")) {
     for (const model::ServiceId& id : selection.services) store.each_task_of_service(id, visit);
   } else if (filters.has("node")) {
-    for (const model::NodeId& id : selection.nodes) store.each_task_of_node(id, visit);
+    const auto visit_pending = [&](const store::Row<model::Task>& task) {
+      if (!task->node) visit(task);
+    };
+    for (const model::NodeId& id : selection.nodes) {
+      store.each_task_of_node(id, visit);
+      store.each_service([&](const store::Row<model::Service>& service) {
+        store.each_task_of_slot(service->id, id, visit_pending);
+      });
+    }
   } else {
     store.each_task(visit);
   }

@@ -107,9 +107,6 @@ TEST_CASE("unimplemented Docker features are rejected by name") {
        "TaskTemplate.Resources.Reservations.GenericResources"},
       {R"({"EndpointSpec":{"Ports":[{"PublishMode":"host"}]}})", "PublishMode host"},
       {R"({"EndpointSpec":{"Ports":[{"Protocol":"sctp"}]}})", "Protocol sctp"},
-      {R"({"Mode":{"Global":{}}})", "Mode.Global"},
-      {R"({"Mode":{"ReplicatedJob":{}}})", "Mode.ReplicatedJob"},
-      {R"({"Mode":{"GlobalJob":{}}})", "Mode.GlobalJob"},
   };
   for (const auto& [text, field] : cases) {
     const Result<model::ServiceSpec> spec = parse_service_spec(text);
