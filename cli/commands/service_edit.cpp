@@ -60,8 +60,9 @@ Status set_mode(const std::string& mode, Json& spec) {
   } else if (mode == "global-job") {
     spec["Mode"]["GlobalJob"] = Json::object();
   } else {
-    return fail(ErrorKind::invalid,
-                "Unknown mode: " + mode + ", only replicated and global supported");
+    return fail(
+        ErrorKind::invalid,
+        "unknown mode '" + mode + "'; expected replicated, global, replicated-job or global-job");
   }
   return {};
 }
@@ -181,7 +182,8 @@ Status check_variable(const std::string& variable) {
 void CreateOptions::declare(const Command& command) {
   fields.declare(command);
   command.text("--name", name, "string", "Service name");
-  command.text("--mode", mode, "string", "Service mode (\"replicated\")");
+  command.text("--mode", mode, "string",
+               "Service mode (\"replicated\", \"global\", \"replicated-job\", \"global-job\")");
   command.list("--constraint", constraints, "list", "Placement constraints");
   command.list("-l,--label", labels, "list", "Service labels", check_label);
   command.list("--container-label", container_labels, "list", "Container labels", check_label);

@@ -37,8 +37,12 @@ void UpdatePolicyOptions::declare(const Command& command, const std::string& pre
                "Order of " + what + " (\"start-first\", \"stop-first\")");
 }
 
+bool UpdatePolicyOptions::given() const {
+  return parallelism || delay || monitor || max_failure_ratio || failure_action || order;
+}
+
 void UpdatePolicyOptions::apply(Json& spec, const char* key) const {
-  if (!parallelism && !delay && !monitor && !max_failure_ratio && !failure_action && !order) return;
+  if (!given()) return;
   Json& policy = spec[key];
   // Start from the docker CLI's defaults. An absent number would read as 0, which means "all at
   // once" for Parallelism and "don't watch" for Monitor.
@@ -59,6 +63,8 @@ void UpdatePolicyOptions::apply(Json& spec, const char* key) const {
 
 void ServiceFields::declare(const Command& command) {
   command.number("--replicas", replicas, "Number of tasks");
+  command.number("--max-concurrent", max_concurrent,
+                 "Number of job tasks to run concurrently (default equal to --replicas)");
   command.number("--replicas-max-per-node", replicas_max_per_node,
                  "Maximum number of tasks per node (default 0 = unlimited)");
   command.cpus("--limit-cpu", limit_cpu, "Limit CPUs");
@@ -112,7 +118,6 @@ void ServiceFields::declare(const Command& command) {
   command.flag("--no-resolve-image", no_resolve_image,
                "Do not query the registry to resolve image digest and supported platforms");
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
-  command.unbuilt("--max-concurrent", "uint", "jobs");
   command.hide_options({"--init"});
 }
 
@@ -197,13 +202,43 @@ Status ServiceFields::apply(Json& spec) const {
   if (endpoint_mode) spec["EndpointSpec"]["Mode"] = *endpoint_mode;
   update.apply(spec, "UpdateConfig");
   rollback.apply(spec, "RollbackConfig");
-  if (!replicas) return {};
-  if (!value_at(spec, "/Mode/Replicated").is_object()) {
+  return apply_mode(spec);
+}
+
+Status ServiceFields::apply_mode(Json& spec) const {
+  const auto is = [&](const std::string& mode) {
+    return value_at(spec, "/Mode/" + mode).is_object();
+  };
+  const auto only_replicated = [](const std::string& option) {
     return fail(ErrorKind::invalid,
-                "replicas can only be used with replicated or replicated-job mode");
+                option + " can only be used with replicated or replicated-job mode");
+  };
+  if (replicas && !set_replicas(spec, *replicas)) return only_replicated("replicas");
+  if (replicas_max_per_node.value_or(0) > 0 && (is("Global") || is("GlobalJob"))) {
+    return only_replicated("replicas-max-per-node");
   }
-  spec["Mode"]["Replicated"]["Replicas"] = *replicas;
+  if ((is("ReplicatedJob") || is("GlobalJob")) && (update.given() || rollback.given())) {
+    return fail(ErrorKind::invalid, "update and rollback configuration is not supported for jobs");
+  }
+  if (is("ReplicatedJob")) {
+    Json& job = spec["Mode"]["ReplicatedJob"];
+    if (!job.contains("MaxConcurrent")) set(job, "MaxConcurrent", replicas);
+    set(job, "MaxConcurrent", max_concurrent);
+  } else if (max_concurrent) {
+    return fail(ErrorKind::invalid, "max-concurrent can only be used with replicated-job mode");
+  }
   return {};
+}
+
+bool set_replicas(Json& spec, uint64_t count) {
+  if (value_at(spec, "/Mode/Replicated").is_object()) {
+    spec["Mode"]["Replicated"]["Replicas"] = count;
+  } else if (value_at(spec, "/Mode/ReplicatedJob").is_object()) {
+    spec["Mode"]["ReplicatedJob"]["TotalCompletions"] = count;
+  } else {
+    return false;
+  }
+  return true;
 }
 
 Result<Words> shell_words(std::string_view text) {

@@ -25,11 +25,13 @@ struct UpdatePolicyOptions {
   std::optional<std::string> order;
 
   void declare(const Command& command, const std::string& prefix);
+  bool given() const;  // any of them
   void apply(Json& spec, const char* key) const;
 };
 
 struct ServiceFields {
   std::optional<uint64_t> replicas;
+  std::optional<uint64_t> max_concurrent;
   std::optional<uint64_t> replicas_max_per_node;
   std::optional<uint64_t> restart_max_attempts;
   std::optional<int64_t> limit_cpu, limit_memory, limit_pids, reserve_cpu, reserve_memory;
@@ -58,7 +60,11 @@ struct ServiceFields {
   void apply_restart(Json& task) const;
   Status apply_container(Json& container) const;
   Status apply_health_check(Json& container) const;
+  Status apply_mode(Json& spec) const;
 };
+
+// Sets a ServiceSpec's replicas, or a job's total completions. False if its mode has neither.
+bool set_replicas(Json& spec, uint64_t count);
 
 // Splits words as a shell would, handling spaces, quotes and backslashes.
 Result<Words> shell_words(std::string_view text);

@@ -69,6 +69,12 @@ std::string mode(const Json& service) {
            std::to_string(integer_at(service, "/Spec/Mode/Replicated/Replicas")) + "\n";
   }
   if (value_at(service, "/Spec/Mode/Global").is_object()) return "Service Mode:\tGlobal\n";
+  if (const Json& job = value_at(service, "/Spec/Mode/ReplicatedJob"); job.is_object()) {
+    return "Service Mode:\tReplicated Job\n" +
+           line(" Max Concurrent:\t", std::to_string(integer_at(job, "/MaxConcurrent"))) +
+           line(" Completions:\t", std::to_string(integer_at(job, "/TotalCompletions")));
+  }
+  if (value_at(service, "/Spec/Mode/GlobalJob").is_object()) return "Service Mode:\tGlobal Job\n";
   return line("Service Mode:\t", compact(value_at(service, "/Spec/Mode")));
 }
 

@@ -99,8 +99,16 @@ std::string mode_name(const Json& service) {
 }
 
 std::string replica_counts(const Json& service) {
+  const int64_t desired = integer_at(service, "/ServiceStatus/DesiredTasks");
   std::string counts = std::to_string(integer_at(service, "/ServiceStatus/RunningTasks")) + "/" +
-                       std::to_string(integer_at(service, "/ServiceStatus/DesiredTasks"));
+                       std::to_string(desired);
+  if (value_at(service, "/JobStatus").is_object()) {
+    const int64_t completed = integer_at(service, "/ServiceStatus/CompletedTasks");
+    const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
+    return counts + " (" + std::to_string(completed) + "/" +
+           (total.is_number() ? compact(total) : std::to_string(desired + completed)) +
+           " completed)";
+  }
   const int64_t most = integer_at(service, "/Spec/TaskTemplate/Placement/MaxReplicas");
   if (most > 0) counts += " (max " + std::to_string(most) + " per node)";
   return counts;
@@ -243,11 +251,10 @@ Result<Scale> parse_scale(const std::string& word) {
 Status scale_one(const Daemon& daemon, const Scale& scale) {
   SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(scale.service)));
   Json spec = value_at(service, "/Spec");
-  if (!value_at(spec, "/Mode/Replicated").is_object()) {
+  if (!set_replicas(spec, scale.replicas)) {
     return fail(ErrorKind::invalid,
                 "scale can only be used with replicated or replicated-job mode");
   }
-  spec["Mode"]["Replicated"]["Replicas"] = scale.replicas;
   SKEP_TRY(send_update(daemon, service, spec, ""));
   std::printf("%s scaled to %llu\n", scale.service.c_str(),
               static_cast<unsigned long long>(scale.replicas));

@@ -42,8 +42,8 @@ class Names {
 
 std::string task_name(const Json& task, Names& names) {
   const std::string service = names.service(text_at(task, "/ServiceID"));
-  const int64_t slot = integer_at(task, "/Slot");
-  return service + "." + (slot != 0 ? std::to_string(slot) : text_at(task, "/NodeID"));
+  const Json& slot = value_at(task, "/Slot");
+  return service + "." + (slot.is_number() ? compact(slot) : text_at(task, "/NodeID"));
 }
 
 std::string title(std::string word) {

@@ -122,7 +122,9 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
   SKEP_TRY_ASSIGN(const Json service,
                   daemon.get("/services/" + url_escape(name) + "?insertDefaults=false"));
   ProgressView view{.service = name};
-  const Json& replicas = value_at(service, "/Spec/Mode/Replicated/Replicas");
+  view.is_job = value_at(service, "/JobStatus").is_object();
+  const Json& replicas = value_at(service, view.is_job ? "/Spec/Mode/ReplicatedJob/TotalCompletions"
+                                                       : "/Spec/Mode/Replicated/Replicas");
   if (replicas.is_number()) view.replicas = replicas.get<uint64_t>();
   const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
   view.monitor = monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kMonitorDefault;

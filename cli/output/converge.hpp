@@ -15,8 +15,8 @@ struct ConvergeOptions {
   bool quiet = false;
 };
 
-// Blocks until the service converges, its update or rollback pauses (an Error), or the user
-// interrupts (success). `service` is its name or ID, and is displayed as given.
+// Blocks until the service converges or the job is complete, its update or rollback pauses or the
+// job fails (an Error), or the user interrupts (success). `service` is its name or ID, and is displayed as given.
 Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options);
 

@@ -79,6 +79,39 @@ ProgressLine overall(uint64_t running, uint64_t of, bool rolling_back) {
                   " out of " + std::to_string(of) + " tasks"};
 }
 
+ProgressStep job_step(const ProgressView& view) {
+  std::set<std::string> slots;
+  std::set<std::string> completed;
+  uint64_t active = 0;
+  for (const ProgressTask& task : view.tasks) {
+    slots.insert(task_key(view, task));
+    if (task.state == "complete") completed.insert(task_key(view, task));
+    active += !is_terminal(task.state);
+  }
+  const uint64_t total = view.replicas.value_or(slots.size());
+  // A global job that has found no node hasn't done its work.
+  if (!view.replicas && total == 0 && view.update_state != "paused") {
+    return {.lines = {{.name = "job progress", .text = "waiting for a suitable node"}}};
+  }
+  ProgressStep step;
+  step.lines.push_back({.name = "job progress",
+                        .text = std::to_string(completed.size()) + " out of " +
+                                std::to_string(total) + " complete"});
+  step.lines.push_back({.name = "active tasks", .text = std::to_string(active)});
+  const auto troubled = std::ranges::find_if(view.tasks, [&](const ProgressTask& task) {
+    return !task.error.empty() && !completed.contains(task_key(view, task));
+  });
+  if (view.update_state == "paused") {
+    step.end = ProgressEnd::failed;
+    step.failure = view.update_message;
+  } else if (completed.size() >= total) {
+    step.end = ProgressEnd::succeeded;
+  } else if (troubled != view.tasks.end()) {
+    step.lines.push_back({.name = "task error", .text = one_line(troubled->error)});
+  }
+  return step;
+}
+
 }  // namespace
 
 bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) {
@@ -146,6 +179,7 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
 
 ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   constexpr int64_t kSecondNs = 1'000'000'000;
+  if (view.is_job) return job_step(view);
   ProgressStep step;
   if (finished_by_update(view, step)) return step;
   if (converged_at_ && now - *converged_at_ >= view.monitor) {

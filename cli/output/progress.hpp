@@ -5,7 +5,8 @@
 // polling, sleeping and drawing. The rules match docker clients: as many running tasks as replicas,
 // sustained for the update's monitor time; a paused update fails the wait. Each slot is represented
 // by the task with the lowest desired state and then the lowest actual state, so a replacement is
-// shown instead of the task it replaces.
+// shown instead of the task it replaces. A job's wait ends when all its slots have completed, or
+// when the daemon says that it has failed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,8 +31,9 @@ struct ProgressTask {
 };
 
 struct ProgressView {
-  std::string service;               // as the user typed it
-  std::optional<uint64_t> replicas;  // none: a global service, one per eligible node
+  std::string service;  // as the user typed it
+  bool is_job = false;
+  std::optional<uint64_t> replicas;  // or completions; none: a global mode, one per eligible node
   uint64_t eligible_nodes = 0;       // of a global service
   model::Nanoseconds monitor{0};
   std::string update_state;  // "updating", "paused", ... or empty

@@ -175,3 +175,27 @@ TEST_CASE("more than twenty replicas show only the total") {
   CHECK(std::ranges::all_of(
       step.lines, [](const ProgressLine& line) { return line.name == "overall progress"; }));
 }
+
+TEST_CASE("a job is awaited until each slot has completed, or the daemon says that it failed") {
+  ProgressView view = view_of(2, {"complete", "failed"});
+  view.is_job = true;
+  view.live_nodes.clear();  // work that was done stays done
+  view.tasks[1].error = "task: non-zero exit (3)";
+  const ProgressStep waiting = Progress().step(view, WallTime{kSecond});
+  CHECK(waiting.end == ProgressEnd::waiting);
+  CHECK(line_of(waiting, "job progress") == "1 out of 2 complete");
+  CHECK(line_of(waiting, "task error") == "task: non-zero exit (3)");
+
+  ProgressView failed = view;
+  failed.update_state = "paused";
+  failed.update_message = "job failed";
+  CHECK(Progress().step(failed, WallTime{kSecond}).failure == "job failed");
+
+  view.tasks.push_back({.slot = 2, .node = "n", .desired = "complete", .state = "complete"});
+  CHECK(Progress().step(view, WallTime{kSecond}).end == ProgressEnd::succeeded);
+}
+
+TEST_CASE("a global job without a node isn't complete") {
+  const ProgressView view{.service = "svc", .is_job = true};
+  CHECK(Progress().step(view, WallTime{kSecond}).end == ProgressEnd::waiting);
+}

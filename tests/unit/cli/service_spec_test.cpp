@@ -30,6 +30,20 @@ TEST_CASE("replicas of a global service are refused before anything is sent") {
   CHECK_FALSE(make_spec(options, {"httpd"}));
 }
 
+TEST_CASE("a job runs all its replicas at once unless it is limited, and has no update settings") {
+  CreateOptions options;
+  options.mode = "replicated-job";
+  options.fields.replicas = 5;
+  const auto job = [&] {
+    return make_spec(options, {"httpd"}).value()["Mode"]["ReplicatedJob"].dump();
+  };
+  CHECK(job() == R"({"TotalCompletions":5,"MaxConcurrent":5})");
+  options.fields.max_concurrent = 2;
+  CHECK(job() == R"({"TotalCompletions":5,"MaxConcurrent":2})");
+  options.fields.rollback.parallelism = 2;
+  CHECK_FALSE(make_spec(options, {"httpd"}));
+}
+
 TEST_CASE("an edit preserves unknown fields") {
   Json spec = Json::parse(R"({"Name":"web","Labels":{"a":"1","b":"2"},"Later":{"x":1},
     "Mode":{"Replicated":{"Replicas":1}},
