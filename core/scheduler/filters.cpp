@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
+#include "core/model/required_level.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -73,6 +74,10 @@ bool has_balancer(const Demand& demand, const Offer& offer) {
                                                  &model::EnginePlugin::type) > 0;
 }
 
+bool reads_spec(const Demand& demand, const Offer& offer) {
+  return description_of(offer).feature_level >= demand.level;
+}
+
 struct Filter {
   bool (*passes)(const Demand& demand, const Offer& offer);
   std::string_view explanation;  // "{}" stands for "1 node" or "N nodes"
@@ -88,6 +93,7 @@ constexpr Filter kFilters[] = {
     {&is_below_limit, "max replicas per node limit exceed"},
     {&has_overlay, "no overlay network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
+    {&reads_spec, "skep is too old on {}"},
 };
 
 }  // namespace
@@ -97,6 +103,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   Demand demand{&spec, key};
   const store::Row<model::Service> service = view.service(key.service);
   demand.publishes = service && !service->ports.empty();
+  demand.level = model::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
   if (!spec.task.placement) return demand;

@@ -27,6 +27,7 @@ struct Demand {
   std::vector<model::Platform> platforms;
   std::vector<std::string> volume_drivers;  // that a node may lack
   bool publishes = false;                   // the service has ports now, whatever this spec says
+  model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
 };
 
 // `spec` is the row `key` of `view`, and must outlive the result.

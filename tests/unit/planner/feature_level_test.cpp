@@ -22,6 +22,11 @@ void begin_old(World& world) {
     model::Cluster cluster = *draft.cluster();
     cluster.feature_level = kOld;
     draft.put(std::move(cluster));
+    for (size_t i = 0; i < world.nodes(); ++i) {
+      model::Node node = *draft.node(world.node(i));
+      node.description.feature_level = kOld;
+      draft.put(std::move(node));
+    }
     return 0;
   });
 }
@@ -107,6 +112,23 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
         "write; upgrade it to 0.6 or newer first");
+}
+
+TEST_CASE("a global service waits for the managers' upgrade, and each task for its node's") {
+  World world(2);
+  begin_old(world);
+  model::ServiceSpec spec = World::spec("monitor", 1);
+  spec.mode = model::Global();
+  const auto create = [&] {
+    return world.ask(
+        [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
+  };
+  CHECK(create().error().message.starts_with("a global mode needs all managers to run skep 0.6"));
+  runs(world, 0, kNew);
+  const model::ServiceId monitor = create().value();
+  CHECK(world.tasks(monitor).at(1)->status.error == "no suitable node (skep is too old on 1 node)");
+  runs(world, 1, kNew);
+  CHECK(world.spread(monitor).size() == 2);
 }
 
 TEST_CASE("a new leader recounts the managers") {

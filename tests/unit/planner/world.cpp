@@ -95,6 +95,7 @@ void World::regain(size_t index) {
     description.hostname = "node" + std::to_string(index + 1);
     description.platform = {"x86_64", "linux"};
     description.resources = {4'000'000'000, int64_t{8} << 30, 0};
+    description.feature_level = model::kNewestFeatureLevel;
     description.plugins = {{"Balancer", "ebpf"}, {"Network", "overlay"}};
     return planner::node_ready(draft, node(index), description, "10.77.0.1");
   });
