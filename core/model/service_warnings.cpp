@@ -3,13 +3,17 @@
 #include "core/model/service_warnings.hpp"
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
 namespace {
 
 bool stops_all_at_once(const ServiceSpec& spec) {
-  const uint64_t replicas = spec.replicas;
+  if (is_job(spec.mode)) return false;  // it has no rolling update
+  const auto* replicated = std::get_if<Replicated>(&spec.mode);
+  const uint64_t replicas =
+      replicated ? replicated->replicas : UINT64_MAX;  // or any number of nodes
   const UpdateConfig update = spec.update.value_or(UpdateConfig());
   return update.order == UpdateOrder::stop_first && replicas > 0 &&
          (update.parallelism == 0 || update.parallelism >= replicas);

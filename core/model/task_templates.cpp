@@ -60,7 +60,7 @@ void each_template_text(Container& container, Visit visit) {
 
 Value template_context(const Task& task, const Labels& service_labels,
                        const NodeDescription& node) {
-  return context_of(task, std::to_string(task.slot), service_labels, node);
+  return context_of(task, task.slot.str(), service_labels, node);
 }
 
 bool has_templates(const ContainerSpec& container) {

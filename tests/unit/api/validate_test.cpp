@@ -54,7 +54,7 @@ TEST_CASE("a service behind Traefik gets a warning if an update stops all its ta
   CHECK_FALSE(warns());
   spec.labels["traefik.enable"] = "true";
   CHECK(warns());
-  spec.replicas = 2;
+  spec.mode = Replicated{2};
   CHECK_FALSE(warns());
   spec.update.emplace().parallelism = 0;
   CHECK(warns());
