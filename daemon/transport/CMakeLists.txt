@@ -6,8 +6,9 @@ skep_library(skep_pki SOURCES pki.cpp pki_store.cpp
   LINK skep_identity skep_model
   PRIVATE_LINK OpenSSL::Crypto skep_base)
 skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
-skep_library(skep_transport
-  SOURCES address.cpp connection.cpp join.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
-    connection_slots.cpp network_report.cpp topic_pages.cpp
+# All that uses sockets. A library of its own, so that a simulator can link another RpcClient and RpcServer.
+skep_library(skep_rpc
+  SOURCES address.cpp connection.cpp connection_slots.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
   LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads
   PRIVATE_LINK skep_async)
+skep_library(skep_transport SOURCES join.cpp network_report.cpp topic_pages.cpp LINK skep_rpc PRIVATE_LINK skep_async)
