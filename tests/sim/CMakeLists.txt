@@ -2,11 +2,11 @@
 # optimised, to cover more seeds.
 set_property(DIRECTORY PROPERTY COMPILE_OPTIONS -O2)
 set(SKEP_HEADERS std)
+skep_library(skep_sim_runner SOURCES runner.cpp trace.cpp LINK skep_model)
 skep_library(skep_sim_parts
   SOURCES clients.cpp device.cpp faults.cpp host.cpp invariants.cpp journal.cpp linearizability.cpp
-    membership.cpp network.cpp profile.cpp sqlite_disk.cpp state_machine.cpp store_machine.cpp trace.cpp
-    world.cpp
-  LINK skep_store_codec skep_raft skep_faulty_disk)
+    membership.cpp network.cpp profile.cpp sqlite_disk.cpp state_machine.cpp store_machine.cpp world.cpp
+  LINK skep_sim_runner skep_store_codec skep_raft skep_faulty_disk)
 add_executable(skep_sim main.cpp)
 target_link_libraries(skep_sim PRIVATE skep_sim_parts)
 skep_warnings(skep_sim)

@@ -17,7 +17,7 @@ Overloaded(Handlers...) -> Overloaded<Handlers...>;
 
 }  // namespace
 
-World::World(const WorldOptions& options, TraceRing& ring)
+World::World(const RunOptions& options, TraceRing& ring)
     : options_(options),
       random_(options.seed),
       profile_(draw_profile(random_)),

@@ -21,30 +21,13 @@
 #include "tests/sim/network.hpp"
 #include "tests/sim/profile.hpp"
 #include "tests/sim/random.hpp"
-#include "tests/sim/trace.hpp"
+#include "tests/sim/runner.hpp"
 
 namespace skep::sim {
 
-struct WorldOptions {
-  uint64_t seed = 0;
-  uint64_t ticks = 2000;  // of virtual time, in the safety phase
-  bool print_trace = false;
-  bool sqlite = false;  // use the real log store, not the journal
-};
-
-struct RunResult {
-  std::optional<std::string> failure;
-  uint64_t trace_hash = 0;
-  uint64_t steps = 0;       // of the core
-  uint64_t committed = 0;   // entries
-  uint64_t operations = 0;  // of clients
-  uint64_t leaders = 0;     // elected
-  WhatCounts happened{};
-};
-
 class World {
  public:
-  World(const WorldOptions& options, TraceRing& ring);
+  World(const RunOptions& options, TraceRing& ring);
   ~World();
 
   RunResult run();
@@ -98,7 +81,7 @@ class World {
   bool has_converged() const;
   std::string what_is_missing() const;
 
-  const WorldOptions options_;
+  const RunOptions options_;
   Random random_;
   Profile profile_;
   Trace trace_;
