@@ -15,6 +15,8 @@ add_executable(skep_sim_updates updates.cpp ../unit/planner/world.cpp)
 target_link_libraries(skep_sim_updates PRIVATE skep_planner)
 skep_warnings(skep_sim_updates)
 
+add_subdirectory(cluster)
+
 set(SKEP_HEADERS test)
 add_executable(test_sim journal_test.cpp linearizability_test.cpp)
 target_link_libraries(test_sim PRIVATE skep_sim_parts skep_test_main)

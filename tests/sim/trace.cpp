@@ -37,6 +37,15 @@ constexpr std::array<Shape, static_cast<size_t>(What::count)> kShapes = {{
     {What::membership, "membership", {"proposal", "voters", "learners", "outgoing", nullptr}},
     {What::refused, "refused", {"from", nullptr, nullptr, nullptr, nullptr}},
     {What::phase, "phase", {nullptr, nullptr, nullptr, nullptr, nullptr}},
+    {What::fault, "fault", {}},
+    {What::user, "user", {}},
+    {What::log, "log", {}},
+    {What::session, "session", {}},
+    {What::container, "container", {}},
+    {What::node, "node", {}},
+    {What::eviction, "eviction", {}},
+    {What::service, "service", {}},
+    {What::task, "task", {}},
 }};
 
 }  // namespace
@@ -54,7 +63,7 @@ void Trace::add(uint64_t time_us, What what, int host, std::array<uint64_t, 5> w
   record.host = host;
   record.words = words;
   const size_t length = std::min(note.size(), record.note.size() - 1);
-  record.note.fill(0);
+  record.note[length] = 0;
   if (length != 0) std::memcpy(record.note.data(), note.data(), length);
   hash_ = mix(mix(hash_, time_us), static_cast<uint64_t>(what) << 32 | static_cast<uint32_t>(host));
   for (const uint64_t word : words) hash_ = mix(hash_, word);

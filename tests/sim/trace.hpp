@@ -33,6 +33,16 @@ enum class What : uint32_t {
   membership,
   refused,
   phase,
+  // Those of the simulator of whole clusters. Their note says everything.
+  fault,
+  user,
+  log,
+  session,
+  container,
+  node,
+  eviction,
+  service,
+  task,
   count,
 };
 
@@ -44,7 +54,7 @@ struct Record {
   What what = What::phase;
   int32_t host = -1;
   std::array<uint64_t, 5> words{};  // meaning: by `what`, see trace.cpp
-  std::array<char, 40> note{};      // truncated; NUL-terminated
+  std::array<char, 160> note{};     // truncated; NUL-terminated
 };
 
 struct TraceRing {

@@ -1,0 +1,11 @@
+# disk.cpp and rpc.cpp define all that skep_persister and skep_rpc would, so the linker takes nothing from those.
+set(SKEP_HEADERS daemon)
+find_package(spdlog REQUIRED)
+add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main.cpp node.cpp rpc.cpp service_checks.cpp
+  tasks.cpp users.cpp world.cpp)
+target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session spdlog::spdlog)
+skep_warnings(skep_sim_cluster)
+
+add_test(NAME sim_cluster_seeds COMMAND skep_sim_cluster --seeds 300)
+add_test(NAME sim_cluster_repeats COMMAND skep_sim_cluster --seeds 10 --twice)
+set_tests_properties(sim_cluster_seeds PROPERTIES RUN_SERIAL ON)

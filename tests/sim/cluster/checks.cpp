@@ -1,0 +1,214 @@
+// A step commits at most one decision, because each needs a disk's answer. So none goes unseen.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/checks.hpp"
+
+#include <algorithm>
+
+#include "core/model/codec/common.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+#include "tests/sim/cluster/names.hpp"
+
+namespace skep::sim::cluster {
+namespace {
+
+std::string task_text(const model::Task& task) {
+  return short_name(task) + " v" + std::to_string(task.spec_version) + " " +
+         std::string(model::task_state_name(task.status.state)) + "/" +
+         std::string(model::task_state_name(task.desired)) +
+         (task.node ? " on " + host_name(host_of(task.node)) : " " + task.status.error) +
+         (task.by_update ? " by_update" : "") + (task.outgoing ? " outgoing" : "") +
+         (task.lost_node ? " lost_node" : "");
+}
+
+std::string service_text(const store::View& view, const model::Service& service) {
+  const model::ServiceSpec& spec = *view.spec_of(service);
+  const model::UpdateConfig config = config_in_force(service, spec);
+  return service.name + " v" + std::to_string(service.spec_version) + " " +
+         std::string(model::mode_name(spec.mode)) + " " + std::to_string(slots_wanted(view, spec)) +
+         " of " + spec.task.container.image + ", " + std::to_string(config.parallelism) +
+         (config.order == model::UpdateOrder::start_first ? " start-first" : " stop-first") +
+         (spec.task.placement ? ", placed" : "") +
+         (service.update_status ? ": " + service.update_status->message : "");
+}
+
+std::string node_text(const model::Node& node) {
+  constexpr const char* kStates[] = {"unknown", "down", "ready", "disconnected"};
+  constexpr const char* kAvailabilities[] = {" active", " pause", " drain"};
+  return std::string(kStates[static_cast<size_t>(node.status.state)]) +
+         kAvailabilities[static_cast<size_t>(node.spec.availability)];
+}
+
+}  // namespace
+
+Checks::Checks(Machines& machines) : machines_(machines), nodes_(machines.count()) {
+  machines.tap.answered = [this](size_t host, identity::Method method, Time sent_at) {
+    std::optional<Time>& until = nodes_[host].excused_until;
+    if (method == identity::Method::heartbeat && until < sent_at) until.reset();
+  };
+  machines.tap.item = [this](size_t host, identity::Method method, const std::string& payload) {
+    if (method == identity::Method::assignments) check_item(host, payload);
+  };
+}
+
+void Checks::fail(const std::string& what) {
+  if (!failure_) failure_ = what;
+}
+
+void Checks::excuse(size_t host, Time until) {
+  nodes_[host].excused_until = std::max(nodes_[host].excused_until.value_or(until), until);
+}
+
+void Checks::observe(const store::Store& store) {
+  if (store.applied_index() <= index_) return;
+  const std::shared_ptr<const store::View> after = store.snapshot();
+  note_changes(*after);
+  check_evictions(*after);
+  after->each_service([&](const store::Row<model::Service>& service) {
+    const Status good = services_[service->id].check({*rows_, *after, *service, time_});
+    if (!good) fail(service->name + ": " + good.error().message);
+  });
+  rows_ = after;
+  index_ = store.applied_index();
+}
+
+void Checks::note_changes(const store::View& after) {
+  const auto changed = [&](const model::Meta& meta) {
+    time_ = std::max(time_, meta.updated_at);
+    return meta.version > index_;
+  };
+  after.each_node([&](const store::Row<model::Node>& node) {
+    if (changed(node->meta)) machines_.note(What::node, host_of(node->id), node_text(*node));
+  });
+  after.each_service([&](const store::Row<model::Service>& service) {
+    if (!changed(service->meta)) return;
+    machines_.note(What::service, {}, service_text(after, *service));
+  });
+  after.each_task([&](const store::Row<model::Task>& task) {
+    if (!changed(task->meta)) return;
+    machines_.note(What::task, {}, task_text(*task));
+    if (task->node) nodes_[host_of(task->node)].placed.insert(task->id);
+  });
+}
+
+void Checks::check_evictions(const store::View& after) {
+  after.each_node([&](const store::Row<model::Node>& node) {
+    const store::Row<model::Node> before = rows_->node(node->id);
+    if (!is_down(node) || is_down(before)) return;
+    const size_t host = host_of(node->id);
+    machines_.note(What::eviction, host, node->status.message);
+    if (!excused(host)) fail(host_name(host) + " is healthy, and was declared down");
+  });
+}
+
+// The session would drop a spec or a secret that no task uses, so this looks at what was sent.
+void Checks::check_item(size_t host, const std::string& payload) {
+  rpc::AssignmentsItem item;
+  if (!item.ParseFromString(payload)) return fail("an item of assignments can't be read");
+  for (const rpc::AssignedSpec& spec : item.specs()) {
+    const bool used = std::ranges::any_of(item.upsert(), [&](const proto::Task& task) {
+      return task.service() == spec.service() && task.spec_version() == spec.version();
+    });
+    if (!used) fail(host_name(host) + " was sent a spec without a task for it");
+  }
+  std::set<std::string>& secrets = nodes_[host].secrets;
+  if (item.full()) secrets.clear();
+  for (const std::string& id : item.remove_files()) secrets.erase(id);
+  for (const rpc::AssignedFile& file : item.files()) secrets.insert(file.id());
+  item.clear_files();
+  if (item.SerializeAsString().find(kSecretMark) != std::string::npos) {
+    fail(host_name(host) + " was sent a secret's data as part of something else");
+  }
+}
+
+void Checks::check_secrets(size_t host, const agent::AssignmentSet& set) {
+  std::set<std::string> spare = nodes_[host].secrets;
+  for (const agent::AssignedTask& assigned : set.tasks) {
+    if (!assigned.task.wanted() || assigned.task.ended()) continue;
+    for (const model::FileReference& secret : assigned.spec->container.secrets) {
+      spare.erase(secret.id);
+      if (assigned.files && assigned.files->contains(secret.id)) continue;
+      // Only a task that is running already can do without it.
+      const store::Row<model::Task> row = rows_->task(assigned.task.id);
+      const bool has_to_start =
+          row && row->wanted() && row->status.state < model::TaskState::running;
+      if (has_to_start || rows_->get(*model::SecretId::parse(secret.id))) {
+        fail(host_name(host) + " lacks a secret of " + task_text(assigned.task));
+      }
+    }
+  }
+  if (!spare.empty()) fail(host_name(host) + " has a secret that none of its tasks needs");
+}
+
+void Checks::follows(size_t host, std::set<endpoints::Topic> topics) {
+  nodes_[host].topics = std::move(topics);
+}
+
+void Checks::assigned(size_t host, const agent::AssignmentSet& set) {
+  NodeRecord& node = nodes_[host];
+  const auto wrong = [&](const model::Task& task, const char* what) {
+    fail(host_name(host) + " " + what + ": " + task_text(task));
+  };
+  std::map<model::TaskId, model::Task> before = std::exchange(node.held, {});
+  std::set<endpoints::Topic> needed = {endpoints::kDirectory,
+                                       rows_->network_by_name("ingress")->id};
+  for (const agent::AssignedTask& assigned : set.tasks) {
+    const model::Task& task = assigned.task;
+    if (!node.placed.contains(task.id)) wrong(task, "got a task that is not its own");
+    if (node.dropped.contains(task.id)) wrong(task, "got a task again that it had to drop");
+    const auto held = before.extract(task.id);
+    if (held && held.mapped().desired > task.desired) wrong(task, "saw a desired state go back");
+    const store::Row<model::ServiceSpec> spec = rows_->spec_of(task);
+    if (spec && spec->task != *assigned.spec) wrong(task, "got the wrong spec");
+    for (const model::NetworkAddress& address : task.addresses) needed.insert(address.network);
+    node.held.emplace(task.id, task);
+  }
+  for (const auto& [id, task] : before) {
+    if (rows_->task(id)) wrong(task, "had to drop a task that the cluster still has there");
+    node.dropped.insert(id);
+  }
+  if (node.topics != needed) fail(host_name(host) + " follows other networks than its tasks need");
+  check_secrets(host, set);
+}
+
+std::optional<std::string> Checks::unfinished() const {
+  std::optional<std::string> what;
+  rows_->each_service([&](const store::Row<model::Service>& service) {
+    const Status rests = check_at_rest(*rows_, *service);
+    if (!rests) what = service->name + ": " + rests.error().message;
+  });
+  rows_->each_task([&](const store::Row<model::Task>& task) {
+    const bool leaves = task->desired == model::TaskState::remove || !rows_->service(task->service);
+    const bool holds = task->ended() && task->status.holds_addresses && rows_->node(task->node);
+    if (leaves || holds) what = "a task is not cleared away: " + task_text(*task);
+  });
+  return what;
+}
+
+std::optional<std::string> Checks::unfinished(size_t host, const Tasks& tasks) const {
+  const store::Row<model::Node> node = rows_->node(node_id(host));
+  if (!node) return std::nullopt;
+  if (is_down(node) || excused(host)) return host_name(host) + " is not back";
+  std::optional<std::string> what;
+  size_t count = 0;
+  rows_->each_task_of_node(node->id, [&](const store::Row<model::Task>& task) {
+    ++count;
+    const auto found = tasks.all().find(task->id);
+    const bool agrees = found != tasks.all().end() && !found->second.dead &&
+                        found->second.assigned.task.desired == task->desired &&
+                        found->second.assigned.task.spec_version == task->spec_version &&
+                        std::min(found->second.status.state, model::TaskState::complete) ==
+                            std::min(task->status.state, model::TaskState::complete);
+    if (!agrees) what = "its node doesn't agree with the row of " + task_text(*task);
+  });
+  std::set<std::string> spare = nodes_[host].secrets;
+  rows_->each_task_of_node(node->id, [&](const store::Row<model::Task>& task) {
+    for (const model::FileReference& secret : rows_->spec_of(*task)->task.container.secrets) {
+      if (!task->ended()) spare.erase(secret.id);
+    }
+  });
+  if (!spare.empty()) return host_name(host) + " keeps a secret that none of its tasks needs";
+  if (count < tasks.all().size()) return host_name(host) + " holds a task that no row has";
+  return what;
+}
+
+}  // namespace skep::sim::cluster

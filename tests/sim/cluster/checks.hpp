@@ -1,0 +1,73 @@
+// What must hold in a cluster, whatever happens to it.
+//
+// The checks see each committed state beside the one before, and all that reaches an agent. They
+// share no code with the planner: they restate docs/semantics.md. This class has those about nodes:
+//   - A healthy node is never declared down. A node is healthy unless a fault has hit the node itself
+//     or its way to the leader, and no heartbeat of it has been answered since that fault ended.
+//   - A node gets only its own tasks, and the specs and networks of those.
+//   - It has a secret exactly while one of its tasks may still start or run with it.
+//   - A node's assignments never go back in time.
+// service_checks.hpp has the others. The first failure ends the run.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "core/store/store.hpp"
+#include "tests/sim/cluster/service_checks.hpp"
+#include "tests/sim/cluster/tasks.hpp"
+
+namespace skep::sim::cluster {
+
+class Checks {
+ public:
+  // Taps the machines' connections.
+  explicit Checks(Machines& machines);
+
+  void fail(const std::string& what);
+  const std::optional<std::string>& failure() const { return failure_; }
+
+  // Call with each manager's store after every step. Checks the state if it is a new one.
+  void observe(const store::Store& store);
+  // The newest committed state, and its raft index.
+  const store::View& rows() const { return *rows_; }
+  uint64_t index() const { return index_; }
+
+  // The node may be declared down, until a heartbeat that it sends after `until` is answered.
+  void excuse(size_t host, Time until);
+  bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
+
+  // Call with what a node's session hands to its agent.
+  void follows(size_t host, std::set<endpoints::Topic> topics);
+  void assigned(size_t host, const agent::AssignmentSet& set);
+
+  // What the cluster or this node still has to do, or nullopt if it is at rest.
+  std::optional<std::string> unfinished() const;
+  std::optional<std::string> unfinished(size_t host, const Tasks& tasks) const;
+
+ private:
+  struct NodeRecord {
+    std::optional<Time> excused_until;
+    std::set<model::TaskId> placed;  // all that a committed row ever put there
+    std::map<model::TaskId, model::Task> held;
+    std::set<model::TaskId> dropped;
+    std::set<endpoints::Topic> topics;
+    std::set<std::string> secrets;  // ids: sent, and not taken back
+  };
+
+  void note_changes(const store::View& after);
+  void check_evictions(const store::View& after);
+  void check_item(size_t host, const std::string& payload);
+  void check_secrets(size_t host, const agent::AssignmentSet& set);
+
+  Machines& machines_;
+  std::vector<NodeRecord> nodes_;
+  std::map<model::ServiceId, ServiceChecks> services_;
+  std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
+  uint64_t index_ = 0;
+  model::WallTime time_;  // the leader's, when it last changed a row
+  std::optional<std::string> failure_;
+};
+
+}  // namespace skep::sim::cluster

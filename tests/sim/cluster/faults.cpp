@@ -1,0 +1,166 @@
+// One function for each kind of fault.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/faults.hpp"
+
+#include "tests/sim/cluster/names.hpp"
+
+namespace skep::sim::cluster {
+
+using namespace std::chrono_literals;
+
+Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers)
+    : machines_(machines),
+      random_(machines.random()),
+      nodes_(nodes),
+      checks_(checks),
+      managers_(managers),
+      pause_max_(machines.draw(5s, 40s)),
+      hit_(machines.count()) {
+  constexpr Kind kAll[] = {{"power cut", &Faults::lose_power, true},
+                           {"crash", &Faults::crash, true},
+                           {"restart", &Faults::restart, true},
+                           {"stall", &Faults::stall, true},
+                           {"hand-over", &Faults::hand_over, true},
+                           {"no link", &Faults::isolate, false},
+                           {"flapping link", &Faults::flap, false},
+                           {"one link is cut", &Faults::cut_one_link, false},
+                           {"slow link", &Faults::slow_link, false},
+                           {"stuck disk", &Faults::stick_disk, false},
+                           {"containers die", &Faults::kill_containers, false},
+                           {"no registry", &Faults::lose_registry, false}};
+  for (const Kind& kind : kAll) {
+    if (random_.per_mille(500)) kinds_.push_back(kind);
+  }
+}
+
+void Faults::begin(Time end) {
+  end_ = end;
+  if (!kinds_.empty()) plan_next();
+}
+
+void Faults::plan_next() {
+  const Time time = machines_.now() + machines_.draw(0s, pause_max_);
+  if (time >= end_) return;
+  at(time, [this] {
+    const Kind& kind = kinds_[random_.below(kinds_.size())];
+    const size_t any = random_.below(nodes_.size());
+    const size_t host = random_.per_mille(350) ? leader_of(nodes_).value_or(any) : any;
+    constexpr Time kLongest[] = {2s, 5s, 5s, 15s, 50s};
+    const Time length = machines_.draw(100ms, kLongest[random_.below(std::size(kLongest))]);
+    if (!kind.needs_process || !hit_[host]) {
+      machines_.note(What::fault, host,
+                     std::string(kind.name) + " for " + std::to_string(length / 1ms) + " ms");
+      (this->*kind.cause)(host, std::min(machines_.now() + length, end_));
+    }
+    plan_next();
+  });
+}
+
+void Faults::start_at(size_t host, Time time) {
+  hit_[host] = true;
+  at(time, [this, host] {
+    machines_.note(What::fault, host, "skepd starts");
+    nodes_[host]->start();
+    hit_[host] = false;
+  });
+}
+
+void Faults::cut_off(size_t host, Time until) {
+  for (size_t other = 0; other < nodes_.size(); ++other) machines_.cut(host, other, until);
+}
+
+// The peers learn that their connections are gone only when the machine is back.
+void Faults::lose_power(size_t host, Time until) {
+  cut_off(host, until);
+  crash(host, until);
+  nodes_[host]->tasks().kill(1000);
+}
+
+void Faults::crash(size_t host, Time until) {
+  checks_.excuse(host, until);
+  nodes_[host]->kill();
+  start_at(host, until);
+}
+
+// A node that has told the leader keeps its lease for 30 s, and needs no excuse within 20 s.
+void Faults::restart(size_t host, Time until) {
+  hit_[host] = true;
+  if (until > machines_.now() + 20s) checks_.excuse(host, until);
+  nodes_[host]->stop([this, host, until] { start_at(host, std::max(until, machines_.now())); });
+}
+
+void Faults::stall(size_t host, Time until) {
+  checks_.excuse(host, until);
+  hit_[host] = machines_.host(host).process->stalled = true;
+  at(until, [this, host] {
+    machines_.note(What::fault, host, "the stall ends");
+    machines_.resume(host);
+    hit_[host] = false;
+  });
+}
+
+// Other managers replace a leader without a link. A single one can only wait longer when most nodes
+// fall silent together: for that it needs two, and a cut that outlasts the lease but not the wait.
+void Faults::isolate(size_t host, Time until) {
+  size_t healthy = 0;
+  for (size_t other = 1; other < nodes_.size(); ++other) {
+    healthy += !checks_.excused(other) && !hit_[other] && checks_.rows().node(node_id(other));
+  }
+  const Time length = until - machines_.now();
+  const bool noticed = healthy == nodes_.size() - 1 && healthy >= 2 && length > 4s && length < 8s;
+  for (size_t other = 0; other < nodes_.size(); ++other) {
+    if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
+  }
+  cut_off(host, until);
+}
+
+void Faults::flap(size_t host, Time until) {
+  const Time back = std::min(machines_.now() + machines_.draw(200ms, 4s), until);
+  isolate(host, back);
+  const Time again = back + machines_.draw(200ms, 4s);
+  if (again >= until) return;
+  at(again, [this, host, until] {
+    machines_.note(What::fault, host, "the link is gone again");
+    flap(host, until);
+  });
+}
+
+void Faults::cut_one_link(size_t host, Time until) {
+  const size_t other = random_.below(managers_);
+  machines_.note(What::fault, host, "it is the link to " + host_name(other));
+  machines_.cut(host, other, until);
+  checks_.excuse(host, until);
+  checks_.excuse(other, until);
+}
+
+// A handshake takes two round trips, so a node may not get through to a very slow manager.
+void Faults::slow_link(size_t host, Time until) {
+  const bool mild = random_.per_mille(500);
+  const Time delay = mild ? machines_.draw(5ms, 50ms) : machines_.draw(100ms, 1500ms);
+  machines_.note(What::fault, host, "by up to " + std::to_string(delay / 1ms) + " ms");
+  for (size_t other = 0; other < nodes_.size() && !mild; ++other) {
+    if (other == host || host < managers_) checks_.excuse(other, until + delay);
+  }
+  machines_.host(host).link_delay += delay;
+  at(until, [this, host, delay] { machines_.host(host).link_delay -= delay; });
+}
+
+void Faults::stick_disk(size_t host, Time until) {
+  Time& stuck = machines_.host(host).disk_stuck_until;
+  stuck = std::max(stuck, until);
+}
+
+void Faults::hand_over(size_t host, Time) {
+  manager::Manager* const manager = nodes_[host]->manager();
+  if (manager) machines_.run(host, [manager] { manager->hand_over(); });
+}
+
+void Faults::kill_containers(size_t host, Time) {
+  nodes_[host]->tasks().kill(500);
+}
+
+void Faults::lose_registry(size_t, Time until) {
+  for (const auto& node : nodes_) node->tasks().lose_registry(until);
+}
+
+}  // namespace skep::sim::cluster

@@ -1,0 +1,162 @@
+// The cluster has no root certificate, so nobody signs or parses one.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/node.hpp"
+
+#include "core/planner/network_requests.hpp"
+#include "core/planner/requests.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "tests/sim/cluster/names.hpp"
+
+namespace skep::sim::cluster {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr raft::Generation kGeneration{1};
+constexpr uint32_t kAwayMs = 30'000;
+
+}  // namespace
+
+Node::Node(Machines& machines, Checks& checks, size_t host, size_t managers)
+    : machines_(machines),
+      checks_(checks),
+      host_(host),
+      managers_(managers),
+      tasks_(machines, host, [this](agent::TaskReport report) { session_->report({report}); }) {
+  const raft::MemberDisk member{{host + 1}, {100 + host}};
+  const auto& [id, incarnation] = member;
+  disk_.content.identity = {kClusterId, node_id(host), id, incarnation, kGeneration};
+  if (host == 0) disk_.content.snapshot.at.configuration = {{id}, {}, {}, {member}};
+}
+
+transport::NodeCredentials Node::credentials() const {
+  transport::NodeCredentials credentials;
+  credentials.life = {base::wall_now(), base::wall_now() + transport::kNodeCertificateLifetime};
+  credentials.identity = {node_id(host_), kClusterId,
+                          host_ < managers_ ? model::NodeRole::manager : model::NodeRole::worker,
+                          credentials.life.not_after};
+  return credentials;
+}
+
+// Writes the rows of all nodes. The leader then adds the other managers to its group by itself.
+Status Node::found_cluster(store::Draft& draft) const {
+  base::RandomIds ids;
+  model::Cluster row;
+  row.id = kClusterId;
+  row.last_raft_id = managers_;
+  row.spec.snapshot_interval = UINT32_MAX;
+  row.spec.task_history_limit = static_cast<int64_t>(machines_.random().below(6));
+  for (size_t host = 0; host < machines_.count(); ++host) {
+    model::Node node;
+    node.id = node_id(host);
+    node.certificate_expires_at = credentials().life.not_after;
+    if (host < managers_) {
+      node.role = node.spec.role = model::NodeRole::manager;
+      node.manager = {host + 1, address_of(host)};
+    }
+    if (host == 0) {
+      planner::bootstrap_cluster(draft, row, node, model::NetworkId{ids.next()});
+    } else {
+      draft.put(node);
+    }
+  }
+  SKEP_TRY(planner::create_network(draft, {kNetworkName}, ids));
+  return {};
+}
+
+void Node::start() {
+  machines_.start(host_, [this] {
+    asio::io_context& loop = machines_.running()->loop;
+    if (host_ < managers_) start_manager(loop);
+    start_session(loop);
+    tasks_.resume();
+  });
+}
+
+void Node::start_manager(asio::io_context& loop) {
+  manager::ManagerOptions options;
+  options.credentials = credentials();
+  options.advertise_address = options.own_address = address_of(host_);
+  options.log_failed = [this](const Error& why) { checks_.fail("a log failed: " + why.message); };
+  auto started = manager::Manager::start(
+      loop, std::move(options), {std::make_unique<manager::MemoryLog>(disk_), disk_.content},
+      [this](store::Draft& draft) { return found_cluster(draft); }, [](const auto&) {});
+  SKEP_ASSERT(started.has_value(), "a manager starts from its own log");
+  manager_ = std::move(*started);
+}
+
+void Node::start_session(asio::io_context& loop) {
+  agent::SessionOptions options;
+  options.credentials = credentials();
+  for (size_t host = 0; host < managers_; ++host) {
+    options.managers.push_back({node_id(host), address_of(host)});
+  }
+  options.generation = kGeneration;
+  options.description.hostname = host_name(host_);
+  options.description.plugins = {{"Network", "overlay"}, {"Balancer", "ebpf"}, {"Volume", "local"}};
+  options.description.feature_level = model::kNewestFeatureLevel;
+  options.seed = machines_.random().next();
+  agent::SessionEvents events;
+  events.on_assignments = [this](const agent::AssignmentSet& set) {
+    checks_.assigned(host_, set);
+    tasks_.assign(set);
+  };
+  events.on_networks = [this](const agent::NetworkChanges& news) {
+    checks_.follows(host_, news.followed);
+  };
+  events.on_connected = [this](bool connected, const std::string&) {
+    if (connected) session_->report(tasks_.reports());
+  };
+  events.log = [this](std::string_view line) { machines_.note(What::session, host_, line); };
+  session_ = std::make_unique<agent::AgentSession>(loop.get_executor(), std::move(options),
+                                                   std::move(events));
+  session_->start();
+}
+
+void Node::kill() {
+  if (!machines_.host(host_).process) return;
+  machines_.end(host_, [this] {
+    session_.reset();
+    manager_.reset();
+  });
+}
+
+void Node::stop(Action stopped) {
+  machines_.run(host_, [&] {
+    async::spawn(machines_.running()->loop.get_executor(), say_goodbye(std::move(stopped)));
+  });
+}
+
+asio::awaitable<void> Node::say_goodbye(Action stopped) {
+  const Status told = co_await session_->away(kAwayMs);
+  if (!told) checks_.excuse(host_, machines_.now());
+  session_->stop();
+  if (manager_ && !manager_->alone()) {
+    const Time end = machines_.now() + 1s;
+    manager_->hand_over();
+    while (manager_->leader() == node_id(host_) && machines_.now() < end) {
+      co_await async::sleep_for(10ms);
+    }
+  }
+  machines_.after(0s, [this, stopped] {
+    kill();
+    stopped();
+  });
+}
+
+std::optional<size_t> leader_of(const Nodes& nodes) {
+  std::optional<size_t> leader;
+  raft::Term term;
+  for (size_t host = 0; host < nodes.size(); ++host) {
+    manager::Manager* const manager = nodes[host]->manager();
+    if (!manager || !manager->queue().leading()) continue;
+    if (const raft::Term its = manager->queue().member().raft().term(); its > term) {
+      leader = host;
+      term = its;
+    }
+  }
+  return leader;
+}
+
+}  // namespace skep::sim::cluster

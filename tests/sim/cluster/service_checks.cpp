@@ -1,0 +1,240 @@
+// One function for each rule.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/service_checks.hpp"
+
+#include <algorithm>
+
+#include "core/model/duration.hpp"
+#include "core/model/validate.hpp"
+#include "tests/sim/cluster/tasks.hpp"
+
+namespace skep::sim::cluster {
+namespace {
+
+using model::TaskState;
+using model::UpdateState;
+using TaskRow = store::Row<model::Task>;
+
+tl::unexpected<Error> broken(std::string what) {
+  return fail(ErrorKind::internal, std::move(what));
+}
+
+bool serves(const TaskRow& task) {
+  return task && task->desired == TaskState::running && task->status.state == TaskState::running;
+}
+
+bool is_live(const TaskRow& task) {
+  return task && task->wanted() && !task->ended();
+}
+
+bool is_complete(const TaskRow& task) {
+  return task->status.state == TaskState::complete && task->desired != TaskState::remove;
+}
+
+bool is_drained(const store::Row<model::Node>& node) {
+  return node && node->spec.availability == model::NodeAvailability::drain;
+}
+
+// Whether the task's node gives no reason to stop it.
+bool may_stay(const store::View& view, const model::Task& task) {
+  const store::Row<model::Node> node = view.node(task.node);
+  return !task.node || (node && !is_down(node) && !is_drained(node));
+}
+
+bool is_current(const store::View& view, const model::Service& service, const model::Task& task) {
+  return view.spec_of(task)->task == view.spec_of(service)->task;
+}
+
+uint64_t limit_per_node(const model::ServiceSpec& spec) {
+  return spec.task.placement ? spec.task.placement->max_replicas_per_node : 0;
+}
+
+Status check_slots(const Decision& decision, const Slots& slots) {
+  uint64_t filled = 0;
+  std::map<model::NodeId, uint64_t> on_node;
+  for (const auto& [name, tasks] : slots) {
+    filled += std::ranges::any_of(tasks, &model::Task::wanted);
+    if (std::ranges::count_if(tasks, is_live) > 2) {
+      return broken("more than two tasks are wanted in the slot of " + short_name(*tasks[0]));
+    }
+    for (const TaskRow& task : tasks) {
+      const uint64_t limit = limit_per_node(*decision.after.spec_of(*task));
+      if (limit > 0 && serves(task) && ++on_node[task->node] > limit) {
+        return broken("the node of " + short_name(*task) + " runs more replicas than its limit");
+      }
+    }
+  }
+  const uint64_t wanted = slots_wanted(decision.after, *decision.after.spec_of(decision.service));
+  if (filled == wanted || decision.service.job) return {};
+  return broken(std::to_string(filled) + " slots have a wanted task, not " +
+                std::to_string(wanted));
+}
+
+// Users may lower the parallelism at any time, so it counts only when a slot is begun or stopped.
+Status check_parallelism(const Decision& decision, const Slots& slots) {
+  const model::UpdateConfig config =
+      config_in_force(decision.service, *decision.after.spec_of(decision.service));
+  uint64_t changing = 0;  // slots whose new task hasn't run for the delay
+  uint64_t down = 0;      // slots that gave up their old task for one that is about to run
+  bool begins = false;
+  bool stops = false;
+  for (const auto& slot : slots) {
+    const SlotTasks& tasks = slot.second;
+    const auto has = [&](const auto& test) { return std::ranges::any_of(tasks, test); };
+    const auto is_old = [&](const TaskRow& task) {
+      return !is_current(decision.after, decision.service, *task);
+    };
+    const bool old_serves = has([&](const TaskRow& task) { return is_old(task) && serves(task); });
+    begins |= old_serves && has([&](const TaskRow& task) {
+                return task->by_update && !decision.before.task(task->id);
+              }) &&
+              std::ranges::count_if(tasks, [&](const TaskRow& task) {
+                return task->by_update && !is_old(task);
+              }) == 1;
+    changing += has([&](const TaskRow& task) {
+      if (!is_live(task) || !task->by_update || is_old(task)) return false;
+      if (serves(task)) return task->status.applied_at + config.delay > decision.time;
+      return task->node || old_serves;
+    });
+    if (has(serves) || !has(is_old)) continue;
+    stops |= has([&](const TaskRow& task) {
+      return serves(decision.before.task(task->id)) && task->desired == TaskState::shutdown &&
+             !task->ended() && may_stay(decision.after, *task);
+    });
+    down += has([&](const TaskRow& task) {
+      return is_live(task) && !is_old(task) && task->status.state >= TaskState::ready &&
+             task->start_at <= decision.time;
+    });
+  }
+  const uint64_t most = std::max(begins ? changing : 0, stops ? down : 0);
+  if (config.parallelism == 0 || most <= config.parallelism) return {};
+  return broken(std::to_string(most) +
+                (stops && most == down ? " slots are down" : " slots change") +
+                " at once, with a parallelism of " + std::to_string(config.parallelism));
+}
+
+model::Nanoseconds grace_of(const Decision& decision, const model::Task& task) {
+  const model::Labels& labels = decision.after.spec_of(decision.service)->labels;
+  const auto label = labels.find(std::string(model::kNodeLossGraceLabel));
+  if (label != labels.end()) return model::parse_duration(label->second).value();
+  return std::chrono::seconds(decision.after.spec_of(task)->task.container.mounts.empty() ? 0 : 30);
+}
+
+Status check_lost_node(const Decision& decision, const TaskRow& task, const SlotTasks& slot) {
+  const store::Row<model::Node> node = decision.after.node(task->node);
+  const auto other = [&](const auto& test) {
+    return std::ranges::any_of(slot, [&](const TaskRow& one) { return one != task && test(one); });
+  };
+  if (is_live(task) && task->node && (!node || (is_drained(node) && !other(is_live)))) {
+    return broken(short_name(*task) + " stays on a node that is drained or removed");
+  }
+  if (!is_down(node) || is_drained(node)) return {};
+  const bool in_grace = decision.time < node->status.down_since + grace_of(decision, *task);
+  if (is_live(task) && !in_grace) {
+    return broken(short_name(*task) + " is wanted on a node that is down, beyond its grace");
+  }
+  // Scaling down removes a task instead, and a start-first update stops it once its successor ran.
+  const bool given_up = serves(decision.before.task(task->id)) && !task->ended() &&
+                        task->desired == TaskState::shutdown;
+  const bool succeeded = other([&](const TaskRow& one) {
+    return is_complete(one) ||
+           (is_live(decision.before.task(one->id)) && one->status.state >= TaskState::running);
+  });
+  if (given_up && in_grace && !succeeded) return broken(short_name(*task) + " lost its grace");
+  return {};
+}
+
+}  // namespace
+
+bool is_down(const store::Row<model::Node>& node) {
+  return node && node->status.state == model::NodeState::down;
+}
+
+model::UpdateConfig config_in_force(const model::Service& service, const model::ServiceSpec& spec) {
+  const bool back =
+      service.update_status && service.update_status->state >= UpdateState::rollback_started;
+  return (back ? spec.rollback : spec.update).value_or(model::UpdateConfig{});
+}
+
+Status ServiceChecks::check(const Decision& decision) {
+  Slots slots = slots_of(decision.after, decision.service.id);
+  for (const auto& [name, tasks] : slots) {
+    for (const TaskRow& task : tasks) SKEP_TRY(check_lost_node(decision, task, tasks));
+  }
+  if (decision.service.job) SKEP_TRY(check_job(decision, slots));
+  std::erase_if(slots, [&](const auto& slot) {
+    return !is_open(decision.after, *decision.after.spec_of(decision.service), slot.first);
+  });
+  SKEP_TRY(check_slots(decision, slots));
+  if (decision.service.job) return {};
+  SKEP_TRY(check_parallelism(decision, slots));
+  return check_floor(decision, slots);
+}
+
+Status ServiceChecks::check_job(const Decision& decision, const Slots& slots) {
+  const uint64_t run = decision.service.job->iteration;
+  uint64_t active = 0;
+  for (const auto& [name, tasks] : slots) {
+    if (std::ranges::any_of(tasks, is_complete)) completed_.emplace(run, name);
+    if (std::ranges::none_of(tasks, is_live)) continue;
+    ++active;
+    if (completed_.contains({run, name})) {
+      return broken("the slot of " + short_name(*tasks[0]) + " has completed, and runs again");
+    }
+  }
+  const auto* job =
+      std::get_if<model::ReplicatedJob>(&decision.after.spec_of(decision.service)->mode);
+  if (!job || job->max_concurrent == 0 || active <= job->max_concurrent) return {};
+  return broken(std::to_string(active) + " slots of the job run at once");
+}
+
+Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) {
+  const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
+  std::set<model::Slot> filled;
+  uint64_t serving = 0;
+  uint64_t live = 0;
+  for (const auto& [name, tasks] : slots) {
+    if (std::ranges::any_of(tasks, &model::Task::wanted)) filled.insert(name);
+    serving += std::ranges::any_of(tasks, serves);
+    live += static_cast<uint64_t>(std::ranges::count_if(tasks, is_live));
+  }
+  const uint64_t replicas = filled.size();
+  decision.before.each_task_of_service(decision.service.id, [&](const TaskRow& before) {
+    const TaskRow task = decision.after.task(before->id);
+    const bool died = task && task->status.state == TaskState::failed;
+    if (!before->ended() && (died || !may_stay(decision.after, *before))) floor_.reset();
+  });
+  if (floor_ && floor_->slots != filled) floor_.reset();
+  if (serving == replicas && live == replicas) floor_ = Floor{filled, 0};
+  if (!floor_) return {};
+  // Where there is no room for two tasks, start-first becomes stop-first.
+  const model::UpdateConfig config = config_in_force(decision.service, spec);
+  if (config.order == model::UpdateOrder::stop_first || limit_per_node(spec) > 0) {
+    floor_->may_miss =
+        std::max(floor_->may_miss, config.parallelism == 0 ? replicas : config.parallelism);
+  }
+  if (serving + floor_->may_miss >= replicas) return {};
+  return broken("only " + std::to_string(serving) + " replicas serve; the floor is " +
+                std::to_string(replicas - floor_->may_miss));
+}
+
+Status check_at_rest(const store::View& view, const model::Service& service) {
+  const std::optional<model::UpdateStatus>& status = service.update_status;
+  if (status && !status->completed_at) return broken("it stays at: " + status->message);
+  const auto good = [&](const TaskRow& task) {
+    return is_current(view, service, *task) && (service.job ? is_complete(task) : serves(task));
+  };
+  uint64_t done = 0;
+  for (const auto& [name, tasks] : slots_of(view, service.id)) {
+    const bool is_good = std::ranges::any_of(tasks, good);
+    done += is_good;
+    if (std::ranges::count(tasks, false, &model::Task::ended) != (is_good && !service.job)) {
+      return broken("the slot of " + short_name(*tasks[0]) + " has a task that is not the one");
+    }
+  }
+  const uint64_t wanted = slots_wanted(view, *view.spec_of(service));
+  if (done == wanted) return {};
+  return broken(std::to_string(done) + " slots are done, not " + std::to_string(wanted));
+}
+
+}  // namespace skep::sim::cluster

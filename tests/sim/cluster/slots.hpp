@@ -1,0 +1,48 @@
+// Which slots a service should have, as the users and the checks count them.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "core/model/modes.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::sim::cluster {
+
+using SlotTasks = std::vector<store::Row<model::Task>>;
+using Slots = std::map<model::Slot, SlotTasks>;
+
+inline Slots slots_of(const store::View& view, model::ServiceId service) {
+  Slots slots;
+  view.each_task_of_service(service, [&](const auto& task) { slots[task->slot].push_back(task); });
+  return slots;
+}
+
+// The only constraint that users give is "node.id==ID".
+inline bool meets_constraints(const model::ServiceSpec& spec, const model::Node& node) {
+  const auto& placement = spec.task.placement;
+  return !placement || placement->constraints.empty() ||
+         placement->constraints[0].ends_with(node.id.str());
+}
+
+// False for a node's slot while that node gets no new tasks of the service.
+inline bool is_open(const store::View& view, const model::ServiceSpec& spec, model::Slot slot) {
+  if (!slot.node) return true;
+  const store::Row<model::Node> node = view.node(slot.node);
+  return node && node->status.state == model::NodeState::ready &&
+         node->spec.availability == model::NodeAvailability::active &&
+         meets_constraints(spec, *node);
+}
+
+// How many open slots are to run or, in a job, to complete.
+inline uint64_t slots_wanted(const store::View& view, const model::ServiceSpec& spec) {
+  if (const auto* mode = std::get_if<model::Replicated>(&spec.mode)) return mode->replicas;
+  if (const auto* job = std::get_if<model::ReplicatedJob>(&spec.mode))
+    return job->total_completions;
+  uint64_t nodes = 0;
+  view.each_node([&](const auto& node) { nodes += is_open(view, spec, node->id); });
+  return nodes;
+}
+
+}  // namespace skep::sim::cluster

@@ -1,0 +1,230 @@
+// Delays and deadlines are seconds long, so that a run of 100 s sees them end.
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/users.hpp"
+
+#include "core/model/validate.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "tests/sim/cluster/names.hpp"
+
+namespace skep::sim::cluster {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr uint64_t kReplicasMax = 6;
+constexpr uint64_t kSecretsMax = 2;
+
+template <class T>
+T one_of(Random& random, std::initializer_list<T> choices) {
+  return choices.begin()[random.below(choices.size())];
+}
+
+void draw_grace(Random& random, model::ServiceSpec& spec) {
+  spec.labels[std::string(model::kNodeLossGraceLabel)] = one_of(random, {"0s", "4s", "12s"});
+}
+
+bool has_room(const store::View& view, const model::ServiceSpec& spec) {
+  if (!spec.task.placement || model::is_global(spec.mode)) return true;
+  uint64_t nodes = 0;
+  view.each_node([&](const auto& node) { nodes += meets_constraints(spec, *node); });
+  const uint64_t limit = spec.task.placement->max_replicas_per_node;
+  return nodes * (limit == 0 ? kReplicasMax : limit) >= slots_wanted(view, spec);
+}
+
+// Does nothing in a global mode.
+void set_replicas(model::ServiceSpec& spec, uint64_t replicas) {
+  if (auto* mode = std::get_if<model::Replicated>(&spec.mode)) mode->replicas = replicas;
+  if (auto* job = std::get_if<model::ReplicatedJob>(&spec.mode)) job->total_completions = replicas;
+}
+
+}  // namespace
+
+Users::Users(Machines& machines, Nodes& nodes, Checks& checks)
+    : machines_(machines),
+      random_(machines.random()),
+      nodes_(nodes),
+      checks_(checks),
+      pause_max_(one_of<Time>(random_, {4s, 10s, 25s})),
+      services_max_(random_.between(1, 3)),
+      bad_images_(one_of<uint64_t>(random_, {0, 150, 400})),
+      node_changes_(one_of<uint64_t>(random_, {0, 100, 300})) {}
+
+void Users::begin(Time end) {
+  for (uint64_t i = 1; i <= services_max_; ++i) {
+    const std::string name = "s" + std::to_string(i);
+    submit(0, {"create " + name, manager::CreateService{draw_spec(name)}});
+  }
+  submit(0, change_secret(checks_.rows()));
+  act(end);
+}
+
+void Users::act(Time end) {
+  const Time pause = machines_.draw(0s, random_.per_mille(150) ? 20ms : pause_max_);
+  if (machines_.now() + pause >= end) return;
+  machines_.after(pause, [this, end] {
+    std::vector<size_t> hosts;
+    for (size_t host = 0; host < nodes_.size(); ++host) {
+      if (nodes_[host]->manager()) hosts.push_back(host);
+    }
+    if (!hosts.empty()) {
+      const size_t host = hosts[random_.below(hosts.size())];
+      const std::optional<Change> change = draw_change(nodes_[host]->manager()->queue().store());
+      if (change) submit(host, *change);
+    }
+    act(end);
+  });
+}
+
+std::optional<Users::Change> Users::draw_change(const store::View& view) {
+  if (random_.per_mille(node_changes_)) {
+    const store::Row<model::Node> node = view.node(node_id(random_.below(nodes_.size())));
+    return node ? std::optional(change_node(*node)) : std::nullopt;
+  }
+  if (random_.per_mille(150)) return change_secret(view);
+  const std::string name = "s" + std::to_string(random_.between(1, services_max_));
+  if (const auto service = view.service_by_name(name)) return change_service(view, *service);
+  return Change{"create " + name, manager::CreateService{draw_spec(name)}};
+}
+
+Users::Change Users::change_service(const store::View& view, const model::Service& service) {
+  const uint64_t kind = random_.below(20);
+  if (kind == 0) return {"remove " + service.name, manager::RemoveService{service.id}};
+  if (kind <= 3 && !service.job) {
+    return {"roll back " + service.name,
+            manager::RollbackService{service.id, service.meta.version}};
+  }
+  model::ServiceSpec spec = *view.spec_of(service);
+  if (kind <= 7) set_replicas(spec, random_.below(kReplicasMax + 1));
+  if (kind >= 7 && kind <= 17) spec.task.container.image = draw_image();
+  if (kind >= 8 && kind <= 12) draw_secrets(view, spec);
+  if (kind >= 15 && kind <= 18 && !service.job) spec.update = draw_config();
+  if (kind == 19) draw_grace(random_, spec);
+  return {"update " + service.name, manager::UpdateService{service.id, service.meta.version, spec}};
+}
+
+Users::Change Users::change_node(const model::Node& node) {
+  using model::NodeAvailability;
+  const std::string name = host_name(host_of(node.id));
+  if (!node.manager && random_.per_mille(150)) {
+    return {"remove " + name, manager::RemoveNode{node.id, /*force=*/true}};
+  }
+  model::NodeSpec spec = node.spec;
+  const auto closed = random_.per_mille(750) ? NodeAvailability::drain : NodeAvailability::pause;
+  spec.availability =
+      spec.availability == NodeAvailability::active ? closed : NodeAvailability::active;
+  return {"update " + name, manager::UpdateNode{node.id, node.meta.version, spec}};
+}
+
+Users::Change Users::change_secret(const store::View& view) {
+  const std::string name = "k" + std::to_string(random_.between(1, kSecretsMax));
+  if (const auto secret = view.by_name<model::Secret>(name)) {
+    return {"remove " + name, manager::RemoveFile<model::Secret>{secret->id}};
+  }
+  return {"create " + name, manager::CreateFile<model::Secret>{{name, {}, kSecretMark + name}}};
+}
+
+void Users::draw_secrets(const store::View& view, model::ServiceSpec& spec) {
+  spec.task.container.secrets.clear();
+  view.each<model::Secret>([&](const store::Row<model::Secret>& secret) {
+    if (random_.per_mille(400)) return;
+    spec.task.container.secrets.push_back({secret->id.str(), secret->spec.name, secret->spec.name});
+  });
+}
+
+model::ServiceSpec Users::draw_spec(std::string name) {
+  model::ServiceSpec spec;
+  spec.name = std::move(name);
+  const uint64_t replicas = random_.between(1, kReplicasMax);
+  const model::Mode others[] = {model::Global{}, model::Global{}, model::GlobalJob{},
+                                model::ReplicatedJob{random_.below(3)}, model::ReplicatedJob{2}};
+  if (random_.per_mille(400)) spec.mode = others[random_.below(std::size(others))];
+  set_replicas(spec, replicas);
+  spec.task.container.image = kGoodImage;
+  if (model::is_job(spec.mode)) {
+    spec.task.container.command = {"work"};
+  } else {
+    spec.update = draw_config();
+    spec.rollback = draw_config();
+    spec.rollback->failure_action = static_cast<model::UpdateFailureAction>(random_.below(2));
+  }
+  spec.labels[std::string(model::kProgressDeadlineLabel)] = "20s";
+  if (random_.per_mille(500)) spec.task.restart.emplace().delay = one_of<Time>(random_, {1s, 2s});
+  if (random_.per_mille(400)) {
+    spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+  }
+  if (random_.per_mille(150)) draw_grace(random_, spec);
+  if (random_.per_mille(400)) spec.task.networks = {{kNetworkName}};
+  if (random_.per_mille(200)) spec.endpoint.emplace().ports = {{.target = 80}};
+  if (random_.per_mille(300) && !model::is_global(spec.mode)) {
+    // Enough room for all replicas, often with none to spare.
+    const uint64_t full = (replicas + nodes_.size() - 1) / nodes_.size();
+    spec.task.placement.emplace().max_replicas_per_node = full + random_.below(2);
+  } else if (random_.per_mille(150)) {
+    const model::NodeId node = node_id(random_.below(nodes_.size()));
+    spec.task.placement.emplace().constraints = {"node.id==" + node.str()};
+  }
+  return spec;
+}
+
+model::UpdateConfig Users::draw_config() {
+  model::UpdateConfig config;
+  config.parallelism = one_of<uint64_t>(random_, {0, 1, 1, 2, 3});
+  config.delay = one_of<Time>(random_, {0s, 0s, 1s, 6s});
+  config.monitor = one_of<Time>(random_, {1s, 5s});
+  config.order = static_cast<model::UpdateOrder>(random_.below(2));
+  config.failure_action = static_cast<model::UpdateFailureAction>(random_.below(3));
+  config.max_failure_ratio = random_.per_mille(700) ? 0 : 0.5;
+  return config;
+}
+
+std::string Users::draw_image() {
+  const std::string_view bad = one_of(
+      random_, {kMissingImage, kMissingImage, kCrashingImage, kCrashingImage, kHangingImage});
+  return std::string(random_.per_mille(bad_images_) ? bad : kGoodImage) + std::to_string(++images_);
+}
+
+void Users::repair() {
+  const std::optional<size_t> leader = leader_of(nodes_);
+  if (!leader) return;
+  const store::View& view = checks_.rows();
+  view.each_node([&](const store::Row<model::Node>& node) {
+    model::NodeSpec spec = node->spec;
+    spec.availability = model::NodeAvailability::active;
+    if (spec == node->spec) return;
+    submit(*leader, {"activate " + node->description.hostname,
+                     manager::UpdateNode{node->id, node->meta.version, spec}});
+  });
+  view.each_service([&](const store::Row<model::Service>& service) {
+    model::ServiceSpec spec = *view.spec_of(*service);
+    const bool bad = !spec.task.container.image.starts_with(kGoodImage) || !has_room(view, spec);
+    const std::optional<model::UpdateStatus>& status = service->update_status;
+    const bool paused = status && (status->state == model::UpdateState::paused ||
+                                   status->state == model::UpdateState::rollback_paused);
+    if (!bad && !paused) return;
+    if (bad) spec.task.container.image = std::string(kGoodImage) + std::to_string(++images_);
+    if (!has_room(view, spec)) spec.task.placement.reset();
+    submit(*leader, {"repair " + service->name,
+                     manager::UpdateService{service->id, service->meta.version, spec}});
+  });
+}
+
+void Users::submit(size_t host, Change change) {
+  ++writes_;
+  machines_.deliver(machines_.host(host).process, machines_.now(), [this, host, change] {
+    async::spawn(machines_.running()->loop.get_executor(), write(host, change));
+  });
+}
+
+asio::awaitable<void> Users::write(size_t host, Change change) {
+  const Result<std::string> done = co_await nodes_[host]->manager()->write(change.write);
+  machines_.note(What::user, host, change.what + ": " + (done ? "done" : done.error().message));
+  if (done) co_return;
+  const ErrorKind kind = done.error().kind;
+  // A secret may be in use, or gone.
+  const bool about_a_secret = done.error().message.find("secret") != std::string::npos;
+  if ((kind == ErrorKind::invalid && !about_a_secret) || kind == ErrorKind::internal) {
+    checks_.fail("a valid write was refused: " + done.error().message);
+  }
+}
+
+}  // namespace skep::sim::cluster

@@ -1,0 +1,56 @@
+// The cluster's users: they create, scale, update, roll back and remove services, create and
+// remove secrets, and pause, drain and remove nodes.
+//
+// A user reads the store of any manager, which may be behind, and hands a write to that manager as
+// the API does. Nobody waits for the last write, so they overlap.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "tests/sim/cluster/node.hpp"
+
+namespace skep::sim::cluster {
+
+class Users {
+ public:
+  // The references outlive this object.
+  Users(Machines& machines, Nodes& nodes, Checks& checks);
+
+  // Makes changes at random times from now until `end`.
+  void begin(Time end);
+  // Undoes what would keep the cluster from coming to rest: a node that takes no tasks, a bad image,
+  // a placement that can't be met, a paused update. Leaves all else alone.
+  void repair();
+  uint64_t writes() const { return writes_; }
+
+ private:
+  struct Change {
+    std::string what;
+    manager::Write write;
+  };
+
+  void act(Time end);
+  std::optional<Change> draw_change(const store::View& view);
+  Change change_service(const store::View& view, const model::Service& service);
+  Change change_node(const model::Node& node);
+  Change change_secret(const store::View& view);
+  void draw_secrets(const store::View& view, model::ServiceSpec& spec);
+  model::ServiceSpec draw_spec(std::string name);
+  model::UpdateConfig draw_config();
+  std::string draw_image();
+  void submit(size_t host, Change change);
+  asio::awaitable<void> write(size_t host, Change change);
+
+  Machines& machines_;
+  Random& random_;
+  Nodes& nodes_;
+  Checks& checks_;
+  // Drawn for each run.
+  Time pause_max_;
+  uint64_t services_max_;
+  uint64_t bad_images_;    // per mille
+  uint64_t node_changes_;  // per mille
+  uint64_t images_ = 0;
+  uint64_t writes_ = 0;
+};
+
+}  // namespace skep::sim::cluster
