@@ -36,7 +36,8 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
   std::string reasons;
   for (const RegistryHost& host : hosts) {
     int64_t left_ms = held.remaining_ms().value_or(kRequestMs) - kReplySpareMs;
-    if (&host != &hosts.back()) left_ms = left_ms * 2 / 3;  // a silent mirror leaves some time
+    // A silent mirror leaves some time for the server, unless hosts.toml names one machine as both.
+    if (host.url != hosts.back().url) left_ms = left_ms * 2 / 3;
     RegistryClient client(host, login, scope,
                           std::chrono::steady_clock::now() + std::chrono::milliseconds(left_ms),
                           [&held] { return held.finished(); });

@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Pushes images of real programs to the playground's registry, shaped like the official ones.
 
 An image is the shared layer (base_layer.py) and a small one of its own. Its tag names an OCI index, in which this

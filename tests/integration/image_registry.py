@@ -3,7 +3,7 @@
 Port 5001 is open, 5002 wants the password "right" (Basic), and 5003 wants a token for it, over TLS with FOLDER/ca.crt.
 An image is an index of a variant that this machine can't run, ours, and an attestation. It has a user, a volume and
 a health check, and a stop signal if its build is "one". While FOLDER/silent exists no request is answered. Each request
-adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003.
+adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003, and "slow" answers after 2 s.
 SPDX-License-Identifier: Apache-2.0
 """
 import base64
@@ -81,6 +81,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             print(self.command, self.path, file=requests)
         if (folder / "silent").exists():
             return time.sleep(60)
+        if "/slow/manifests/latest" in self.path:
+            time.sleep(2)
         path, port, given = self.path.split("?")[0], self.server.server_address[1], self.headers["Authorization"]
         if path == "/token":
             return self.answer(200, b'{"token": "pass"}') if given == LOGIN else self.answer(401)

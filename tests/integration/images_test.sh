@@ -44,6 +44,10 @@ scene_digest() {
   first=$(container shop_app)
   expect_match 'No such image' docker rmi -f "never/pulled@$(image_of shop_app | cut -d@ -f2)"
 
+  create slow --replicas 0 $host:5001/slow
+  expect_match @sha256: image_of slow
+  docker service rm slow >/dev/null
+
   touch "$scratch/silent"
   SECONDS=0
   expect_match 'keeps its digest' deploy
