@@ -261,15 +261,6 @@ json Images::remove(const json& request) {
   const std::string name = normalise_reference(reference);
   const Known known = find(reference);
   const bool by_id = known.facts->id == name;
-  // A digest finds the image under any name, but removes it only under one that it has.
-  const std::string repository = name.substr(0, name.find('@'));
-  const auto is_asked = [&](const Record& record) {
-    return record.name == name || record.name.starts_with(repository + ":") ||
-           record.name.starts_with(repository + "@");
-  };
-  if (!by_id && std::ranges::none_of(known.records, is_asked)) {
-    throw Failure(SKEP_E_NOTFOUND, "No such image: " + reference);
-  }
   std::vector<std::string> tags;
   for (const Record& record : known.records) {
     if (!record.name.starts_with("sha256:") && !mentions(record.name, "@"))
