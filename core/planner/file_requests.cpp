@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/modes.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
@@ -43,7 +44,10 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
                                       &model::FileReference::id) > 0;
   };
   if (named_in(service.spec_version)) return true;
-  if (!service.update_status || service.update_status->completed_at) return false;
+  if (!service.update_status) return false;
+  // A global service's update completes without the tasks of paused and silent nodes.
+  if (service.update_status->completed_at && !model::is_global(view.spec_of(service)->mode))
+    return false;
   const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
   const bool may_roll_back = service.update_status->state == model::UpdateState::updating &&
                              update &&

@@ -5,12 +5,13 @@ find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
-    task_container.cpp task_controller.cpp
+    task_container.cpp task_controller.cpp task_files.cpp
     lifecycle/container_controller.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/runtime_step.cpp
+    lifecycle/secrets_step.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
-    containers/prober.cpp containers/resolv_conf.cpp
+    containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     networks/balancer_swap.cpp networks/balancers.cpp

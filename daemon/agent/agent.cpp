@@ -103,7 +103,8 @@ class Agent::Core {
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
   asio::awaitable<void> checkpoint_database();
-  void sweep_folders(const std::string& folder) const;  // its entries are named by container
+  // Calls `remove` for each entry of `folder` that is named by a container without an owner.
+  void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const;
   std::string database_path() const { return options_.data_dir + "/agent.db"; }
   void note_health(const drivers::RuntimeHealth& health);
   void collect(TaskReport report);
@@ -413,7 +414,8 @@ asio::awaitable<void> Agent::Core::checkpoint_database() {
 asio::awaitable<void> Agent::Core::sweep() {
   if (adoption_pending_) co_return;
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
-  sweep_folders(options_.data_dir + "/containers");
+  sweep_folders(options_.data_dir + "/containers", remove_folder);
+  sweep_folders(secrets_folder(options_), remove_secret_files);
   if (all) {
     std::set<std::string> strays;
     for (const drivers::ContainerState& container : *all) {
@@ -425,7 +427,7 @@ asio::awaitable<void> Agent::Core::sweep() {
       strays.insert(container.id);
     }
     strays_ = std::move(strays);
-    sweep_folders(options_.data_dir + "/logs");
+    sweep_folders(options_.data_dir + "/logs", remove_folder);
   }
   co_await networks_->sweep();
   swept_.notify();
@@ -445,7 +447,8 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
   }
 }
 
-void Agent::Core::sweep_folders(const std::string& folder) const {
+void Agent::Core::sweep_folders(const std::string& folder,
+                                Status (*remove)(const std::string&)) const {
   std::error_code error;
   std::vector<std::string> stale;
   for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
@@ -453,7 +456,7 @@ void Agent::Core::sweep_folders(const std::string& folder) const {
     if (!owned_.contains(at->path().filename().string())) stale.push_back(at->path().string());
   }
   for (const std::string& path : stale) {
-    if (const Status gone = remove_folder(path); !gone) {
+    if (const Status gone = remove(path); !gone) {
       base::log_warning("agent", gone.error().message);
     }
   }

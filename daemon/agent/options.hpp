@@ -17,7 +17,7 @@ namespace skep::agent {
 
 struct AgentOptions {
   std::string data_dir;       // agent.db, logs/CONTAINER/, containers/CONTAINER/
-  std::string run_dir;        // netns/TASK, exec/ID/
+  std::string run_dir;        // netns/TASK, exec/ID/, secrets/CONTAINER/
   std::string node_name;      // the node's name on this machine; in the cgroup path
   std::string hostname;       // the node's name in the cluster
   std::string cgroup_parent;  // default: "/skep/NODENAME"

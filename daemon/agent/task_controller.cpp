@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/validate.hpp"
+#include "daemon/agent/task_files.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -80,6 +81,8 @@ void TaskController::assign(const AssignedTask& assigned) {
   // The desired state never goes backwards, even if a stale leader says so.
   const TaskState desired = std::max(stored_.assigned.task.desired, assigned.task.desired);
   const bool same = listed_ && desired == stored_.assigned.task.desired;
+  if (assigned.files && !stored_.assigned.files)
+    container_.changed().notify();  // it may wait for them
   stored_.assigned = assigned;
   stored_.assigned.task.desired = desired;
   listed_ = true;
@@ -109,6 +112,11 @@ ImageNeed TaskController::image_need() const {
           .auth = registry_auth(assigned.spec->registry_auth),
           .deploy = assigned.task.service.str() + "/" + std::to_string(assigned.task.spec_version),
           .is_restart = assigned.task.is_restart};
+}
+
+Result<std::vector<SecretFile>> TaskController::secret_files() const {
+  return task_files(stored_.assigned, container_.config().spec.container,
+                    template_context(stored_.assigned, node_.options));
 }
 
 Status TaskController::save_container() {

@@ -65,6 +65,7 @@ class TaskController final : private ContainerOwner {
 
   Intent intent() const override;
   ImageNeed image_need() const override;
+  Result<std::vector<SecretFile>> secret_files() const override;
   Status save_container() override;
 
   asio::awaitable<void> step();

@@ -22,6 +22,7 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/containers/secret_files.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/options.hpp"
@@ -70,6 +71,8 @@ class ContainerOwner {
   virtual Intent intent() const = 0;
   // Asked before each pull, because credentials may change while a container waits.
   virtual ImageNeed image_need() const = 0;
+  // Its secrets and configs, with their data. Errors: as a step's.
+  virtual Result<std::vector<SecretFile>> secret_files() const = 0;
   // Writes the StoredContainer to disk. Errors: internal.
   virtual Status save_container() = 0;
 };

@@ -12,13 +12,14 @@ namespace skep::agent {
 
 // The context outlives the step.
 using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
-MakeStep files_step, network_step, image_step, mounts_step, health_step, runtime_step;
+MakeStep files_step, network_step, image_step, mounts_step, secrets_step, health_step, runtime_step;
 
 inline constexpr MakeStep* kContainerSteps[] = {
     files_step,    // /etc/hosts, /etc/hostname, /etc/resolv.conf; the log folder
     network_step,  // its namespace and interfaces
     image_step,    // pulls if need be
     mounts_step,   // binds, volumes and tmpfs
+    secrets_step,  // its secrets and configs, in memory
     health_step,   // decides whether it has a check
     runtime_step,  // creates the container
 };

@@ -54,6 +54,9 @@ Json normalised(const model::TaskSpec& task) {
   spec.task.container.image = model::full_image_name(spec.task.container.image);
   // Docker's CLI sorts the mounts on every service update.
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
+  for (const model::FileKind* kind : model::kFileKinds) {  // and lists these in any order
+    std::ranges::sort(spec.task.container.*kind->references, {}, &model::FileReference::target);
+  }
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();
   return Json::parse(value_text(spec.task));
