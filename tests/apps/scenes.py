@@ -43,6 +43,14 @@ def the_stack_starts():
 
 
 @scene
+def a_second_deploy_restarts_nothing():
+    before = tasks()
+    deploy()
+    wait_until_serving()
+    expect("replaced services", replaced_since(before), set())
+
+
+@scene
 def images_and_mounts_are_honoured():
     owner_of_first_process = ("stat", "-c", "%U", "/proc/1")
     expect("the user that the entrypoint chose", run_in("site_db", *owner_of_first_process), "postgres")

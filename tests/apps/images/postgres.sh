@@ -9,6 +9,7 @@ if [ "$(id -u)" = 0 ]; then
   chmod 700 "$PGDATA"
   exec /usr/bin/setpriv --reuid postgres --regid postgres --init-groups "$0" "$@"
 fi
+[ -z "${POSTGRES_PASSWORD_FILE:-}" ] || POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
   echo "${POSTGRES_PASSWORD:?}" | initdb --pwfile=/dev/stdin --auth-local=trust --auth-host=md5 --encoding=UTF8
   echo 'host all all all md5' >>"$PGDATA/pg_hba.conf"

@@ -10,9 +10,9 @@ services:
   proxy:
     image: nginx:${PROXY_TAG}
     ports: ["8080:80"]
+    configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
     networks: [front]
     volumes:
-      - ./proxy.conf:/etc/nginx/conf.d/default.conf:ro
       - ./wait-for-app.sh:/docker-entrypoint.d/wait-for-app.sh:ro
       - ./html:/usr/share/nginx/html:ro
       - ./html/index.html:/usr/share/nginx/errors/50x.html:ro
@@ -37,7 +37,8 @@ services:
   db:
     image: postgres:${DB_TAG}
     networks: [back]
-    environment: {POSTGRES_PASSWORD: "it's a $$ecret"}
+    environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db_password}
+    secrets: [db_password]
     volumes:
       - db:/var/lib/postgresql/data
       - ./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro
@@ -61,3 +62,5 @@ services:
 
 networks: {front: {}, back: {}}
 volumes: {db: {}, cache: {}}
+configs: {proxy: {file: ./proxy.conf}}
+secrets: {db_password: {file: ./db_password.txt}}
