@@ -37,6 +37,8 @@ struct AgentOptions {
   std::chrono::milliseconds audit_period{4'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
+  // The same for an update's task that listens on none of them, since it replaces one that serves.
+  std::chrono::milliseconds update_listen_wait_max{60'000};
   // How long a task waits for a registry to send layers, if the node has an image of that tag.
   std::chrono::milliseconds pull_silence_max{10'000};
   // How long a task that has ended keeps its network, while its sockets still have data to send.

@@ -228,22 +228,36 @@ asio::awaitable<void> TaskController::starting_step() {
     co_await container_.changed().changed();
     note_health();
   }
-  if (!checked) co_await await_listening();
+  std::string deaf;
+  if (!checked) deaf = co_await await_listening();
   if (!goes_on()) co_return;
+  if (!deaf.empty()) warn({ErrorKind::deadline, deaf});
   // The error is the only text that `service ps` shows.
-  advance(TaskState::running, "started", container_.warnings());
+  const std::string warnings = container_.warnings();
+  advance(TaskState::running, "started", warnings.empty() ? deaf : warnings);
 }
 
-asio::awaitable<void> TaskController::await_listening() {
-  const auto limit = base::mono_time() + node_.options.listen_wait_max;
+asio::awaitable<std::string> TaskController::await_listening() {
+  using Listens = TaskNetworks::Listens;
+  const base::MonoTime begun = base::mono_time();
   std::chrono::milliseconds pause = kListenPauseFirst;
-  while (goes_on() && base::mono_time() < limit) {
-    const Result<bool> listens = co_await node_.networks.listens(stored_.assigned.task);
+  while (goes_on()) {
+    const Result<Listens> listens = co_await node_.networks.listens(stored_.assigned.task);
     if (!listens) warn(listens.error());
-    if (listens.value_or(true)) co_return;
+    if (listens.value_or(Listens::enough) == Listens::enough) break;
+    const bool deaf = *listens == Listens::on_none;
+    const auto limit = deaf && stored_.assigned.task.by_update
+                           ? node_.options.update_listen_wait_max
+                           : node_.options.listen_wait_max;
+    if (base::mono_time() - begun >= limit) {
+      if (!deaf) break;
+      co_return "listened on none of its published ports within " +
+          std::to_string(limit.count() / 1000) + " s";
+    }
     co_await container_.changed().changed_within(pause);
     pause = std::min(pause * 2, kListenPauseMax);
   }
+  co_return "";
 }
 
 asio::awaitable<void> TaskController::running_step() {

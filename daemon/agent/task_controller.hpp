@@ -81,7 +81,8 @@ class TaskController final : private ContainerOwner {
   // Whether the task is held back, and has a volume that its predecessor may still need on another
   // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   bool must_leave_volumes_to_predecessor() const;
-  asio::awaitable<void> await_listening();
+  // Returns a warning if it gave up on a task that listens on none of its ports.
+  asio::awaitable<std::string> await_listening();
   // Whether the process runs, and nothing says that it has to stop.
   bool goes_on() const;
   // Brings the status up to date with the container's health.

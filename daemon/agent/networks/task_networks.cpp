@@ -298,15 +298,17 @@ LocalNetwork::KnownEndpoints TaskNetworks::overlay_endpoints() const {
   return {std::move(all), all_known_};
 }
 
-asio::awaitable<Result<bool>> TaskNetworks::listens(model::Task task) {
+asio::awaitable<Result<TaskNetworks::Listens>> TaskNetworks::listens(model::Task task) {
   std::set<model::Port> targets;
   for (const model::PortConfig& port : cluster_.ports_of(task)) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
   // Right after a restart the ports are unknown, and no manager would receive the result anyway.
-  if (targets.empty()) co_return !cluster_.awaits_ports();
+  if (targets.empty()) co_return cluster_.awaits_ports() ? Listens::on_some : Listens::enough;
   SKEP_CO_TRY_ASSIGN(const auto open, co_await namespaces_.listening(task.id.str(), targets));
-  co_return targets.size() > kAwaitedTargetsMax ? !open.empty() : open == targets;
+  if (open.empty()) co_return Listens::on_none;
+  co_return targets.size() > kAwaitedTargetsMax || open == targets ? Listens::enough
+                                                                   : Listens::on_some;
 }
 
 asio::awaitable<Result<bool>> TaskNetworks::is_sending(model::TaskId task) {

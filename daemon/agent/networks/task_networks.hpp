@@ -70,7 +70,8 @@ class TaskNetworks final : public Networks {
   // Whether the task listens on the targets of all its published TCP ports. One is enough if there
   // are more than kAwaitedTargetsMax: such a program, an FTP server say, opens them on demand.
   static constexpr size_t kAwaitedTargetsMax = 16;
-  boost::asio::awaitable<Result<bool>> listens(model::Task task);
+  enum class Listens : uint8_t { on_none, on_some, enough };
+  boost::asio::awaitable<Result<Listens>> listens(model::Task task);
   // Whether a TCP socket of the task has data left for a peer that answers. The kernel goes on
   // sending it after the process has exited. Errors: internal.
   boost::asio::awaitable<Result<bool>> is_sending(model::TaskId task);

@@ -217,6 +217,26 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(world.is(task, TaskState::running));
 }
 
+// Regression: an update stopped a serving task for one that needed 20 s to listen.
+TEST_CASE_METHOD(NetworkedNode,
+                 "a task that doesn't listen is reported, and an update waits longer for it") {
+  skep::testing::need_root();
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  task.task.by_update = GENERATE(false, true);
+  publish(8080);
+  world.start_agent();
+  connect();
+  if (task.task.by_update) {
+    REQUIRE(world.is(task, TaskState::starting));
+    world.loop.restart();
+    world.loop.run_for(std::chrono::milliseconds(200));
+    CHECK(world.last(task).state == TaskState::starting);
+  } else {
+    REQUIRE(world.is(task, TaskState::running));
+    CHECK(world.last(task).error.starts_with("listened on none of its published ports"));
+  }
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it listens") {
   skep::testing::need_root();
   publish(8080);
