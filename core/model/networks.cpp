@@ -124,7 +124,7 @@ Status validate_endpoint(const EndpointSpec& endpoint) {
   for (const PortConfig& config : endpoint.ports) {
     if (config.target == 0) return wrong("a port has no TargetPort");
     if (config.name.size() > kNameLengthMax) return wrong("a name must be at most 63 characters");
-    const Port port{config.published, file.protocol};
+    const Port port{config.published, config.protocol};
     if (port.number != 0 && !published.insert(port).second) {
       return wrong("port " + port_text(port) + " is published twice");
     }
