@@ -106,17 +106,19 @@ TEST_CASE("when all turns are taken, a client that reads slowly is cut off too")
   for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));
   Client late = world.connect();
   asio::write(late, asio::buffer(std::string("GET /tasks HTTP/1.0\r\n\r\n")));
-  std::string bytes(16 << 10, '\0');
-  auto next_read = std::chrono::steady_clock::now();
-  world.serve_until([&] {
-    if (std::chrono::steady_clock::now() < next_read) return false;
-    next_read += std::chrono::milliseconds(100);
+  // Each round leaves the server waiting for a second, and then takes a tenth of each list at most.
+  std::string bytes(160 << 10, '\0');
+  for (int round = 0; round < 6 && late.available() == 0; ++round) {
     for (Client& one : slow)
       (void)recv(one.native_handle(), bytes.data(), bytes.size(), MSG_DONTWAIT);
-    return late.available() > 0;
-  });
-  CHECK(std::ranges::any_of(
-      slow, [&](Client& one) { return !world.body_of(one).ends_with("\r\n0\r\n\r\n"); }));
+    world.serve_until([&] {
+      return late.available() > 0 ||
+             std::ranges::all_of(slow, [](Client& one) { return one.available() > (64u << 10); });
+    });
+    world.loop().run_for(std::chrono::seconds(1));
+  }
+  // Nobody has read to the end, and nobody has paused for 3 s.
+  CHECK(late.available() > 0);
 }
 
 TEST_CASE("the matches of a short id prefix aren't all counted") {
