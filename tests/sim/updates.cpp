@@ -224,7 +224,7 @@ class Run {
                        std::to_string(config.parallelism));
     }
     for (const auto& [slot, count] : wanted) {
-      if (count > 2) return fail_with("slot " + std::to_string(slot) + " has more than two tasks");
+      if (count > 2) return fail_with("slot " + slot.str() + " has more than two tasks");
     }
     if (!calm_ || config.parallelism == 0) return;
     const size_t replicas = replicas_of(*spec());
