@@ -65,10 +65,12 @@ std::string job_failure(const Slots& slots) {
     if (rows.state == SlotState::given_up && failed++ == 0) example = &newest(rows.tasks);
   }
   if (example == nullptr) return {};
-  const std::string& error = example->status.error;
+  const TaskState state = example->status.state;
+  std::string why = example->status.error;
+  if (state != TaskState::failed && state != TaskState::rejected) why = "it had to leave its node";
+  if (why.empty()) why = model::task_state_name(state);
   return "job failed in " + std::to_string(failed) + " of " + std::to_string(slots.size()) +
-         " slots; " + model::task_name(*example) + ": " +
-         (error.empty() ? "it had to leave its node" : error);
+         " slots; " + model::task_name(*example) + ": " + why;
 }
 
 // A failed job is shown as a paused update, the only state for which Docker's clients stop waiting.
