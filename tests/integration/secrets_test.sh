@@ -34,7 +34,7 @@ expect 1 tmpfs_count 2
 
 # The data is in no answer, no event and no file of any node.
 answers=$(docker secret inspect password; docker config inspect --pretty app.conf; docker service inspect app
-  on_worker inspect "$(on_worker ps -q)"; docker events --since 0 --until "$(($(date +%s) + 1))")
+  on_worker inspect "$(on_worker ps -q)"; docker events --since 10m --until "$(($(date +%s) + 1))")
 expect_match 'secret create .*name=password' echo "$answers"
 expect_failure grep -F -e "$password" -e "$(printf %s "$password" | base64)" <<<"$answers"
 expect '' sh -c "find '$SKEP_PLAYGROUND_DIR'/$SKEP_PLAYGROUND_PREFIX* -xdev -type f -size -20M -exec grep -lF $password {} + || true"
