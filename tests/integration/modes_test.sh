@@ -26,11 +26,11 @@ docker network create -d overlay back >/dev/null
 expect_match converged service create --name monitor --mode global --network back --update-monitor 100ms $image "${idle[@]}"
 expect "global 2/2" counts monitor
 expect_match "^monitor\.$(docker info -f '{{.Swarm.NodeID}}')\.\w{25}$" docker ps --format '{{.Names}}'
-expect_match '^Address 2: ' docker exec "$(docker ps -q)" nslookup tasks.monitor
+expect 2 docker exec "$(docker ps -q)" sh -c 'nslookup -type=a tasks.monitor | grep -c ^Name:'
 refused "scale can only be used" "$SKEP" service scale monitor=3
 
 # Jobs.
-expect_match "3 out of 3 complete" service create --name batch --mode replicated-job --replicas 3 --max-concurrent 2 $image true
+expect_match "job complete" service create --name batch --mode replicated-job --replicas 3 --max-concurrent 2 $image true
 expect "replicated job 0/2 (3/3 completed)" counts batch
 expect_match "job complete" service create --name each --mode global-job $image true
 expect "global job 0/0 (2/2 completed)" counts each
