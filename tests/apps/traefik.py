@@ -7,7 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import subprocess
 
-from images import HERE
+from images import HERE, push
 from playground import NODES, Reality, folder, wait_until
 from stack import PORT, VARIABLES, docker
 from traffic import Load, address_of, converged, differs, expect, get, wrong_port
@@ -22,7 +22,10 @@ def site_containers():
     return {id for node in NODES for id in docker("ps -q --filter name=web_site", node=node).split()}
 
 
+# Of the image, Traefik needs only the dynamic loader.
+push("nginx", "traefik", config={"Entrypoint": ["/traefik"], "Cmd": None, "StopSignal": None})
 deploy("2.4.34")
+converged("web_traefik")
 old = converged("web_site")
 single, = converged("web_single")
 expect("nodes of the site", {one.node for one in old}, set(NODES))

@@ -1,10 +1,9 @@
-# Traefik in front of two web servers. It is one static program, so a bind stands in for its image.
+# Traefik in front of two web servers. The program is too large to push and pull, so it comes by a bind.
 version: "3.8"
 
 services:
   traefik:
-    image: busybox:1.28.3
-    entrypoint: /traefik
+    image: traefik
     command:
       - --entrypoints.web.address=:80
       - --entrypoints.web.transport.lifecycle.gracetimeout=1s
