@@ -90,7 +90,7 @@ class UpdatePass {
   bool is_unfinished(const SlotTasks& slot) const;
   bool to_change(const SlotTasks& slot);
   void count_progress();
-  static bool waits_for_a_node(const SlotTasks& slot, const Task& task);
+  bool waits_for_a_node(const SlotTasks& slot, const Task& task) const;
   model::WallTime free_since(const SlotTasks& slot, const Task& task);
   bool failed_too_often(const std::vector<Failure>& failures);
   void apply_failure_action();
@@ -318,9 +318,10 @@ model::WallTime UpdatePass::free_since(const SlotTasks& slot, const Task& task) 
 }
 
 // For example, a task that lost its node and finds no other. It waits like any other task and
-// doesn't count for or against the update.
-bool UpdatePass::waits_for_a_node(const SlotTasks& slot, const Task& task) {
-  return !task.node && !task.status.error.empty() && slot.old.empty();
+// doesn't count for or against the update. One that waits for its own slot's room does count.
+bool UpdatePass::waits_for_a_node(const SlotTasks& slot, const Task& task) const {
+  return !task.node && !task.status.error.empty() && slot.old.empty() &&
+         !frees_room_soon(draft_, task);
 }
 
 void UpdatePass::count_progress() {
