@@ -72,9 +72,10 @@ Status check_slots(const Decision& decision, const Slots& slots) {
 
 // Users may lower the parallelism at any time, so it counts only when a slot is begun or stopped.
 Status check_parallelism(const Decision& decision, const Slots& slots) {
-  const model::UpdateConfig config =
-      config_in_force(decision.service, *decision.after.spec_of(decision.service));
-  uint64_t changing = 0;  // slots whose new task hasn't run for the delay
+  const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
+  const model::UpdateConfig config = config_in_force(decision.service, spec);
+  const model::Nanoseconds deadline = model::progress_deadline(spec.labels).value();
+  uint64_t changing = 0;  // slots whose new task hasn't run for the delay, and isn't overdue
   uint64_t down = 0;      // slots that gave up their old task for one that is about to run
   bool begins = false;
   bool stops = false;
@@ -82,7 +83,8 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
     const SlotTasks& tasks = slot.second;
     const auto has = [&](const auto& test) { return std::ranges::any_of(tasks, test); };
     const auto is_old = [&](const TaskRow& task) {
-      return !is_current(decision.after, decision.service, *task);
+      return task->desired != TaskState::remove &&
+             !is_current(decision.after, decision.service, *task);
     };
     const bool old_serves = has([&](const TaskRow& task) { return is_old(task) && serves(task); });
     begins |= old_serves && has([&](const TaskRow& task) {
@@ -94,7 +96,7 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
     changing += has([&](const TaskRow& task) {
       if (!is_live(task) || !task->by_update || is_old(task)) return false;
       if (serves(task)) return task->status.applied_at + config.delay > decision.time;
-      return task->node || old_serves;
+      return (task->node || old_serves) && task->meta.created_at + deadline > decision.time;
     });
     if (has(serves) || !has(is_old)) continue;
     stops |= has([&](const TaskRow& task) {
@@ -129,7 +131,9 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
     return broken(short_name(*task) + " stays on a node that is drained or removed");
   }
   if (!is_down(node) || is_drained(node)) return {};
-  const bool in_grace = decision.time < node->status.down_since + grace_of(decision, *task);
+  // A decision's time is read just before its requests run.
+  const model::WallTime since = node->status.down_since;
+  const bool in_grace = std::max(decision.time, since) < since + grace_of(decision, *task);
   if (is_live(task) && !in_grace) {
     return broken(short_name(*task) + " is wanted on a node that is down, beyond its grace");
   }
@@ -201,7 +205,9 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
   const uint64_t replicas = filled.size();
   decision.before.each_task_of_service(decision.service.id, [&](const TaskRow& before) {
     const TaskRow task = decision.after.task(before->id);
-    const bool died = task && task->status.state == TaskState::failed;
+    // Without history, a task that fails is deleted at once.
+    const bool died =
+        task ? task->status.state == TaskState::failed : before->wanted() && before->node;
     if (!before->ended() && (died || !may_stay(decision.after, *before))) floor_.reset();
   });
   if (floor_ && floor_->slots != filled) floor_.reset();

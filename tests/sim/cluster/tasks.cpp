@@ -107,6 +107,7 @@ void Tasks::take(Container& container, TaskState state) {
   }
   if (state == TaskState::preparing) status.holds_addresses = !task.addresses.empty();
   if (state == TaskState::ready) status.container.emplace();
+  container.dead = container.dead && state <= TaskState::running;
   status.state = state;
   status.timestamp = base::wall_now();
   report_({task.id, status});
