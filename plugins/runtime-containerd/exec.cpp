@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <fstream>
 #include <utility>
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
@@ -44,6 +45,14 @@ bool asks_the_same_process(const json& one, const json& other) {
   return std::ranges::all_of(kExecMembers, [&](const char* member) {
     return one.value(member, json()) == other.value(member, json());
   });
+}
+
+// The cgroup is checked because the number may be from another PID namespace than the driver's.
+bool leads_group_in(pid_t pid, const std::string& container) {
+  if (pid <= 1 || getpgid(pid) != pid) return false;
+  std::string cgroups;
+  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/cgroup"), cgroups, '\0');
+  return cgroups.find(container) != std::string::npos;
 }
 
 void throw_unless_running(const RpcStatus& status, const std::string& id) {
@@ -236,7 +245,8 @@ json Execs::signal(const json& request) {
     const std::optional<ProcessRecord> there = at_containerd(request);
     const auto pid =
         static_cast<pid_t>(there && there->status() == types::RUNNING ? there->pid() : 0);
-    if (pid > 1 && getpgid(pid) == pid && kill(-pid, static_cast<int>(message.signal())) == 0) {
+    if (leads_group_in(pid, message.container_id()) &&
+        kill(-pid, static_cast<int>(message.signal())) == 0) {
       return json::object();
     }
   }
