@@ -99,7 +99,10 @@ asio::awaitable<void> monitor_health(StepContext& container) {
   if (const std::shared_ptr<const Container> row = container.node.table.get(container.config.id)) {
     co_await recover_image_config(container, row->image_id);
     if (const std::optional<model::HealthCheck> check = check_of(container)) {
-      co_await probe_forever(container, *check, row->started_at);
+      // A runtime driver need not report the start.
+      const model::WallTime start =
+          row->started_at ? row->started_at : container.node.options.clock();
+      co_await probe_forever(container, *check, start);
     }
     base::log_warning("agent", container.config.name + " has lost the health check of its image");
     set_health(container, std::nullopt);
