@@ -74,8 +74,9 @@ bool has_balancer(const Demand& demand, const Offer& offer) {
                                                  &model::EnginePlugin::type) > 0;
 }
 
+// A node that reports no level is taken to be at the lowest.
 bool reads_spec(const Demand& demand, const Offer& offer) {
-  return description_of(offer).feature_level >= demand.level;
+  return std::max(description_of(offer).feature_level, model::FeatureLevel::base) >= demand.level;
 }
 
 struct Filter {
