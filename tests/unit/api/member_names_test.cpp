@@ -45,8 +45,8 @@ TEST_CASE("every level of a service spec is case-insensitive") {
 TEST_CASE("the last of two spellings of a member wins") {
   CHECK(service(R"({"Name":"a","name":"b"})").name == "b");
   CHECK(service(R"({"name":"b","Name":"a"})").name == "a");
-  CHECK(refusal(R"({"Mode":{"Global":{},"global":null}})").empty());
-  CHECK_FALSE(refusal(R"({"Mode":{"global":null,"Global":{}}})").empty());
+  CHECK(service(R"({"Mode":{"Global":{},"global":null}})").mode == model::Mode());
+  CHECK(service(R"({"Mode":{"global":null,"Global":{}}})").mode == model::Mode(model::Global()));
 }
 
 TEST_CASE("the keys of labels, options and sysctls stay as they are") {
@@ -60,7 +60,7 @@ TEST_CASE("the keys of labels, options and sysctls stay as they are") {
 
 TEST_CASE("unimplemented features are rejected in any spelling") {
   for (const char* text :
-       {R"({"mode":{"global":{}}})", R"({"endpointspec":{"ports":[{"publishmode":"Host"}]}})",
+       {R"({"endpointspec":{"ports":[{"publishmode":"Host"}]}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"cluster"}]}}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"imageoptions":{"x":1}}]}}})"}) {
     INFO(text);
