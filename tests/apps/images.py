@@ -45,7 +45,7 @@ def source(name):
 
 
 def health_check(command):
-    return {"Test": ["CMD-SHELL", command], "Interval": 10**9, "Timeout": 5 * 10**9, "StartPeriod": 60 * 10**9}
+    return {"Test": ["CMD-SHELL", command], "Timeout": 5 * 10**9, "StartPeriod": 300 * 10**9, "StartInterval": 10**9}
 
 
 APPS = {

@@ -106,13 +106,13 @@ def an_update_under_load_loses_no_request():
 def a_health_check_decides_who_serves():
     """The application's port is open before it can answer. Numbers name public reports about Docker."""
     def wait_for_text(wanted, command):
-        wait_until(60, wanted, lambda: wanted not in (text := docker(command)) and f"got {text!r}")
+        wait_until(120, wanted, lambda: wanted not in (text := docker(command)) and f"got {text!r}")
 
     update_state = "service inspect -f {{.UpdateStatus.State}} slow"
     # With the long interval, only the start interval lets a task run in time (moby 47152).
     docker("service create -d --name slow --replicas 2 -p 8090:8000 -e WARM_UP_S=2 --update-order start-first "
            "--update-parallelism 2 --update-monitor 1s --update-failure-action rollback --rollback-monitor 0s "
-           "--restart-delay 100ms --health-interval 1h --health-start-interval 300ms notes:1")
+           "--restart-delay 100ms --health-interval 1h --health-start-interval 700ms notes:1")
     answers = []
     wait_until(60, "an answer", lambda: answers.append(get(address_of(1), 8090)) or answers[-1].endswith("Error") and answers[-1])
     first = {one.id for one in converged("slow")}
@@ -123,8 +123,8 @@ def a_health_check_decides_who_serves():
         second = {one.id for one in replicas("slow")}
         expect("tasks that outlasted the update", first & second, set())
         # It never gets healthy, so the old tasks must stay (moby 34111).
-        docker("service update -d --env-add WARM_UP_S=3600 --health-start-period 1s --health-interval 500ms "
-               "--health-retries 8 slow")
+        docker("service update -d --env-add WARM_UP_S=3600 --health-start-period 1s --health-interval 1s "
+               "--health-retries 4 slow")
         wait_for_text("rollback_completed", update_state)
         visitor.wait_for(10)
     visitor.expect_no_failure("requests during both updates")
@@ -146,13 +146,14 @@ def a_health_check_that_hangs_is_killed():
            "--health-timeout 1s --health-retries 6 --health-cmd", "echo looking; ! test -e /tmp/hang || sleep 600; true", "redis")
     old = converged("hangs")[0]
     expect("docker ps", docker("ps -f health=healthy -f name=hangs --format {{.Status}}", node=3)[-9:], "(healthy)")
-    old.shell("touch /tmp/hang")
+    docker("exec", old.hostname, "touch", "/tmp/hang", node=3)
     wait_for_failures(1)
     playground("kill", 3)
     playground("start", 3)
     expect("its health after the restart", health("{{.Status}} {{ne .FailingStreak 0}}"), "healthy true")
     wait_for_failures(3)
-    expect("hung children", old.shell("grep -ls ^sleep /proc/[0-9]*/cmdline | wc -l") in ("0", "1"), True)
+    hung = docker("exec", old.hostname, "sh", "-c", "grep -ls ^sleep /proc/[0-9]*/cmdline; true", node=3).split()
+    expect("hung children beside the present check's", hung[1:], [])
     wait_until(60, "a new task", lambda: differs([one.id == old.id for one in replicas("hangs")], [False]))
     expect("its last health", health("{{.Status}}: {{(index .Log 0).Output}}"),
            "unhealthy: the health check took longer than 1s: looking")

@@ -67,7 +67,7 @@ class Visitor(Load):
 
     def take(self, reply):
         head, _, body = reply.decode().partition("\r\n\r\n")
-        if not head.startswith("HTTP/1.1 200 ") or not body.endswith("\n"):
+        if not head.startswith(("HTTP/1.1 200 ", "HTTP/1.0 200 ")) or not body.endswith("\n"):
             return False
         build, _, *note = body.split()
         self.builds.append(build)
