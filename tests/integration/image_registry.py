@@ -52,7 +52,7 @@ def index_of(build):
     settings = {"User": "1000:1001", "Env": [f"BUILD={build}"], "Volumes": {"/data": {}}, "WorkingDir": None,
                 "Entrypoint": [""], "Cmd": ["sh", "-c", "trap 'exit 7' USR1; trap 'exit 0' TERM; sleep 600 & wait"],
                 "StopSignal": "SIGUSR1" if build == "one" else "",
-                "Healthcheck": {"Test": ["CMD", "true"], "StartPeriod": 60 * 10**9, "StartInterval": 5 * 10**7},
+                "Healthcheck": {"Test": ["CMD-SHELL", "true"], "StartPeriod": 60 * 10**9, "StartInterval": 5 * 10**7},
                 "ExposedPorts": {"80/tcp": {}}, "Labels": None, "OnBuild": None}  # builders end on nulls
     ours = {"os": "linux", "architecture": architecture()}
     config = put("application/vnd.oci.image.config.v1+json",
