@@ -13,7 +13,8 @@ worker=$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}2
 on_worker() { docker -H "unix://$worker/skep.sock" "$@"; }
 inside() { on_worker exec "$(on_worker ps -q -f name=app | head -n1)" sh -c "$1"; }
 reads() { [[ $(inside "cat $1") == "$2" ]]; }
-tmpfs_count() { playground exec "$1" -- grep -c "/run/secrets/[0-9a-f]* tmpfs" /proc/self/mounts || true; }
+tmpfs_count() { playground exec "$1" -- awk '/\/run\/secrets\/[0-9a-f]+ tmpfs/ { n++ } END { print n + 0 }' /proc/self/mounts; }
+files_with() { grep -rlF -D skip --exclude-dir=containerd -e "$1" "$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX"[12] || (($? == 1)); }
 has_tmpfs() { [[ $(tmpfs_count "$1") == "$2" ]]; }
 rejected() { docker service ps --no-trunc "$1" | grep -F "$2"; }
 
@@ -37,7 +38,8 @@ answers=$(docker secret inspect password; docker config inspect --pretty app.con
   on_worker inspect "$(on_worker ps -q)"; docker events --since 10m --until "$(($(date +%s) + 1))")
 expect_match 'secret create .*name=password' echo "$answers"
 expect_failure grep -F -e "$password" -e "$(printf %s "$password" | base64)" <<<"$answers"
-expect '' sh -c "find '$SKEP_PLAYGROUND_DIR'/$SKEP_PLAYGROUND_PREFIX* -xdev -type f -size -20M -exec grep -lF $password {} + || true"
+expect_match 'agent\.db' files_with ROLE=reader  # the search does see what a node stores
+expect '' files_with "$password"
 
 playground kill 2 >/dev/null && playground start 2 >/dev/null
 wait_until 20 reads /run/secrets/db "$password"
