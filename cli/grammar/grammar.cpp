@@ -142,7 +142,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
   return report(group, sentence, kExitFailure);
 }
 
-// Reports a word that stands where a command should and is none. CLI11 would go on to the words
+// Reports an unknown word in the place of a command. Otherwise CLI11 would go on to the words
 // after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
 std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& words) {
   const CommandRecord* group = &root;

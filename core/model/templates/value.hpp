@@ -37,7 +37,7 @@ class Value {
   const int64_t* integer() const { return std::get_if<int64_t>(&held_); }
   const List* list() const;
   const Object* object() const;
-  // An object's member; null if there is none, or if this is no object.
+  // The member called `name`. Null if it is missing, or if this value isn't an object.
   const Value* find(std::string_view name) const;
 
   bool is_none() const { return held_.index() == 0; }

@@ -150,7 +150,7 @@ Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, co
   return {};
 }
 
-// A check that says nothing is none. Some clients always send one, and it must not replace tasks.
+// An empty check counts as absent. Some clients always send one, and it must not replace tasks.
 Status parse_health_check(const Json& json, model::ContainerSpec& spec, const Path& path) {
   SKEP_TRY(Codec<std::optional<model::HealthCheck>>::parse(json, spec.health_check, path));
   if (spec.health_check == model::HealthCheck{}) spec.health_check.reset();
