@@ -7,6 +7,8 @@ foreach(name walkthrough swap apparmor)
     --timeout 1100 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
   set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
 endforeach()
+# Its load nearly fills an emulated processor. Beside a second guest, requests time out although nothing is wrong.
+set_tests_properties(vm_swap PROPERTIES RUN_SERIAL ON)
 
 # lb-ipvs with the network drivers alone.
 add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 800
