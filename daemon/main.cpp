@@ -30,6 +30,7 @@
 #include "daemon/base/config.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/base/memory.hpp"
 #include "daemon/membership/node.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/version.hpp"
@@ -123,6 +124,7 @@ int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
   base::set_log_level(config->log_level);
+  base::limit_arenas();
   std::signal(SIGPIPE, SIG_IGN);
   api::ApiSocket socket(
       {config->api_socket, config->api_group, membership::sibling_program("skep-socket")});
@@ -130,6 +132,7 @@ int run(const Arguments& arguments) {
   if (!outcome) return report(outcome.error());
   asio::io_context loop(1);
   async::spawn(loop.get_executor(), socket.replace_lost_keepers());
+  async::spawn(loop.get_executor(), base::trim_memory_when_quiet());
   asio::co_spawn(loop, live(loop, std::move(*config), socket.listener()),
                  [&](std::exception_ptr failure, Status status) {
                    outcome = std::move(status);

@@ -2,12 +2,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/worker_pool.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace skep::host {
 
 WorkerPool::~WorkerPool() {
   for (std::thread& thread : threads_) thread.join();
+  if (retired_.joinable()) retired_.join();
 }
 
 bool WorkerPool::run(std::string key, std::function<void()> job) {
@@ -36,13 +38,25 @@ bool WorkerPool::close(std::chrono::milliseconds patience) {
   return quiet;
 }
 
+// Takes the calling thread off the list. Requires: the mutex is held.
+void WorkerPool::retire() {
+  if (retired_.joinable()) retired_.join();
+  const auto self = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
+  retired_ = std::move(*self);
+  threads_.erase(self);
+}
+
 void WorkerPool::serve() {
   std::unique_lock lock(mutex_);
   for (;;) {
     ++idle_;
-    ready_changed_.wait(lock, [this] { return !ready_.empty() || (closed_ && unfinished_ == 0); });
+    ready_changed_.wait_for(lock, idle_max_,
+                            [this] { return !ready_.empty() || (closed_ && unfinished_ == 0); });
     --idle_;
-    if (ready_.empty()) return;
+    if (ready_.empty()) {
+      if (!closed_) retire();  // once it is closed, the list belongs to the destructor
+      return;
+    }
     Job job = std::move(ready_.front());
     ready_.pop_front();
     lock.unlock();

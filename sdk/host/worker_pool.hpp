@@ -1,7 +1,8 @@
 // A thread pool for blocking jobs. Jobs with the same key run in order, one at a time.
 //
 // A thread is added whenever a job is ready and no thread is idle, up to a limit; beyond that, jobs
-// queue. Jobs that wait for their key are set aside and occupy no thread.
+// queue. Jobs that wait for their key are set aside and occupy no thread. A thread that has been idle
+// for a while ends, so a burst of jobs doesn't cost memory for ever.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +21,9 @@ namespace skep::host {
 
 class WorkerPool {
  public:
-  explicit WorkerPool(size_t threads_max) : threads_max_(threads_max) {}
+  explicit WorkerPool(size_t threads_max,
+                      std::chrono::milliseconds idle_max = std::chrono::seconds(10))
+      : threads_max_(threads_max), idle_max_(idle_max) {}
   // Requires: close() returned true.
   ~WorkerPool();
   WorkerPool(const WorkerPool&) = delete;
@@ -40,14 +43,17 @@ class WorkerPool {
     std::function<void()> work;
   };
   void serve();
+  void retire();
 
   const size_t threads_max_;
+  const std::chrono::milliseconds idle_max_;
   std::mutex mutex_;
   std::condition_variable ready_changed_;
   std::condition_variable quiet_;
   std::deque<Job> ready_;
   std::unordered_map<std::string, std::deque<Job>> held_;  // running key -> its waiting jobs
   std::vector<std::thread> threads_;
+  std::thread retired_;  // the last one that ended; the next one joins it
   size_t idle_ = 0;
   size_t unfinished_ = 0;
   bool closed_ = false;

@@ -6,7 +6,7 @@ target_compile_definitions(plugin_host_small PRIVATE
 skep_warnings(plugin_host_small)
 
 add_executable(plugin_host_test death_test.cpp fault_test.cpp helper_test.cpp instance_test.cpp
-  output_test.cpp refusal_words_test.cpp wire_test.cpp)
+  output_test.cpp refusal_words_test.cpp wire_test.cpp worker_pool_test.cpp)
 target_link_libraries(plugin_host_test PRIVATE skep_plugin_process skep_test_main)
 target_compile_definitions(plugin_host_test PRIVATE
   SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
