@@ -181,6 +181,24 @@ def start_on_overlay(engine, options):
     return seconds.values()
 
 
+def start_with_files(engine, options):
+    """(a) on one worker, alternating: without files, and with two secrets and a config."""
+    def reference(noun, name):
+        made = engine.call("POST", f"/{noun.lower()}s/create", {"Name": name, "Data": "A" * 4096})
+        return {f"{noun}ID": made["ID"], f"{noun}Name": name, "File": {"Name": name, "UID": "0", "GID": "0", "Mode": 0o444}}
+
+    files = {"Secrets": [reference("Secret", "one"), reference("Secret", "two")], "Configs": [reference("Config", "site")]}
+    seconds = [], []
+    for _ in range(3 * options.runs):  # the difference is small beside the noise
+        for with_files in random.sample((False, True), 2):
+            template = {"ContainerSpec": {"Image": engine.image()} | (files if with_files else {}),
+                        "Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]}}
+            seconds[with_files].append(timed(lambda: engine.create("timed", 1, **template), "one replica",
+                                             lambda: engine.running("timed") == 1))
+            remove(engine, "timed")
+    return seconds
+
+
 def scale_many(engine, options):
     """(b) 1 to many over all nodes, and (c) back to one container."""
     up_s, down_s, ctr_s = [], [], []
@@ -298,6 +316,7 @@ def measure(options):
     one, one_ctr = start_one(engine, options, seccomp=True)
     unconfined, unconfined_ctr = start_one(engine, options, seccomp=False)
     plain, present, absent = start_on_overlay(engine, options)
+    bare, with_files = start_with_files(engine, options)
     up, down, many_ctr = scale_many(engine, options)
     probe, ctr_exec, traffic = health_checks(engine, options)
     pss, rss, count = idle_memory(options.nodes, options.idle_minutes)
@@ -308,12 +327,14 @@ def measure(options):
     row("  on a worker, no overlay", plain)
     row("  on an overlay that the node has", present)
     row("  on an overlay new to the node", absent)
+    row("  two secrets and a config; none", with_files, bare)
     row(f"scale 1 to {options.replicas}, all Running", up, many_ctr)
     row(f"scale {options.replicas} to 1, one container left", down)
     row("CPU of a health check; ctr task exec", probe, ctr_exec)
     row("first good check to traffic (goal 100)", traffic)
     added = [(statistics.median(one) - statistics.median(plain)) * 1e3 for one in (present, absent)]
     print(f"an overlay adds {added[0]:.0f} ms (goal: at most 20), and {added[1]:.0f} ms to its first task on a node")
+    print(f"the files add {(statistics.median(with_files) - statistics.median(bare)) * 1e3:.1f} ms (goal: at most 5)")
     print(f"idle worker after {options.idle_minutes:g} min: PSS {pss / 1024:.1f} MiB, RSS {rss / 1024:.1f} MiB, "
           f"{count} processes (skepd and its helpers)")
     if added[0] > 20:
