@@ -68,6 +68,10 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   apps/CMakeLists.txt
   endurance/CMakeLists.txt
   vm/CMakeLists.txt)
+# ThreadSanitizer has nothing to find in suites that never start a thread.
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
+  list(FILTER suites EXCLUDE REGEX "^unit/(codec|identity|planner|raft|routing|schema|store)/")
+endif()
 foreach(suite ${suites})
   get_filename_component(folder ${suite} DIRECTORY)
   string(REGEX REPLACE "/.*" "" CMAKE_DIRECTORY_LABELS ${folder})

@@ -3,7 +3,9 @@ add_executable(test_storage archive_test.cpp sqlite_log_store_test.cpp persister
   crash_test.cpp disk_fault_test.cpp snapshot_test.cpp key_test.cpp)
 target_link_libraries(test_storage PRIVATE skep_test_main skep_persister skep_faulty_disk)
 skep_warnings(test_storage)
-add_test(NAME unit_storage COMMAND test_storage)
-if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
-  set_tests_properties(unit_storage PROPERTIES TIMEOUT 900)
+add_test(NAME unit_storage COMMAND test_storage ~[sweep])
+# The sweeps over power cuts and flipped bits use one thread, and take most of the time.
+if(NOT CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
+  add_test(NAME unit_storage_sweeps COMMAND test_storage [sweep])
+  set_tests_properties(unit_storage_sweeps PROPERTIES TIMEOUT 900 COST 1000)  # starts first
 endif()

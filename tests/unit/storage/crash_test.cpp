@@ -209,7 +209,8 @@ void crash_and_check(uint64_t seed, uint64_t cut, int steps) {
 
 }  // namespace
 
-TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves nothing partial") {
+TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves nothing partial",
+          "[sweep]") {
   constexpr int kSteps = 30;
   constexpr uint64_t kSeed = 1;
   uint64_t operations = 0;
@@ -223,7 +224,7 @@ TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves no
   for (uint64_t cut = 0; cut < operations; ++cut) crash_and_check(kSeed, cut, kSteps);
 }
 
-TEST_CASE("random power cuts in long runs with fresh seeds") {
+TEST_CASE("random power cuts in long runs with fresh seeds", "[sweep]") {
   const uint64_t base = std::random_device{}();
   for (uint64_t i = 0; i < 20; ++i) crash_and_check(base + i, (base + i * 7919) % 1000, 70);
 }

@@ -329,7 +329,7 @@ TEST_CASE("trap 32: a log that ends before the commit index is refused, not adju
         "raft log on disk: entry 9 was committed but the log ends at entry 3");
 }
 
-TEST_CASE("any single bit flip at rest is detected or harmless") {
+TEST_CASE("any single bit flip at rest is detected or harmless", "[sweep]") {
   size_t found = 0;
   std::mt19937_64 random(11);
   for (int i = 0; i < 300; ++i) {
