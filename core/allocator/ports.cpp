@@ -15,10 +15,16 @@ using model::Port;
 using model::PortConfig;
 using model::PortProtocol;
 using PortList = std::vector<PortConfig>;
-using PortOwners = std::map<Port, model::ServiceId>;  // none: the cluster itself
+struct PortOwner {
+  model::ServiceId service;  // none: the cluster itself
+  model::PublishMode mode = model::PublishMode::ingress;
+};
+using PortOwners = std::map<Port, PortOwner>;
 
-PortList ports_asked(const model::ServiceSpec& spec) {
-  return spec.endpoint ? spec.endpoint->ports : PortList();
+void add_owner(PortOwners& owners, const PortList& ports, model::ServiceId service) {
+  for (const PortConfig& port : ports) {
+    if (port.published != 0) owners.try_emplace(port.on_node(), PortOwner{service, port.mode});
+  }
 }
 
 PortOwners owners_beside(const store::View& view, model::ServiceId self) {
@@ -37,19 +43,31 @@ PortOwners owners_beside(const store::View& view, model::ServiceId self) {
     reserve(number, PortProtocol::tcp);
   });
   view.each_service([&](const store::Row<model::Service>& service) {
-    if (service->id == self) return;
-    for (const PortConfig& port : service->ports)
-      owners[{port.published, port.protocol}] = service->id;
+    if (service->id != self) add_owner(owners, service->ports, service->id);
   });
   return owners;
 }
 
+// Adds the other services' host-mode ports, including those whose number a node chose.
+void add_host_owners(const store::View& view, model::ServiceId self, PortOwners& owners) {
+  view.each_service([&](const store::Row<model::Service>& service) {
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+    if (service->id == self || spec->task.host_ports.empty()) return;
+    add_owner(owners, spec->task.host_ports, service->id);
+    view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
+      if (task->wanted()) add_owner(owners, task->status.host_ports, service->id);
+    });
+  });
+}
+
 // The message for a conflict with another service matches Docker's.
-tl::unexpected<Error> port_taken(const store::View& view, Port port, model::ServiceId owner) {
-  if (const store::Row<model::Service> service = view.service(owner)) {
+tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner owner) {
+  if (const store::Row<model::Service> service = view.service(owner.service)) {
+    const bool of_host = owner.mode == model::PublishMode::host;
     return fail(ErrorKind::invalid, "port '" + std::to_string(port.number) +
                                         "' is already in use by service '" + service->name + "' (" +
-                                        owner.str() + ") as an ingress port");
+                                        service->id.str() + ") as " +
+                                        (of_host ? "a host-published port" : "an ingress port"));
   }
   return fail(ErrorKind::invalid,
               "port " + model::port_text(port) +
@@ -72,7 +90,7 @@ void keep_numbers(const model::Service& service, const PortList& asked, PortList
     const auto [match, end] = chosen.equal_range({port.name, port.protocol, port.target});
     if (port.published != 0 || match == end) continue;
     port.published = chosen.extract(match).mapped();
-    owners[{port.published, port.protocol}] = service.id;
+    owners[port.on_node()] = {service.id};
   }
 }
 
@@ -102,16 +120,26 @@ Status choose_numbers(store::Draft& draft, PortList& ports, const PortOwners& ow
 
 Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
                                 const model::ServiceSpec& spec) {
-  PortList ports = ports_asked(spec);
-  if (ports.empty()) return ports;
+  PortList ports = model::ingress_ports_of(spec);
+  const PortList& host_ports = spec.task.host_ports;
+  if (ports.empty() && host_ports.empty()) return ports;
   const store::Row<model::Service> service = draft.service(id);
-  const PortList before = service ? ports_asked(*draft.spec_of(*service)) : PortList();
-  if (ports == before) return service->ports;
+  const store::Row<model::ServiceSpec> present = service ? draft.spec_of(*service) : nullptr;
+  const PortList before = present ? model::ingress_ports_of(*present) : PortList();
+  if (present && ports == before && host_ports == present->task.host_ports) return service->ports;
 
   PortOwners owners = owners_beside(draft, id);
+  for (const PortConfig& port : host_ports) {
+    const auto owner = owners.find(port.on_node());
+    if (port.published != 0 && owner != owners.end())
+      return port_taken(draft, owner->first, owner->second);
+  }
+  if (ports.empty()) return ports;
+  add_owner(owners, host_ports, id);
+  add_host_owners(draft, id, owners);
   for (const PortConfig& port : ports) {
     if (port.published == 0) continue;
-    const auto [owner, was_free] = owners.try_emplace({port.published, port.protocol}, id);
+    const auto [owner, was_free] = owners.try_emplace(port.on_node(), PortOwner{id});
     if (!was_free) return port_taken(draft, owner->first, owner->second);
   }
   if (service) keep_numbers(*service, before, ports, owners);

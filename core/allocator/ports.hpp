@@ -5,6 +5,9 @@
 // the port's name, protocol and target are unchanged. Other services' rows are read only when the
 // ports change.
 //
+// Host-mode ports get no number here. Services may share one, since the scheduler keeps their tasks
+// apart, but an ingress port is on every node and so excludes it.
+//
 // The rules: docs/semantics.md#published-ports
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -18,7 +21,7 @@ namespace skep::allocator {
 inline constexpr uint16_t kChosenPortMin = 30000;
 inline constexpr uint16_t kChosenPortMax = 32767;
 
-// Returns the ports of the valid `spec` in order, each with a number. Call it before the service's
+// Returns the ingress ports of the valid `spec` in order, each with a number. Call it before the service's
 // row changes (a new service has none), and after all other checks: it advances the cluster's
 // cursor. Errors leave the draft unchanged: invalid (another service or skep uses the port),
 // exhausted.

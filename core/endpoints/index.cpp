@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
 #include "core/update/match.hpp"
@@ -47,7 +48,9 @@ std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec
                                                         const model::ServiceSpec& present) {
   if (ports_of(own) == ports_of(present) || !update::replaces_tasks(own.task, present.task))
     return std::nullopt;
-  return ports_of(own);
+  std::vector<model::PortConfig> ports = model::ingress_ports_of(own);
+  if (ports == model::ingress_ports_of(present)) return std::nullopt;
+  return ports;
 }
 
 // The service's name and aliases on a network; none if the spec doesn't have that network.

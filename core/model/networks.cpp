@@ -104,6 +104,9 @@ Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
   if (networks.size() > kAttachmentsMax) return wrong("more than 256 networks");
   for (const NetworkAttachment& network : networks) {
     if (network.target.empty()) return wrong("a network has no Target");
+    if (is_node_network(network.target) && !network.aliases.empty()) {
+      return wrong("the network " + network.target + " has no names, so it takes no aliases");
+    }
     if (network.aliases.size() > kAliasesMax) return wrong("more than 256 aliases on one network");
     for (const std::string& alias : network.aliases) {
       if (!is_alias(alias)) return wrong("alias '" + alias.substr(0, 200) + "' is not a DNS name");
@@ -117,7 +120,10 @@ Status validate_endpoint(const EndpointSpec& endpoint) {
     return fail(ErrorKind::invalid, "EndpointSpec.Ports: " + why);
   };
   if (endpoint.ports.size() > kPortsMax) return wrong("more than 4096 ports");
-  if (endpoint.mode == EndpointMode::dnsrr && !endpoint.ports.empty()) {
+  const auto of_host =
+      static_cast<size_t>(std::ranges::count(endpoint.ports, PublishMode::host, &PortConfig::mode));
+  if (of_host > kHostPortsMax) return wrong("more than 256 ports in host mode");
+  if (endpoint.mode == EndpointMode::dnsrr && endpoint.ports.size() > of_host) {
     return wrong("a port published with ingress mode can't be used with dnsrr mode");
   }
   std::set<Port> published;
@@ -132,13 +138,61 @@ Status validate_endpoint(const EndpointSpec& endpoint) {
   return {};
 }
 
-Status refuse_local_network(std::string_view name) {
-  if (name == "host") {
-    return fail(ErrorKind::unimplemented, "not implemented yet: services on the host network");
+Status validate_host_network(const ServiceSpec& spec) {
+  if (!joins(spec.task, kHostNetwork)) return {};
+  const auto wrong = [](const std::string& field, const std::string& what) {
+    return fail(ErrorKind::invalid, field + ": a service on the host network can't " + what);
+  };
+  if (spec.task.networks.size() > 1) return wrong("TaskTemplate.Networks", "join another network");
+  if (!ingress_ports_of(spec).empty()) {
+    return wrong("EndpointSpec.Ports", "publish a port in ingress mode; use host mode, or no port");
   }
-  if (name != "bridge" && name != "none") return {};
-  return fail(ErrorKind::denied, "network " + std::string(name) +
-                                     " cannot be used with services: it is local to a node");
+  for (const auto& [name, value] : spec.task.container.sysctls) {
+    if (!name.starts_with("net.") && !name.starts_with("net/")) continue;
+    return wrong("TaskTemplate.ContainerSpec.Sysctls", "set " + name + ", which is the node's");
+  }
+  return {};
+}
+
+bool is_node_network(std::string_view name) {
+  return name == kHostNetwork || name == kBridgeNetwork;
+}
+
+Status refuse_local_network(std::string_view name) {
+  if (name != "none") return {};
+  return fail(ErrorKind::denied, "network none cannot be used with services");
+}
+
+bool joins(const TaskSpec& spec, std::string_view node_network) {
+  return std::ranges::any_of(
+      spec.networks, [&](const NetworkAttachment& one) { return one.target == node_network; });
+}
+
+std::vector<NetworkId> overlays_of(const TaskSpec& spec) {
+  std::vector<NetworkId> ids;
+  for (const NetworkAttachment& attachment : spec.networks) {
+    if (!is_node_network(attachment.target)) ids.push_back(network_of(attachment));
+  }
+  return ids;
+}
+
+std::vector<PortConfig> ingress_ports_of(const ServiceSpec& spec) {
+  std::vector<PortConfig> ports = spec.endpoint.value_or(EndpointSpec()).ports;
+  std::erase_if(ports, [](const PortConfig& port) { return port.mode != PublishMode::ingress; });
+  return ports;
+}
+
+std::vector<PortConfig> host_ports_of(const ServiceSpec& spec) {
+  std::vector<PortConfig> ports = spec.endpoint.value_or(EndpointSpec()).ports;
+  std::erase_if(ports, [](const PortConfig& port) { return port.mode != PublishMode::host; });
+  const bool on_host = joins(spec.task, kHostNetwork);
+  for (PortConfig& port : ports) {
+    port.name.clear();
+    if (on_host) port.published = port.target;
+  }
+  std::sort(ports.begin(), ports.end());
+  if (on_host) ports.erase(std::unique(ports.begin(), ports.end()), ports.end());
+  return ports;
 }
 
 NetworkId network_of(const NetworkAttachment& attachment) {
@@ -146,8 +200,7 @@ NetworkId network_of(const NetworkAttachment& attachment) {
 }
 
 bool has_addresses_for(const Task& task, const TaskSpec& spec) {
-  return std::ranges::equal(task.addresses, spec.networks, {}, &NetworkAddress::network,
-                            network_of);
+  return std::ranges::equal(task.addresses, overlays_of(spec), {}, &NetworkAddress::network);
 }
 
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network) {

@@ -12,9 +12,14 @@ namespace skep::model {
 
 inline constexpr uint16_t kManagerPortDefault = 2377;
 inline constexpr size_t kPortsMax = 4096;       // per service: its row and spec fit one log entry
+inline constexpr size_t kHostPortsMax = 256;    // per service: each is in every task's status
 inline constexpr size_t kAttachmentsMax = 256;  // per service: each is an interface in every task
 inline constexpr size_t kAliasesMax = 256;      // per attachment: each is sent to the nodes
 inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
+
+// The networks of a node that a service can name. They have no rows, and these names are their ids.
+inline constexpr const char* kHostNetwork = "host";
+inline constexpr const char* kBridgeNetwork = "bridge";
 
 // Parses an address pool and checks that it can hold subnets with prefix length `subnet_size`.
 Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);
@@ -26,13 +31,27 @@ Status validate_attachments(const std::vector<NetworkAttachment>& networks);
 // Checks each port on its own, against the other ports and against the mode.
 Status validate_endpoint(const EndpointSpec& endpoint);
 
-// Rejects Docker's node-local network names as a service's network. Errors: unimplemented for
-// "host", denied for "bridge" and "none".
-Status refuse_local_network(std::string_view name);
+// Checks that a service on the host network asks for nothing that needs a namespace of its own.
+Status validate_host_network(const ServiceSpec& spec);
 
-// The network that an attachment in a stored spec refers to.
+// Whether `name` is kHostNetwork or kBridgeNetwork.
+bool is_node_network(std::string_view name);
+// Errors: denied for "none", Docker's third predefined network, which a service can't have.
+Status refuse_local_network(std::string_view name);
+// Whether the spec names this network of the node.
+bool joins(const TaskSpec& spec, std::string_view node_network);
+// The cluster's networks in a stored spec, in order.
+std::vector<NetworkId> overlays_of(const TaskSpec& spec);
+
+// The ports of the spec that all nodes publish, in order.
+std::vector<PortConfig> ingress_ports_of(const ServiceSpec& spec);
+// The value of TaskSpec::host_ports. They are sorted and have no names, because a change replaces
+// tasks. On the host network nothing is translated, so each is published as its target.
+std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
+
+// The network that an attachment in a stored spec refers to; none for a network of the node.
 NetworkId network_of(const NetworkAttachment& attachment);
-// Whether the task has exactly one address for each network of `spec`.
+// Whether the task has exactly one address for each overlay of `spec`.
 bool has_addresses_for(const Task& task, const TaskSpec& spec);
 // Null if none of `addresses` is on that network.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);

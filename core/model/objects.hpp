@@ -57,6 +57,23 @@ struct Port {
   auto operator<=>(const Port&) const = default;
 };
 
+enum class PublishMode : uint8_t {
+  ingress,  // on every node, for all tasks of the service
+  host,     // on the node of each task, for that task alone
+};
+
+// A port that nodes publish for a service.
+struct PortConfig {
+  std::string name;
+  PortProtocol protocol = PortProtocol::tcp;
+  uint16_t target = 0;     // in the container
+  uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator or the task's node chooses
+  PublishMode mode = PublishMode::ingress;
+  auto operator<=>(const PortConfig&) const = default;
+
+  Port on_node() const { return {published, protocol}; }
+};
+
 // "tcp" or "udp".
 std::string_view protocol_name(PortProtocol protocol);
 // "8080/tcp".
@@ -380,7 +397,8 @@ struct LogDriver {
 
 // A network that a service's tasks join.
 struct NetworkAttachment {
-  std::string target;  // the network's id; a request may also use its name or an id prefix
+  // The network's id, "host" or "bridge". A request may also use a name or an id prefix.
+  std::string target;
   std::vector<std::string> aliases;  // extra names for the service on this network
   bool operator==(const NetworkAttachment&) const = default;
 };
@@ -400,6 +418,9 @@ struct TaskSpec {
   // Binds of Docker's socket and data folder get skep's (docker_paths.hpp). Set by the API, never
   // shown.
   bool maps_docker_paths = false;
+  // The service's host-mode ports, which are part of what a task runs. Set by the planner
+  // (host_ports_of() in networks.hpp), never shown.
+  std::vector<PortConfig> host_ports = {};
   bool operator==(const TaskSpec&) const = default;
 };
 
@@ -417,15 +438,6 @@ struct UpdateConfig {
 };
 
 enum class EndpointMode : uint8_t { vip, dnsrr };
-
-// A port that every node publishes for a service.
-struct PortConfig {
-  std::string name;
-  PortProtocol protocol = PortProtocol::tcp;
-  uint16_t target = 0;     // in the container
-  uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator chooses
-  bool operator==(const PortConfig&) const = default;
-};
 
 struct EndpointSpec {
   EndpointMode mode = EndpointMode::vip;
@@ -514,8 +526,8 @@ struct Service {
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
   // Absent if the last spec change replaced no task and there was no update to continue.
   std::optional<UpdateStatus> update_status;
-  // Allocated for the spec: a number for each port, and a virtual IP on each network unless the
-  // mode is dnsrr.
+  // Allocated for the spec: a number for each ingress port, and a virtual IP on each overlay unless
+  // the mode is dnsrr.
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
   std::optional<JobStatus> job;  // present if and only if the mode is one of the two jobs
@@ -579,6 +591,8 @@ struct TaskStatus {
   bool health_checked = false;
   // Its health check has failed, and its node is stopping it. It gets no new connections.
   bool unhealthy = false;
+  // The host-mode ports that lead to the task, each with its number. Empty once it has ended.
+  std::vector<PortConfig> host_ports = {};
   bool operator==(const TaskStatus&) const = default;
 };
 
@@ -624,7 +638,7 @@ struct Task {
   // Was told to stop only because its node was down. If the node returns before a replacement is
   // told to run, the task is wanted again.
   bool lost_node = false;
-  // One per network, in spec order. Set before placement and kept until they are freed.
+  // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
   bool operator==(const Task&) const = default;
 

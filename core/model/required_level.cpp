@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 
@@ -27,6 +28,12 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return has_templates(s.task.container); }},
     {"a bind of Docker's socket or data folder", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.maps_docker_paths; }},
+    {"a host-mode port", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return !host_ports_of(s).empty(); }},
+    {"the network host or bridge", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return joins(s.task, kHostNetwork) || joins(s.task, kBridgeNetwork);
+     }},
     {"the label skep.api", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kApiLabel)); }},
     {"a health check", FeatureLevel::stacks, ReadBy::all_nodes,

@@ -4,6 +4,7 @@
 
 #include "core/model/docker_paths.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -29,6 +30,14 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec, const Service
         "an update stops all tasks of this service before it starts new ones, so Traefik will fail "
         "its requests for about half a minute: use the update order start-first, or more replicas "
         "than are updated at once, or shorten the gap with the label skep.drain=0s");
+  }
+  if (spec.endpoint && joins(spec.task, kHostNetwork)) {
+    for (const PortConfig& port : spec.endpoint->ports) {
+      if (port.published == 0 || port.published == port.target) continue;
+      warnings.push_back("on the host network no port is translated: the tasks answer on " +
+                         std::to_string(port.target) + ", not on " +
+                         std::to_string(port.published));
+    }
   }
   if (before && predates_docker_paths(*before) && spec.task.maps_docker_paths) {
     warnings.emplace_back(

@@ -359,7 +359,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update, true));
   if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback, false));
   if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));
-  return {};
+  return validate_host_network(spec);
 }
 
 Status validate_network_spec(const NetworkSpec& spec) {

@@ -156,8 +156,7 @@ void Addresses::serve_service(store::Draft& draft, model::Service service) {
   const store::Row<model::ServiceSpec> spec = draft.spec_of(service);
   const List held = std::exchange(service.virtual_ips, {});
   if (!spec->endpoint || spec->endpoint->mode == model::EndpointMode::vip) {
-    for (const model::NetworkAttachment& attachment : spec->task.networks) {
-      const model::NetworkId network = model::network_of(attachment);
+    for (const model::NetworkId network : model::overlays_of(spec->task)) {
       if (const NetworkAddress* kept = model::address_on(held, network)) {
         service.virtual_ips.push_back(*kept);
       } else if (available(network, Claim(service.id))) {
@@ -182,15 +181,13 @@ void Addresses::serve_task(store::Draft& draft, Task task) {
   if (!needs_addresses(draft, task)) return;
   const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
   task.addresses.clear();  // an update may have changed its spec before placement
-  for (const model::NetworkAttachment& attachment : spec->task.networks) {
-    const model::NetworkId network = model::network_of(attachment);
+  const std::vector<model::NetworkId> overlays = model::overlays_of(spec->task);
+  for (const model::NetworkId network : overlays) {
     if (available(network, Claim(task))) continue;
     task.status.error = why_no_address(draft, network);
     return draft.put(std::move(task));
   }
-  for (const model::NetworkAttachment& attachment : spec->task.networks) {
-    task.addresses.push_back(take(draft, model::network_of(attachment)));
-  }
+  for (const model::NetworkId network : overlays) task.addresses.push_back(take(draft, network));
   task.status.error.clear();
   draft.put(std::move(task));
 }

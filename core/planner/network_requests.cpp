@@ -103,6 +103,7 @@ Status remove_network(store::Draft& draft, model::NetworkId id) {
 Status resolve_networks(const store::View& view, model::TaskSpec& task) {
   std::set<model::NetworkId> seen;
   for (model::NetworkAttachment& attachment : task.networks) {
+    if (model::is_node_network(attachment.target)) continue;
     SKEP_TRY(model::refuse_local_network(attachment.target));
     SKEP_TRY_ASSIGN(const store::Row<model::Network> network, find_target(view, attachment));
     if (network->ingress) {

@@ -22,8 +22,8 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
 // gone. Errors: not_found, denied (ingress), conflict (a service or a wanted task uses it).
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
-// Replaces each network's name or id prefix in `task` with the id. Errors: not_found, denied (a
-// node-local network), invalid (ingress, an ambiguous prefix, a network given twice).
+// Replaces each network's name or id prefix in `task` with the id. Errors: not_found, denied (the
+// network none), invalid (ingress, an ambiguous prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 
 }  // namespace skep::planner

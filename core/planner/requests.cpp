@@ -11,6 +11,7 @@
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
@@ -119,6 +120,7 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids) {
   if (spec.name.empty()) spec.name = made_up_name(draft, ids);
+  spec.task.host_ports = model::host_ports_of(spec);
   SKEP_TRY(acceptable(spec));
   if (draft.service_by_name(spec.name)) {
     return fail(ErrorKind::conflict,
@@ -175,6 +177,7 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
+  spec.task.host_ports = model::host_ports_of(spec);
   SKEP_TRY(acceptable(spec));
   const store::Row<model::ServiceSpec> present = draft.spec_of(*service);
   if (spec.name != present->name) {
@@ -389,6 +392,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     if (status.container)
       status.container->container_id.resize(
           std::min(status.container->container_id.size(), kReportTextMax));
+    status.host_ports.resize(std::min(status.host_ports.size(), model::kHostPortsMax));
+    for (model::PortConfig& port : status.host_ports) port.name.clear();
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;
     // applied_at is when the task entered this state, so other changes don't reset it.

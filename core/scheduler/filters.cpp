@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/required_level.hpp"
 
 namespace skep::scheduler {
@@ -61,12 +62,18 @@ bool has_platform(const Demand& demand, const Offer& offer) {
   return demand.platforms.empty() || std::ranges::any_of(demand.platforms, fits);
 }
 
+bool has_free_host_ports(const Demand& demand, const Offer& offer) {
+  return std::ranges::none_of(demand.spec->task.host_ports, [&](const model::PortConfig& port) {
+    return offer.load.host_ports.contains(port.on_node());
+  });
+}
+
 bool is_below_limit(const Demand& demand, const Offer& offer) {
   return demand.copies_max == 0 || offer.copies < demand.copies_max;
 }
 
 bool has_overlay(const Demand& demand, const Offer& offer) {
-  return demand.spec->task.networks.empty() || has_plugin(offer, {"Network", "overlay"});
+  return !demand.joins_overlay || has_plugin(offer, {"Network", "overlay"});
 }
 
 bool has_balancer(const Demand& demand, const Offer& offer) {
@@ -91,6 +98,7 @@ constexpr Filter kFilters[] = {
     {&has_volume_drivers, "missing plugin on {}"},
     {&meets_constraints, "scheduling constraints not satisfied on {}"},
     {&has_platform, "unsupported platform on {}"},
+    {&has_free_host_ports, "host-mode port already in use on {}"},
     {&is_below_limit, "max replicas per node limit exceed"},
     {&has_overlay, "no overlay network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
@@ -103,7 +111,10 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
                  const model::SpecKey& key) {
   Demand demand{&spec, key};
   const store::Row<model::Service> service = view.service(key.service);
-  demand.publishes = service && !service->ports.empty();
+  demand.publishes =
+      (service && !service->ports.empty()) ||
+      (!spec.task.host_ports.empty() && !model::joins(spec.task, model::kHostNetwork));
+  demand.joins_overlay = !model::overlays_of(spec.task).empty();
   demand.level = model::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);

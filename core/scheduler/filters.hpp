@@ -26,7 +26,8 @@ struct Demand {
   uint64_t copies_max = 0;  // replicas on one node; 0: no limit
   std::vector<model::Platform> platforms;
   std::vector<std::string> volume_drivers;  // that a node may lack
-  bool publishes = false;                   // the service has ports now, whatever this spec says
+  bool publishes = false;  // the task needs a balancer, or its service has ports now
+  bool joins_overlay = false;
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
 };
 

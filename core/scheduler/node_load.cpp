@@ -16,6 +16,14 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
     reserved_nano_cpus += by * spec->task.reservations->nano_cpus;
     reserved_memory_bytes += by * spec->task.reservations->memory_bytes;
   }
+  const auto count_ports = [&](const std::vector<model::PortConfig>& ports) {
+    for (const model::PortConfig& port : ports) {
+      if (port.published != 0 && (host_ports[port.on_node()] += by) == 0)
+        host_ports.erase(port.on_node());
+    }
+  };
+  if (spec) count_ports(spec->task.host_ports);
+  count_ports(task.status.host_ports);  // for the numbers that the node chose
   if (!task.wanted() || task.outgoing) return;
   active_tasks += static_cast<size_t>(by);
   size_t& of_service = active_of_service[task.service];

@@ -6,7 +6,7 @@
 // dropped draft.
 //
 // A task counts as active while it is wanted and no rolling update is about to stop it.
-// It holds its reservation until it has ended, wanted or not.
+// It holds its reservation and its host-mode ports until it has ended, wanted or not.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -30,6 +30,7 @@ struct NodeLoad {
   int64_t reserved_nano_cpus = 0;
   int64_t reserved_memory_bytes = 0;
   std::map<model::ServiceId, size_t> active_of_service;
+  std::map<model::Port, int64_t> host_ports;  // those that are taken, with a count above 0
   std::map<model::SpecKey, std::vector<model::WallTime>> failures;
 
   // Adds a task to this node's counts, or removes it. Its spec is read from `view`.

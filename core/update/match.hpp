@@ -3,7 +3,7 @@
 // Only the task template matters: changing the replica count, service labels or update settings
 // replaces nothing. Two parts of the template can change under a running task: placement
 // constraints that its node still meets, and registry credentials once the image is pulled. Such a
-// task adopts the new spec in place. So does a task whose service changed only its published ports:
+// task adopts the new spec in place. So does a task whose service changed only its ingress ports:
 // after a later update, its spec says on which ports it serves (core/endpoints/entries.hpp).
 //
 // Compares each version of the spec once, however many tasks have it.

@@ -19,10 +19,10 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
     return fail(ErrorKind::precondition,
                 "service " + service.name + " does not have a previous spec");
   }
-  for (const model::NetworkAttachment& attachment : previous->task.networks) {
-    if (draft.network(model::network_of(attachment))) continue;
+  for (const model::NetworkId network : model::overlays_of(previous->task)) {
+    if (draft.network(network)) continue;
     return fail(ErrorKind::not_found,
-                "network " + attachment.target + " of the previous spec was removed");
+                "network " + network.str() + " of the previous spec was removed");
   }
   if (const Status files = store::files_exist(draft, previous->task.container); !files) {
     return fail(files.error().within("the previous spec can't run any more"));

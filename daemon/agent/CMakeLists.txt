@@ -17,7 +17,7 @@ skep_library(skep_agent
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
-    networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
+    networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
   LINK skep_async skep_model skep_endpoints skep_health skep_netcheck skep_drivers Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite)
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")

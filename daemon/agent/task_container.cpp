@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_container.hpp"
 
+#include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -28,10 +29,17 @@ Status add_swarm_labels(const AssignedTask& assigned, const AgentOptions&, model
   return {};
 }
 
+Status name_after_node(const AssignedTask&, const AgentOptions& options, model::TaskSpec* spec) {
+  std::string& hostname = spec->container.hostname;
+  if (hostname.empty() && model::joins(*spec, model::kHostNetwork)) hostname = options.hostname;
+  return {};
+}
+
 using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
 constexpr SpecRewrite kSpecRewrites[] = {
     fill_in_templates,
     add_swarm_labels,
+    name_after_node,
 };
 
 }  // namespace

@@ -128,6 +128,7 @@ Status TaskController::save_container() {
 
 asio::awaitable<void> TaskController::run() {
   if (was_prepared()) container_.adopt(phase_of(stored_.status));
+  if (!stored_.status.host_ports.empty()) show_host_ports();
   while (listed_) {
     const bool ended = stored_.status.state > TaskState::running;
     if (ended && !erased_ && stored_.assigned.task.desired >= TaskState::remove) {
@@ -205,8 +206,23 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
 }
 
+// The ports are opened this late because a task may be prepared beside the one that has them.
+asio::awaitable<Result<int64_t>> TaskController::start() {
+  if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
+    SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.networks.open_host_ports(id()));
+    show_host_ports();
+    publish_status();
+  }
+  co_return co_await container_.start();
+}
+
+void TaskController::show_host_ports() {
+  node_.table.change(container_.config().id,
+                     [this](Container& row) { row.host_ports = stored_.status.host_ports; });
+}
+
 asio::awaitable<void> TaskController::start_step() {
-  const Result<int64_t> pid = co_await container_.start();
+  const Result<int64_t> pid = co_await start();
   if (pid) {
     stored_.status.container = model::ContainerStatus{container_.config().id, *pid, 0};
     if (!stored_.status.health_checked) co_return;
@@ -384,6 +400,12 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   if (state > TaskState::running && container_.exit() &&
       node_.networks.is_backend(stored_.assigned.task))
     stored_.status.holds_addresses = !stored_.container.endpoints.empty();
+  // A successor starts on this report, so the ports must be free by then.
+  if (state > TaskState::running && !stored_.assigned.spec->host_ports.empty()) {
+    node_.networks.cluster().close_host_ports(id());
+    stored_.status.host_ports.clear();
+    show_host_ports();
+  }
   stored_.status.state = state;
   stored_.status.message = message;
   stored_.status.error = std::move(error);

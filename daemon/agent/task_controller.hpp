@@ -78,6 +78,9 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<void> erase();
 
   asio::awaitable<Status> prepare();
+  // Opens its host-mode ports, and starts the process. Returns the pid.
+  asio::awaitable<Result<int64_t>> start();
+  void show_host_ports();
   // Whether the task is held back, and has a volume that its predecessor may still need on another
   // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   bool must_leave_volumes_to_predecessor() const;

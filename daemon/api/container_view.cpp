@@ -109,9 +109,29 @@ Json mounts_json(const Container& c) {
   return list;
 }
 
+constexpr const char* kEveryAddress = "0.0.0.0";
+
+// The host-mode ports by their targets: {"80/tcp": [...]}.
+Json bindings_json(const Container& c) {
+  Json bindings = Json::object();
+  for (const model::PortConfig& port : c.host_ports) {
+    bindings[model::port_text({port.target, port.protocol})].push_back(
+        Json{{"HostIp", kEveryAddress}, {"HostPort", std::to_string(port.published)}});
+  }
+  return bindings;
+}
+
 Json ports_json(const Container& c) {
   Json list = Json::array();
+  const Json bound = bindings_json(c);
+  for (const model::PortConfig& port : c.host_ports) {
+    list.push_back(Json{{"IP", kEveryAddress},
+                        {"PrivatePort", port.target},
+                        {"PublicPort", port.published},
+                        {"Type", model::protocol_name(port.protocol)}});
+  }
   for (const std::string& port : c.exposed_ports) {
+    if (bound.contains(port)) continue;
     const auto number = static_cast<uint16_t>(std::strtoul(port.c_str(), nullptr, 10));
     list.push_back(Json{{"PrivatePort", number}, {"Type", port.substr(port.find('/') + 1)}});
   }
@@ -229,7 +249,7 @@ Json host_config_json(const Container& c) {
                {"Privileged", false},
                {"ReadonlyRootfs", c.spec.read_only},
                {"Binds", nullptr},
-               {"PortBindings", Json::object()},
+               {"PortBindings", bindings_json(c)},
                {"LogConfig", Json{{"Type", "json-file"}, {"Config", Json::object()}}},
                {"CapAdd", list_or_null(c.spec.capability_add)},
                {"CapDrop", list_or_null(c.spec.capability_drop)},
@@ -244,6 +264,7 @@ Json host_config_json(const Container& c) {
 
 Json network_settings_json(const Container& c) {
   Json json = {{"Bridge", ""}, {"SandboxID", ""}, {"Ports", keys_json(c.exposed_ports, nullptr)}};
+  json["Ports"].update(bindings_json(c));
   // The bridge address also appears at the top level, where scripts look for it.
   for (const agent::ContainerNetwork& network : c.networks) {
     if (network.name != "bridge") continue;

@@ -128,6 +128,9 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   view.ports = service.ports;
   view.virtual_ips = service.virtual_ips;
   if (const auto spec = store.spec_of(service)) view.spec = *spec;
+  for (const model::PortConfig& port : view.spec.endpoint.value_or(model::EndpointSpec()).ports) {
+    if (port.mode == model::PublishMode::host) view.ports.push_back(port);
+  }
   if (service.previous_spec_version != 0) {
     if (const auto previous = store.spec({service.id, service.previous_spec_version})) {
       view.previous = *previous;

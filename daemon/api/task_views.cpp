@@ -70,8 +70,15 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
     // The task of an earlier run is about to go. Its spec version is as good as that run's number.
     view.job_iteration = std::min(task.spec_version, service->job->iteration);
   }
-  if (!serves || !service || service->ports.empty()) return view;
-  if (task.status.error.empty()) view.task.status.error = port_warning(*service);
+  if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it
+  if (!serves || !service || !task.status.error.empty()) return view;
+  if (!service->ports.empty()) view.task.status.error = port_warning(*service);
+  for (const model::PortConfig& port : task.status.host_ports) {
+    const auto node = store_.node(task.node);
+    if (!node || std::ranges::count(node->description.ports_in_use, port.on_node()) == 0) continue;
+    view.task.status.error =
+        "a process on the node has taken over host-mode port " + model::port_text(port.on_node());
+  }
   return view;
 }
 

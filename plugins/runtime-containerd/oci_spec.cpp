@@ -7,6 +7,7 @@
 #include <glob.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -354,6 +355,13 @@ json masked_paths() {
   return paths;
 }
 
+bool is_own_network(const std::string& netns) {
+  struct stat named {};
+  struct stat own {};
+  return stat(netns.c_str(), &named) == 0 && stat("/proc/thread-self/ns/net", &own) == 0 &&
+         named.st_dev == own.st_dev && named.st_ino == own.st_ino;
+}
+
 json linux_member(const json& request) {
   json namespaces = {{{"type", "pid"}}, {{"type", "ipc"}}, {{"type", "uts"}}, {{"type", "mount"}}};
   json network = {{"type", "network"}};
@@ -366,6 +374,7 @@ json linux_member(const json& request) {
   // These affect only the container: any user in it may bind any port and use ping.
   json sysctl = {{"net.ipv4.ip_unprivileged_port_start", "0"},
                  {"net.ipv4.ping_group_range", "0 2147483647"}};
+  if (is_own_network(network.value("path", std::string()))) sysctl.clear();  // not the node's
   sysctl.update(request.value("sysctls", json::object()));
 
   json member = {{"namespaces", namespaces},

@@ -150,7 +150,7 @@ ports_and_networks() {
     bad 1 400 "$port" POST /services/create "$(publishing other "{PublishedPort: ${port%/*}, Protocol: \"${port#*/}\"}")"
   done
   bad 1 400 'dnsrr' POST /services/create "$(publishing other '{PublishedPort: 8081}' dnsrr)"
-  bad 1 501 'PublishMode host' POST /services/create "$(publishing other '{PublishMode: "host"}')"
+  bad 1 400 "8080.* already in use by service 'shop'" POST /services/create "$(publishing other '{PublishMode: "host", PublishedPort: 8080}')"
 
   bad 1 400 'overlaps.*front' POST /networks/create "$(overlay other 10.9.0.128/25)"
   bad 1 400 'overlaps.*route' POST /networks/create "$(overlay other 10.77.0.0/25)"
@@ -162,7 +162,7 @@ ports_and_networks() {
   bad 1 409 'in use by service' DELETE /networks/front
   bad 1 409 'ingress network already exists' POST /networks/create "$(overlay other '' ',"Ingress":true')"
   bad 1 400 'ingress' POST /services/create "$(service other httpd ',"Networks":[{"Target":"ingress"}]')"
-  bad 1 501 'host network' POST /services/create "$(service other httpd ',"Networks":[{"Target":"host"}]')"
+  bad 1 400 'host network' POST /services/create "$(service other httpd ',"Networks":[{"Target":"host"},{"Target":"front"}]')"
   bad 1 403 'ingress' DELETE /networks/ingress
   call 1 DELETE /services/shop
   expect '' call 1 DELETE /networks/front

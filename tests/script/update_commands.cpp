@@ -99,6 +99,12 @@ const std::map<std::string, Setting> kSettings = {
        s.task.placement.emplace();
        if (v != "none") s.task.placement->constraints = {v};
      }},
+    {"host-port",
+     [](ServiceSpec& s, const std::string& v) {
+       s.endpoint.emplace().ports = {{.target = 80,
+                                      .published = static_cast<uint16_t>(std::stoul(v)),
+                                      .mode = model::PublishMode::host}};
+     }},
     {"per-node",
      [](ServiceSpec& s, const std::string& v) {
        s.task.placement.emplace().max_replicas_per_node = std::stoull(v);

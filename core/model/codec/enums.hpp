@@ -16,6 +16,12 @@ inline constexpr EnumTable<model::PortProtocol, proto::PortProtocol, 2>
         {model::PortProtocol::udp, proto::PORT_PROTOCOL_UDP},
     }};
 template <>
+inline constexpr EnumTable<model::PublishMode, proto::PublishMode, 2> kValues<model::PublishMode> =
+    {{
+        {model::PublishMode::ingress, proto::PUBLISH_MODE_INGRESS},
+        {model::PublishMode::host, proto::PUBLISH_MODE_HOST},
+    }};
+template <>
 inline constexpr EnumTable<model::NodeRole, proto::NodeRole, 2> kValues<model::NodeRole> = {{
     {model::NodeRole::worker, proto::NODE_ROLE_WORKER},
     {model::NodeRole::manager, proto::NODE_ROLE_MANAGER},

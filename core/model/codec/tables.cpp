@@ -58,6 +58,18 @@ void fields(auto& visit, Is<model::Port> auto& value) {
   SKEP_FIELD(protocol);
 }
 
+void fields(auto& visit, Is<model::PortConfig> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(target);
+  SKEP_FIELD(mode);
+  model::Port published{value.published, value.protocol};
+  visit(published, SKEP_WIRE(published));
+  if constexpr (kReads<decltype(visit)>) {
+    value.published = published.number;
+    value.protocol = published.protocol;
+  }
+}
+
 // --- cluster
 
 void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
@@ -313,6 +325,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
   SKEP_FIELD(maps_docker_paths);
+  SKEP_FIELD(host_ports);
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {
@@ -322,17 +335,6 @@ void fields(auto& visit, Is<model::UpdateConfig> auto& value) {
   SKEP_FIELD_AS(monitor, monitor_ns);
   SKEP_FIELD(max_failure_ratio);
   SKEP_FIELD(order);
-}
-
-void fields(auto& visit, Is<model::PortConfig> auto& value) {
-  SKEP_FIELD(name);
-  SKEP_FIELD(target);
-  model::Port published{value.published, value.protocol};
-  visit(published, SKEP_WIRE(published));
-  if constexpr (kReads<decltype(visit)>) {
-    value.published = published.number;
-    value.protocol = published.protocol;
-  }
 }
 
 void fields(auto& visit, Is<model::EndpointSpec> auto& value) {
@@ -418,6 +420,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(binds_files_only);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
+  SKEP_FIELD(host_ports);
 }
 
 void fields(auto& visit, Is<model::Task> auto& value) {

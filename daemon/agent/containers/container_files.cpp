@@ -4,8 +4,10 @@
 
 #include <filesystem>
 #include <fstream>
+#include <sstream>
 #include <system_error>
 
+#include "core/model/networks.hpp"
 #include "daemon/base/folders.hpp"
 
 namespace skep::agent {
@@ -27,11 +29,30 @@ bool has_ipv6_loopback(const model::ContainerSpec& spec) {
   return true;
 }
 
+std::string extra_hosts(const model::ContainerSpec& spec, std::string_view gateway) {
+  constexpr std::string_view kGateway = "host-gateway ";  // Docker's name for the node's address
+  std::string text;
+  for (const std::string& entry : spec.hosts) {
+    if (!entry.starts_with(kGateway)) {
+      text += entry + "\n";
+    } else if (!gateway.empty()) {
+      text.append(gateway).append(" ").append(entry.substr(kGateway.size())).append("\n");
+    }
+  }
+  return text;
+}
+
+// A task on the host network gets the node's file, in which the node's own name is found.
+std::string node_hosts_text(const model::ContainerSpec& spec) {
+  std::ostringstream text;
+  text << std::ifstream("/etc/hosts").rdbuf();
+  return text.str() + "\n" + extra_hosts(spec, "127.0.0.1");
+}
+
 }  // namespace
 
 std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostname,
                        std::string_view address, std::string_view gateway) {
-  constexpr std::string_view kGateway = "host-gateway ";  // Docker's name for the node's address
   std::string text = "127.0.0.1\tlocalhost\n";
   if (has_ipv6_loopback(spec)) {
     text +=
@@ -41,13 +62,7 @@ std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostna
         "ff02::1\tip6-allnodes\n"
         "ff02::2\tip6-allrouters\n";
   }
-  for (const std::string& entry : spec.hosts) {
-    if (!entry.starts_with(kGateway)) {
-      text += entry + "\n";
-    } else if (!gateway.empty()) {
-      text.append(gateway).append(" ").append(entry.substr(kGateway.size())).append("\n");
-    }
-  }
+  text += extra_hosts(spec, gateway);
   if (!address.empty()) {
     text.append(address).append("\t").append(hostname);
     const size_t dot = hostname.find('.');
@@ -68,6 +83,8 @@ Status write_container_files(const ContainerFiles& files, const model::TaskSpec&
   SKEP_TRY(base::make_folder(files.folder, base::FolderMode::closed));
   SKEP_TRY(write_file(files.hostname(), std::string(hostname) + "\n"));
   SKEP_TRY(write_file(files.resolv(), resolv));
+  if (model::joins(task, model::kHostNetwork))
+    return write_file(files.hosts(), node_hosts_text(task.container));
   return rewrite_hosts(files, task.container, hostname, "", "");
 }
 

@@ -74,6 +74,7 @@ struct Container {
   model::WallTime finished_at;
   std::string log_path;  // the current JSON lines file
   std::vector<ContainerNetwork> networks;
+  std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
 };
 

@@ -7,6 +7,8 @@
 #include <iterator>
 #include <sstream>
 
+#include "core/model/networks.hpp"
+
 namespace skep::agent {
 namespace {
 
@@ -81,9 +83,11 @@ NodeResolver read_node_resolver(bool has_own) {
 ResolvConf task_resolv_conf(const model::TaskSpec& task, const NodeResolver& node) {
   Settings settings = parse_settings(node.file);
   const bool node_has_servers = !settings.nameservers.empty();
-  if (settings.nameservers == Words{kStubResolver} && !node.behind_stub.empty())
-    settings = parse_settings(node.behind_stub);
-  std::erase_if(settings.nameservers, is_unreachable);
+  if (!model::joins(task, model::kHostNetwork)) {
+    if (settings.nameservers == Words{kStubResolver} && !node.behind_stub.empty())
+      settings = parse_settings(node.behind_stub);
+    std::erase_if(settings.nameservers, is_unreachable);
+  }
 
   const model::DnsConfig own = task.container.dns.value_or(model::DnsConfig());
   if (!own.nameservers.empty()) settings.nameservers = own.nameservers;
@@ -92,8 +96,8 @@ ResolvConf task_resolv_conf(const model::TaskSpec& task, const NodeResolver& nod
   std::erase(settings.search, ".");  // stands for an empty list
 
   ResolvConf conf;
-  conf.uses_resolver =
-      !task.networks.empty() || (settings.nameservers.empty() && node_has_servers && node.has_own);
+  conf.uses_resolver = !model::overlays_of(task).empty() ||
+                       (settings.nameservers.empty() && node_has_servers && node.has_own);
   if (conf.uses_resolver) use_resolver(settings);
   for (const std::string& server : settings.nameservers) conf.text += "nameserver " + server + "\n";
   conf.text += line_of("search", settings.search) + line_of("options", settings.options) +

@@ -2,7 +2,8 @@
 //
 // A task on an overlay asks the node's resolver at 127.0.0.11. Any other task asks the node's name
 // servers itself, unless it can reach none of them: it has no IPv6, and its loopback is its own. Then
-// it gets the resolver too, which forwards from the node's namespace.
+// it gets the resolver too, which forwards from the node's namespace. A task on the host network
+// can reach them all.
 //
 // The rules: docs/networks.md#names
 // SPDX-License-Identifier: Apache-2.0

@@ -3,6 +3,7 @@
 // The runtime needs only the namespace, so the interfaces are added while it unpacks and sets up.
 // They stay after the process has ended, until its sockets have sent what it wrote.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/model/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"
@@ -27,6 +28,7 @@ class NetworkStep final : public ContainerStep {
     const ContainerConfig& config = container_.config;
     TaskNetworks& networks = container_.node.networks;
     SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));
+    if (model::joins(config.spec, model::kHostNetwork)) co_return Status();  // it has no address
     const std::vector<ContainerNetwork> shown = networks.shown(container_.stored.endpoints);
     // Programs advertise their hostname's address to peers, so use the first overlay's, if any.
     const std::string& address = shown[shown.size() > 1 ? 1 : 0].address;

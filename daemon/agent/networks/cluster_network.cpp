@@ -26,9 +26,7 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
                    }),
       services_(
           table_, context_.db,
-          [this](const auto& service) {
-            return balanced_service(service, table_, context_.ports_in_use);
-          },
+          [this](const auto& service) { return balanced_service(service, table_, taken_); },
           [this](auto change) {
             return context_.plane.balancer()->apply(scope(), std::move(change));
           }),
@@ -46,7 +44,8 @@ std::string ClusterNetwork::scope() const {
 
 bool ClusterNetwork::wanted() const {
   if (!is_ingress()) return !holders_.empty();
-  return feed_ == Feed::awaited || (feed_ == Feed::open && !table_.empty());
+  return feed_ == Feed::awaited ||
+         (feed_ == Feed::open && (!table_.empty() || !context_.host_ports.empty()));
 }
 
 void ClusterNetwork::adopt(StoredNetwork stored) {
@@ -102,6 +101,20 @@ void ClusterNetwork::mark_former_owners(const std::vector<endpoints::Entry>& tou
   for (const auto* task : table_.all<endpoints::TaskEntry>()) {
     if (task->own_ports) services_.mark(task->service.bits);
   }
+}
+
+// While an update changes a port's mode, both kinds want the number. The task on this node gets it.
+void ClusterNetwork::mark_host_ports() {
+  taken_ = context_.host_ports.ports();
+  taken_.insert(context_.ports_in_use.begin(), context_.ports_in_use.end());
+  services_.set_own(
+      context_.host_ports.services(context_.plane.own_address(), context_.ports_in_use));
+}
+
+void ClusterNetwork::host_ports_changed(model::TaskId task) {
+  mark_host_ports();
+  if (present_ && !context_.host_ports.knows(task)) gone_.insert(task);
+  wake();
 }
 
 void ClusterNetwork::close() {
@@ -188,6 +201,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   peers_.mark_all();
   virtual_ips_.mark_all();
   services_.mark_all();
+  if (is_ingress()) mark_host_ports();
   present_ = true;
   // An already stored network needs no write, so it keeps working when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
@@ -219,7 +233,9 @@ asio::awaitable<Status> ClusterNetwork::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
+    // A cut would also end the connections to its host-mode ports. It follows when those are gone.
+    if (!is_ingress() || !context_.host_ports.knows(task))
+      SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);
     if (wakes != wakes_) break;  // withdrawing a backend is more urgent
   }

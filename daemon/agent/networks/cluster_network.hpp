@@ -14,6 +14,7 @@
 #include <string>
 
 #include "daemon/agent/networks/data_plane.hpp"
+#include "daemon/agent/networks/host_ports.hpp"
 #include "daemon/agent/networks/local_network.hpp"
 #include "daemon/base/async/signal.hpp"
 
@@ -27,6 +28,7 @@ struct NetworkContext {
   DataPlane& plane;
   LocalNetwork& bridge;
   const std::set<model::Port>& ports_in_use;
+  const HostPorts& host_ports;
 };
 
 class ClusterNetwork {
@@ -47,6 +49,8 @@ class ClusterNetwork {
   void close();
   void hold(model::TaskId task);
   void release(model::TaskId task);
+  // For `ingress`: the context's host ports have changed for this task.
+  void host_ports_changed(model::TaskId task);
   // Starts a round, because something that all networks share has changed.
   void wake();
   // The next round assumes nothing about the drivers.
@@ -85,6 +89,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
   void mark(const endpoints::Entry& entry);
+  void mark_host_ports();
   void mark_former_owners(const std::vector<endpoints::Entry>& touched);
 
   const NetworkContext& context_;
@@ -96,6 +101,7 @@ class ClusterNetwork {
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::NamedAddress> virtual_ips_;
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
+  std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   bool present_ = false;
   bool created_ = false;  // by this skepd, in the running drivers

@@ -27,7 +27,7 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
     : background_(background),
       callbacks_(std::move(callbacks)),
       plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
-      context_{loop, options, db, plane_, bridge, in_use_.ports()},
+      context_{loop, options, db, plane_, bridge, in_use_.ports(), host_ports_},
       guard_woken_(loop),
       removed_(loop) {}
 
@@ -149,19 +149,64 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   removed_.notify();
 }
 
+std::set<model::Port> ClusterNetworks::ingress_ports() const {
+  std::set<model::Port> ports;
+  if (!ingress_) return ports;
+  const endpoints::Table& table = networks_.at(ingress_).table();
+  for (const auto* service : table.all<endpoints::ServiceEntry>()) {
+    for (const auto& port : published_ports(*service, table)) ports.insert(port.on_node());
+  }
+  return ports;
+}
+
+asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
+    model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
+    std::set<model::Port> listening) {
+  SKEP_CO_TRY(plane_.usable());
+  if (!ingress_) {
+    co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
+  }
+  SKEP_CO_TRY_ASSIGN(HostPorts::List ports, host_ports_.claim(task, address, std::move(wanted),
+                                                              listening, ingress_ports()));
+  ClusterNetwork& ingress = networks_.at(ingress_);
+  ingress.host_ports_changed(task);
+  ingress.hold(task);  // keeps the object alive during the wait
+  const Status opened = co_await ingress.ready();
+  ingress.release(task);
+  SKEP_CO_TRY(opened);
+  co_return ports;
+}
+
+void ClusterNetworks::expect_host_ports(model::TaskId task) {
+  host_ports_.expect(task);
+  if (ingress_) networks_.at(ingress_).wake();
+}
+
+void ClusterNetworks::restore_host_ports(model::TaskId task, const model::TaskStatus& status) {
+  if (status.host_ports.empty()) return;
+  host_ports_.restore(task, status.local_address, status.host_ports);
+  host_ports_changed(task);
+}
+
+void ClusterNetworks::close_host_ports(model::TaskId task) {
+  if (host_ports_.close(task)) host_ports_changed(task);
+}
+
+void ClusterNetworks::remove_host_ports(model::TaskId task) {
+  if (host_ports_.remove(task)) host_ports_changed(task);
+}
+
+void ClusterNetworks::host_ports_changed(model::TaskId task) {
+  if (ingress_) networks_.at(ingress_).host_ports_changed(task);
+}
+
 asio::awaitable<void> ClusterNetworks::watch_ports() {
   async::Signal never(context_.loop);
   bool warned = false;
   while (true) {
     co_await never.changed_within(PortsInUse::kScanPeriod);
-    std::set<model::Port> published;
-    if (ingress_) {
-      const endpoints::Table& table = networks_.at(ingress_).table();
-      for (const auto* service : table.all<endpoints::ServiceEntry>()) {
-        for (const auto& port : published_ports(*service, table))
-          published.insert({port.published, port.protocol});
-      }
-    }
+    std::set<model::Port> published = ingress_ports();
+    published.merge(host_ports_.ports());
     const Result<bool> changed = co_await in_use_.scan(std::move(published));
     if (!changed && !warned) base::log_warning("agent", changed.error().message);
     warned = !changed;

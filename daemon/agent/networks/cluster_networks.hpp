@@ -64,6 +64,19 @@ class ClusterNetworks {
   // True if ports were published before this start and the managers haven't sent them yet.
   bool awaits_ports() const;
   const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }
+
+  // Opens host-mode ports for the task at `address`, and waits for the balancer. Processes hold
+  // `listening`. Errors: those of HostPorts::claim(); unavailable, with the reason.
+  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task,
+                                                                  model::Ipv4 address,
+                                                                  HostPorts::List wanted,
+                                                                  std::set<model::Port> listening);
+  // As in HostPorts. The balancer follows; this doesn't wait for it.
+  void expect_host_ports(model::TaskId task);
+  void restore_host_ports(model::TaskId task, const model::TaskStatus& status);
+  void close_host_ports(model::TaskId task);
+  void remove_host_ports(model::TaskId task);
+
   // Waits until no network is left here. Errors: unavailable after `limit`.
   boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit);
 
@@ -75,10 +88,13 @@ class ClusterNetworks {
   drivers::RestorePlan balancer_plan();
   void resend();
   void wake_guard();
+  std::set<model::Port> ingress_ports() const;
+  void host_ports_changed(model::TaskId task);
 
   async::CoroutineGroup& background_;
   Callbacks callbacks_;
   PortsInUse in_use_;
+  HostPorts host_ports_;
   DataPlane plane_;
   NetworkContext context_;
   std::map<model::NetworkId, ClusterNetwork> networks_;

@@ -62,25 +62,27 @@ Status raise_loopback() {
 }
 
 // Runs on a thread that exits right afterwards.
-Status create_on_this_thread(const std::string& path) {
-  if (unshare(CLONE_NEWNET) != 0) {
-    return fail(system_error("can't make a network namespace for", path));
+Status create_on_this_thread(const std::string& path, NetworkNamespaces::Kind kind) {
+  if (kind == NetworkNamespaces::Kind::own) {
+    if (unshare(CLONE_NEWNET) != 0) {
+      return fail(system_error("can't make a network namespace for", path));
+    }
+    SKEP_TRY(raise_loopback());
   }
-  SKEP_TRY(raise_loopback());
   if (mount("/proc/thread-self/ns/net", path.c_str(), "none", MS_BIND, nullptr) != 0) {
     return fail(system_error("can't mount the network namespace at", path));
   }
   return {};
 }
 
-Status make(const std::string& folder, const std::string& path) {
+Status make(const std::string& folder, const std::string& path, NetworkNamespaces::Kind kind) {
   if (is_namespace(path)) return {};
   SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   const int file = open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0444);
   if (file < 0) return fail(system_error("can't make", path));
   close(file);
   Status made;
-  std::thread maker([&] { made = create_on_this_thread(path); });
+  std::thread maker([&] { made = create_on_this_thread(path, kind); });
   maker.join();
   if (!made) unlink(path.c_str());
   return made;
@@ -159,9 +161,9 @@ std::string NetworkNamespaces::path(std::string_view name) const {
   return folder_ + "/" + std::string(name);
 }
 
-boost::asio::awaitable<Status> NetworkNamespaces::create(std::string name) {
-  std::function<Status()> work = [folder = folder_, file = path(name)] {
-    return make(folder, file);
+boost::asio::awaitable<Status> NetworkNamespaces::create(std::string name, Kind kind) {
+  std::function<Status()> work = [folder = folder_, file = path(name), kind] {
+    return make(folder, file, kind);
   };
   co_return co_await work_.run(std::move(work));
 }
@@ -190,6 +192,16 @@ boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listeni
       SKEP_TRY_ASSIGN(*found, listening_ports(ports));
       return {};
     });
+  };
+  SKEP_CO_TRY(co_await work_.run(std::move(work)));
+  co_return *found;
+}
+
+boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listening_on_node(
+    std::set<model::Port> ports) {
+  auto found = std::make_shared<std::set<model::Port>>();
+  std::function<Status()> work = [ports = std::move(ports), found] {
+    return listening_ports(ports).map([&](const auto& open) { *found = open; });
   };
   SKEP_CO_TRY(co_await work_.run(std::move(work)));
   co_return *found;

@@ -34,8 +34,9 @@ class NetworkNamespaces {
   explicit NetworkNamespaces(std::string folder);
 
   std::string path(std::string_view name) const;
+  enum class Kind : uint8_t { own, node };  // `node`: another name for skepd's namespace
   // Errors: denied without CAP_SYS_ADMIN, internal with the system's reason.
-  boost::asio::awaitable<Status> create(std::string name);
+  boost::asio::awaitable<Status> create(std::string name, Kind kind = Kind::own);
   boost::asio::awaitable<Status> remove(std::string name);
   // The IPv4 address of an interface in the namespace. Errors: not_found if the namespace, the
   // interface or the address is missing; denied and internal as above.
@@ -43,6 +44,9 @@ class NetworkNamespaces {
   // The subset of `ports` that have a listener in the namespace. Errors: as above.
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
                                                                   std::set<model::Port> ports);
+  // The same for the node's own namespace. Errors: internal.
+  boost::asio::awaitable<Result<std::set<model::Port>>> listening_on_node(
+      std::set<model::Port> ports);
   // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
   // The names of all namespaces, including files that are no longer mounted (after a reboot).

@@ -16,7 +16,7 @@ class Networks {
  public:
   virtual ~Networks() = default;
 
-  // The node-local networks ("bridge") and their members.
+  // The node-local networks ("bridge", "host") and their members.
   struct Local {
     std::string id;  // 64 hex
     std::string name;

@@ -12,6 +12,7 @@
 #include <optional>
 #include <set>
 #include <utility>
+#include <vector>
 
 #include "core/endpoints/table.hpp"
 #include "daemon/agent/agent_db.hpp"
@@ -36,6 +37,11 @@ class NumberedSet {
     if (!all_marked_) marked_.insert(key);
   }
   void mark_all() { all_marked_ = true; }
+  // Sets the entries that have no source in the table. The next send() carries the full set.
+  void set_own(std::vector<Entry> entries) {
+    own_ = std::move(entries);
+    mark_all();
+  }
 
   // Does nothing when nothing is marked. Errors: the driver's.
   boost::asio::awaitable<Status> send() {
@@ -69,6 +75,7 @@ class NumberedSet {
     };
     const std::set<model::IdBits> keys = std::exchange(marked_, {});
     if (std::exchange(all_marked_, false)) {
+      change.upsert = own_;
       for (const Source* source : table_.all<Source>()) add(source);
       return change;
     }
@@ -83,6 +90,7 @@ class NumberedSet {
   AgentDb& db_;
   Translate translate_;
   Apply apply_;
+  std::vector<Entry> own_;
   int64_t in_force_ = 0;
   bool all_marked_ = true;
   std::set<model::IdBits> marked_;

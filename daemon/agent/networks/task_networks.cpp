@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "core/model/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/folders.hpp"
@@ -26,6 +27,10 @@ bool has_interfaces(model::TaskState state) {
 
 }  // namespace
 
+bool TaskNetworks::Reservation::on_host() const {
+  return model::joins(*spec, model::kHostNetwork);
+}
+
 TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                            NetworkDrivers drivers, async::CoroutineGroup& background)
     : options_(options),
@@ -43,6 +48,8 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
     const Endpoints& endpoints = task.container.endpoints;
     if (endpoints.empty()) continue;
     add_reservation(task.assigned, endpoints).attached = has_interfaces(task.status.state);
+    if (!tasks_.at(task.assigned.task.id).on_host())
+      cluster_.restore_host_ports(task.assigned.task.id, task.status);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
   co_await bridge_.restore(std::move(known));
@@ -56,11 +63,13 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
   std::vector<std::string> kept;
   for (const AssignedTask& task : tasks) {
     const model::TaskId id = task.task.id;
+    if (model::joins(*task.spec, model::kHostNetwork)) continue;  // nothing to adopt
     Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), "eth0");
     if (!has && has.error().kind == ErrorKind::not_found) continue;
     const StoredEndpoint planned = reserve(task).front();
     kept.push_back(planned.endpoint);
     tasks_.at(id).attached = has_interfaces(task.task.status.state);
+    if (!task.task.ended()) cluster_.restore_host_ports(id, task.task.status);
     Result<StoredEndpoint> adopted = has.map([&](const auto&) { return planned; });
     if (has) adopted = co_await bridge_.adopt(planned, std::move(has->cidr), std::move(has->mac));
     if (adopted) {
@@ -84,6 +93,8 @@ TaskNetworks::Endpoints TaskNetworks::reserve(const AssignedTask& task) {
   const model::TaskId id = task.task.id;
   if (knows(id)) return tasks_.at(id).endpoints;
   Endpoints endpoints = {bridge_.planned(id)};
+  if (model::joins(*task.spec, model::kHostNetwork))
+    endpoints.front().network = model::kHostNetwork;
   for (const model::NetworkAddress& one : task.task.addresses) {
     endpoints.push_back(
         {.network = one.network.str(),
@@ -107,22 +118,29 @@ TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& tas
     client.zones.push_back(endpoint.network);
     cluster_.network(*overlay).hold(id);
   }
-  return tasks_[id] = {std::move(endpoints), std::move(client)};
+  return tasks_[id] = {std::move(endpoints), std::move(client), task.spec};
 }
 
 asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
   const async::NameLocks::Held lock = co_await locks_.hold(task.str());
-  co_return co_await namespaces_.create(task.str());
+  using Kind = NetworkNamespaces::Kind;
+  const Kind kind = tasks_.at(task).on_host() ? Kind::node : Kind::own;
+  co_return co_await namespaces_.create(task.str(), kind);
 }
 
-// Tasks on different overlays must not reach each other through the bridge.
+// Tasks on different overlays must not reach each other through the bridge, unless they
+// ask for that network.
 drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
-  return {.netns = task.client.netns, .isolated = task.endpoints.size() > 1};
+  return {
+      .netns = task.client.netns,
+      .isolated = task.endpoints.size() > 1 && !model::joins(*task.spec, model::kBridgeNetwork)};
 }
 
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   Reservation& task = tasks_.at(id);
+  if (task.on_host()) co_return task.endpoints;
+  if (!task.spec->host_ports.empty()) cluster_.expect_host_ports(id);
   if (cluster_.plane().configured() && !cluster_.plane().guarded()) {
     const Status guarded = co_await cluster_.plane().guard_tunnels();
     if (!guarded)
@@ -133,6 +151,17 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   SKEP_CO_TRY(co_await attach_overlays(task));
   task.attached = true;
   co_return task.endpoints;
+}
+
+asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::TaskId id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const Reservation& task = tasks_.at(id);
+  const HostPorts::List& wanted = task.spec->host_ports;
+  if (task.on_host()) co_return wanted;  // the process opens them itself
+  SKEP_CO_TRY_ASSIGN(std::set<model::Port> listening,
+                     co_await namespaces_.listening_on_node(HostPorts::candidates(wanted)));
+  co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,
+                                              std::move(listening));
 }
 
 // The next skepd can't decide this again, because the node's name servers may have changed.
@@ -183,6 +212,7 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
   if (!knows(id)) co_return Status();
   Reservation& task = tasks_.at(id);
   task.attached = false;
+  cluster_.remove_host_ports(id);
   if (uses_resolver(task)) cluster_.plane().resolver().detach(task.client.task);
   while (task.endpoints.size() > 1) {
     if (cluster_.plane().configured()) {
@@ -191,7 +221,8 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
     }
     task.endpoints.pop_back();
   }
-  SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
+  if (!task.on_host())
+    SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
   SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
   std::error_code missing;
   std::filesystem::remove(resolver_mark(id.str()), missing);
@@ -261,7 +292,7 @@ asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   Status outcome;
   for (const model::TaskId id : ids) {
     const async::NameLocks::Held lock = co_await locks_.hold(id.str());
-    if (!knows(id) || !tasks_.at(id).attached) continue;
+    if (!knows(id) || !tasks_.at(id).attached || tasks_.at(id).on_host()) continue;
     const Status attached = co_await step(tasks_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
   }
@@ -286,7 +317,9 @@ asio::awaitable<void> TaskNetworks::sweep() {
 
 LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {
   Endpoints all;
-  for (const auto& [id, task] : tasks_) all.push_back(task.endpoints.front());
+  for (const auto& [id, task] : tasks_) {
+    if (!task.on_host()) all.push_back(task.endpoints.front());
+  }
   return {std::move(all), all_known_};
 }
 
@@ -300,7 +333,12 @@ LocalNetwork::KnownEndpoints TaskNetworks::overlay_endpoints() const {
 
 asio::awaitable<Result<TaskNetworks::Listens>> TaskNetworks::listens(model::Task task) {
   std::set<model::Port> targets;
-  for (const model::PortConfig& port : cluster_.ports_of(task)) {
+  std::vector<model::PortConfig> ports = cluster_.ports_of(task);
+  if (knows(task.id)) {
+    const HostPorts::List& own = tasks_.at(task.id).spec->host_ports;
+    ports.insert(ports.end(), own.begin(), own.end());
+  }
+  for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
   // Right after a restart the ports are unknown, and no manager would receive the result anyway.
@@ -312,6 +350,7 @@ asio::awaitable<Result<TaskNetworks::Listens>> TaskNetworks::listens(model::Task
 }
 
 asio::awaitable<Result<bool>> TaskNetworks::is_sending(model::TaskId task) {
+  if (knows(task) && tasks_.at(task).on_host()) co_return false;  // the node's stack goes on
   const Result<bool> sending = co_await namespaces_.is_sending(task.str());
   if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
   co_return sending;
@@ -338,12 +377,19 @@ model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {
 std::vector<Networks::Local> TaskNetworks::local_networks() const {
   std::vector<Local> all;
   if (std::optional<Local> bridge = bridge_.description()) all.push_back(std::move(*bridge));
+  all.push_back({.id = sha256_hex("network host of " + options_.node_name),
+                 .name = model::kHostNetwork,
+                 .driver = model::kHostNetwork});
   return all;
 }
 
 std::vector<ContainerNetwork> TaskNetworks::shown(const Endpoints& endpoints) const {
   std::vector<ContainerNetwork> all;
   for (const StoredEndpoint& endpoint : endpoints) {
+    if (endpoint.network == model::kHostNetwork) {
+      const Local host = local_networks().back();
+      return {{.name = host.name, .network_id = host.id, .endpoint_id = endpoint.endpoint}};
+    }
     const std::optional<model::NetworkId> overlay = overlay_of(endpoint);
     const std::optional<model::Cidr> address = model::Cidr::parse(endpoint.address);
     all.push_back({.name = overlay ? cluster_.name_of(*overlay) : LocalNetwork::kName,

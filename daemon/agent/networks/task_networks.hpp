@@ -4,6 +4,9 @@
 // per overlay (eth1, ...). Their ids are derived from the task, so the list can be stored before
 // anything exists, and release() works after a crash at any step. Every step is idempotent.
 //
+// A task on the host network has one endpoint too, but no driver knows it, and its namespace is the
+// node's.
+//
 // Attached tasks are reattached after skepd or a driver restarts. This leaves correct kernel state
 // unchanged, and registers the tasks with the drivers and the resolver. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -56,6 +59,9 @@ class TaskNetworks final : public Networks {
   // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
   // open(). Errors: the drivers'; unavailable while a network isn't ready.
   boost::asio::awaitable<Result<Endpoints>> attach(model::TaskId task);
+  // Makes the task's host-mode ports lead to it, and returns them with their numbers. Requires:
+  // attach(). Errors: those of ClusterNetworks::open_host_ports().
+  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task);
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
@@ -95,7 +101,10 @@ class TaskNetworks final : public Networks {
   struct Reservation {
     Endpoints endpoints;
     dns::Client client;
+    std::shared_ptr<const model::TaskSpec> spec;
     bool attached = false;  // all interfaces were added, by this skepd or an earlier one
+
+    bool on_host() const;
   };
 
   std::filesystem::path resolver_mark(const std::string& task) const;

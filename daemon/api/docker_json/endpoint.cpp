@@ -1,7 +1,6 @@
 // How a service is reached: its published ports, the networks it joins, and its addresses there.
 //
-// A port always shows its protocol and its mode, as with Docker. The only mode is ingress, so the
-// model doesn't store it; unsupported.cpp refuses host mode before these tables are read.
+// A port always shows its protocol and its mode, as with Docker.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -24,16 +23,14 @@ struct Words<model::PortProtocol> {
   };
 };
 
-namespace {
-
-Status parse_publish_mode(const Json& json, model::PortConfig&, const Path& path) {
-  std::string mode;
-  SKEP_TRY(Codec<std::string>::parse(json, mode, path));
-  if (mode.empty() || same_word(mode, "ingress")) return {};
-  return wrong_value(path, "unknown value '" + mode + "', expected ingress");
-}
-
-}  // namespace
+template <>
+struct Words<model::PublishMode> {
+  static constexpr bool kAnyCase = true;
+  static constexpr std::pair<model::PublishMode, std::string_view> kWords[] = {
+      {model::PublishMode::ingress, "ingress"},
+      {model::PublishMode::host, "host"},
+  };
+};
 
 std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
   using T = model::PortConfig;
@@ -42,8 +39,7 @@ std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
       field<T, &T::protocol>("Protocol"),
       field<T, &T::target>("TargetPort"),
       field<T, &T::published>("PublishedPort", Show::if_not_empty),
-      {"PublishMode", Show::always, &parse_publish_mode,
-       [](const T&, Writer& out) { out.string("ingress"); }},
+      field<T, &T::mode>("PublishMode"),
   };
   return rows;
 }

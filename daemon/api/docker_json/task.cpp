@@ -78,6 +78,11 @@ void print_job_iteration(const TaskView& task, Writer& out) {
   if (task.job_iteration != 0) out.object([&] { out.member("Index", task.job_iteration); });
 }
 
+// Host-mode ports only: clients take a port here for one that leads to this very task.
+void print_port_status(const TaskView& task, Writer& out) {
+  out.object([&] { out.member("Ports", task.task.status.host_ports, Show::if_not_empty); });
+}
+
 std::span<const Field<TaskView>> task_status_rows() {
   using T = TaskView;
   // clang-format off
@@ -88,8 +93,7 @@ std::span<const Field<TaskView>> task_status_rows() {
       field<T, [](auto& t) -> auto& { return t.task.status.error; }>("Err", Show::if_not_empty),
       field<T, [](auto& t) -> auto& { return t.task.status.container; }>(
           "ContainerStatus", Show::if_not_null),
-      // For host-mode ports, which don't exist yet. Clients take a port here for one of the node.
-      shown<T>("PortStatus", [](const T&, Writer& out) { out.raw("{}"); }),
+      shown<T>("PortStatus", &print_port_status),
   };
   return rows;
 }

@@ -18,7 +18,6 @@ enum class Refuse : uint8_t {
   propagation,      // any mount propagation but the supported one
   log_options,      // log options other than file size and file count
   unless_tty,       // input for a container without a terminal
-  host_mode,        // a port that only the task's node publishes
   sctp,             // a port of that protocol
   when_false,       // a switch that is on by default
   unless_default,   // anything but the word "default"
@@ -58,7 +57,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"Network", "IPAM.Config", Refuse::several_subnets},
     Unsupported{"Subnet", "AuxiliaryAddresses"},
     Unsupported{"NetworkAttachment", "DriverOpts"},
-    Unsupported{"Port", "PublishMode", Refuse::host_mode},
     Unsupported{"Port", "Protocol", Refuse::sctp},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
@@ -107,8 +105,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
              });
     case Refuse::unless_tty:
       return !is_empty_value(value) && !has_terminal(whole);
-    case Refuse::host_mode:
-      return is_word(value, "host");
     case Refuse::sctp:
       return is_word(value, "sctp");
     case Refuse::when_false:
@@ -127,7 +123,6 @@ std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::unless_ours) return ": the only log driver is json-file";
   if (refuse == Refuse::log_options) return ": the only options are max-size and max-file";
   if (refuse == Refuse::unless_tty) return " without TTY";
-  if (refuse == Refuse::host_mode) return " host";
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";
   if (refuse == Refuse::unless_default) return " other than default";

@@ -65,8 +65,9 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
                (network.scope == "local" && network.name == end.name);
       });
       if (view == views.end()) continue;
-      view->containers[container->id] = {container->name, end.endpoint_id, end.mac,
-                                         end.address + "/" + std::to_string(end.prefix_length)};
+      const std::string address =
+          end.address.empty() ? "" : end.address + "/" + std::to_string(end.prefix_length);
+      view->containers[container->id] = {container->name, end.endpoint_id, end.mac, address};
     }
   }
   return views;
@@ -123,8 +124,14 @@ asio::awaitable<Result<Response>> list_networks(Context& context, const Request&
 
 Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& reference,
                               std::string_view scope) {
-  // Docker's CLI resolves a service's --network this way, so explain the rejection here.
+  // Docker's CLI resolves a service's --network this way, and puts the id into the spec.
   if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
+  if (scope == "swarm" && model::is_node_network(reference)) {
+    NetworkView view;
+    view.id = view.name = view.driver = reference;
+    view.scope = scope;
+    return view;
+  }
   std::vector<NetworkView> views = all_networks(sources);
   if (!scope.empty()) {
     std::erase_if(views, [&](const NetworkView& network) { return network.scope != scope; });

@@ -160,6 +160,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(after.task.registry_auth, credentials(*store, *service, request));
   // Stored specs hold ids: a network that is given by name must not look like a change.
   for (model::NetworkAttachment& attachment : after.task.networks) {
+    if (model::is_node_network(attachment.target)) continue;
     SKEP_CO_TRY(model::refuse_local_network(attachment.target));
     SKEP_CO_TRY_ASSIGN(const auto network, find_network(*store, attachment.target));
     attachment.target = network->id.str();

@@ -261,6 +261,12 @@ class Tracer {
       say("It ends at {} itself; name a port to follow a published one.", hostname(node));
       return Outcome::leaves;
     }
+    if (const store::Row<model::Task> task = host_port_holder(node)) {
+      say("Port {} is a host-mode port of task {}.{}.", port_text(*to_.port), task->service_name,
+          task->slot.str());
+      trace_.networks.insert({"ingress", "bridge"});
+      return Outcome::arrives;
+    }
     for (const Network* network : directory().all<Network>()) {
       for (const auto* service : topics_.at(network->id).all<endpoints::ServiceEntry>()) {
         for (const model::PortConfig& port :
@@ -273,6 +279,19 @@ class Tracer {
     say("No service publishes port {}; only a process of {} could answer.", port_text(*to_.port),
         hostname(node));
     return Outcome::leaves;
+  }
+
+  // Null if there is none, or if a process has taken the port over.
+  store::Row<model::Task> host_port_holder(model::NodeId node) const {
+    store::Row<model::Task> holder;
+    if (std::ranges::count(store_.node(node)->description.ports_in_use, *to_.port) > 0)
+      return holder;
+    store_.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+      for (const model::PortConfig& port : task->status.host_ports) {
+        if (!task->ended() && port.on_node() == *to_.port) holder = task;
+      }
+    });
+    return holder;
   }
 
   Outcome to_published_port(const Network& ingress, const endpoints::ServiceEntry& service) {

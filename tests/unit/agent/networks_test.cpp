@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/networks/host_ports.hpp"
 #include "tests/unit/agent/fake_data_plane.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -136,6 +137,63 @@ TEST_CASE_METHOD(NetworkedNode,
   REQUIRE(world.until([&] { return resolver.drops > 0; }));
   CHECK(resolver.clients.size() == 1);
   CHECK(backends().at(0).address == "10.0.1.9");
+}
+
+model::PortConfig in_host_mode(uint16_t published) {
+  return {.protocol = model::PortProtocol::udp,
+          .target = 53,
+          .published = published,
+          .mode = model::PublishMode::host};
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a host-mode port outlasts a restart, and closes with its task") {
+  skep::testing::need_root();
+  model::TaskSpec spec = *task.spec;
+  spec.host_ports = {in_host_mode(0)};
+  task.spec = std::make_shared<const model::TaskSpec>(spec);
+  start();
+  const std::string name =
+      "host-udp-" + std::to_string(world.last(task).host_ports.at(0).published);
+  CHECK(balancer.scopes["ingress"].entries.at(name).backends.at(0).node_address == "192.0.2.1");
+  world.stop_agent();
+  const int64_t before = balancer.scopes["ingress"].generation;
+  world.start_agent();
+  connect();
+  REQUIRE(world.until([&] { return balancer.scopes["ingress"].generation > before; }));
+  CHECK(balancer.scopes["ingress"].entries.contains(name));
+  world.runtime.end(World::id(task), 1);
+  CHECK(world.until([&] { return !balancer.scopes.contains("ingress"); }));
+  CHECK(world.last(task).host_ports.empty());
+}
+
+TEST_CASE("a host-mode port passes to the next task only when the last one's process has exited") {
+  HostPorts ports;
+  const model::TaskId old{{1, 1}};
+  const model::TaskId next{{2, 2}};
+  REQUIRE(ports.claim(old, ip("172.30.0.2"), {in_host_mode(53)}, {}, {}));
+  const auto claim = [&](const std::set<model::Port>& listening) {
+    return ports.claim(next, ip("172.30.0.3"), {in_host_mode(53)}, listening, {});
+  };
+  CHECK(claim({}).error().kind == ErrorKind::unavailable);
+  ports.close(old);
+  CHECK(claim({in_host_mode(53).on_node()}).error().message ==
+        "host-mode port 53/udp is in use by a process on the node");
+  REQUIRE(claim({}));
+  const std::vector<drivers::BalancedService> services = ports.services(ip("192.0.2.1"), {});
+  REQUIRE(services.size() == 1);
+  CHECK(services[0].backends.at(0).draining);
+  CHECK_FALSE(services[0].backends.at(1).draining);
+}
+
+TEST_CASE("a node chooses a host-mode port that no task, process or ingress port has") {
+  HostPorts ports;
+  const auto choose = [&](uint64_t task, const std::set<model::Port>& listening) {
+    return ports.claim({{task, 0}}, {}, {in_host_mode(0)}, listening,
+                       {in_host_mode(29001).on_node()});
+  };
+  CHECK(choose(1, {}).value().at(0).published == 29000);
+  CHECK(choose(2, {in_host_mode(29002).on_node()}).value().at(0).published == 29003);
+  CHECK(choose(3, HostPorts::candidates({in_host_mode(0)})).error().kind == ErrorKind::exhausted);
 }
 
 TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full state") {

@@ -105,7 +105,6 @@ TEST_CASE("unimplemented Docker features are rejected by name") {
       {R"({"Networks":[{"DriverOpts":{"k":"v"}}]})", "DriverOpts"},
       {R"({"TaskTemplate":{"Resources":{"Reservations":{"GenericResources":[{}]}}}})",
        "TaskTemplate.Resources.Reservations.GenericResources"},
-      {R"({"EndpointSpec":{"Ports":[{"PublishMode":"host"}]}})", "PublishMode host"},
       {R"({"EndpointSpec":{"Ports":[{"Protocol":"sctp"}]}})", "Protocol sctp"},
   };
   for (const auto& [text, field] : cases) {

@@ -229,9 +229,11 @@ TEST_CASE("an update that names its network keeps the template, and local networ
   CHECK(update("used").status == 200);
   CHECK(world.cluster.updated_service.task == world.spec.task);
   CHECK(told(update("nope")) == "404 network nope not found");
-  CHECK(update("bridge").status == 403);
-  CHECK(update("host").status == 501);
-  CHECK(world.ask("GET", "/networks/host?scope=swarm").status == 501);
+  CHECK(update("none").status == 403);
+  CHECK(update("bridge").status == 200);
+  CHECK(world.cluster.updated_service.task.networks.at(0).target == "bridge");
+  // Docker's client compares this id with the spec's for --network-rm.
+  CHECK(world.get("/networks/host?scope=swarm")["Id"] == "host");
 }
 
 TEST_CASE("services and tasks show allocated as well as requested values") {

@@ -9,7 +9,8 @@ namespace skep::samples {
 
 inline const model::Meta kMeta{77, 70, {1'700'000'000'000'000'001}, {1'700'000'000'000'000'002}};
 inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
-inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53, 5353};
+inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53, 5353,
+                                     model::PublishMode::host};
 
 inline model::Cluster cluster() {
   model::Cluster c;
@@ -128,6 +129,7 @@ inline model::ServiceSpec service_spec() {
   s.task.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}}};
   s.task.force_update = 3;
   s.task.maps_docker_paths = true;
+  s.task.host_ports = {kPort};
   s.task.networks = {{kAddress.network.str(), {"www"}}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";
@@ -181,6 +183,7 @@ inline model::Task task() {
   t.status.binds_files_only = true;
   t.status.health_checked = true;
   t.status.unhealthy = true;
+  t.status.host_ports = {kPort};
   t.status.local_address = {0xac110002};
   t.status.holds_addresses = true;
   t.addresses = {kAddress};

@@ -128,7 +128,7 @@ TEST_CASE("a service's networks are stored by id, and wrong ones are refused") {
     return outcome(world.add_service(world.attached("web", 1, networks)));
   };
   CHECK(on({"b"}) == "404 network b not found");
-  CHECK(on({"bridge"}).starts_with("403"));
+  CHECK(on({"none"}).starts_with("403"));
   CHECK(on({"ingress"}).starts_with("400"));
   CHECK(on({id.substr(0, 5)}).ends_with("is ambiguous"));
   CHECK(on({"a", id}) == "400 network a is given twice");
@@ -165,6 +165,72 @@ TEST_CASE("a port has one owner for each protocol, and the cluster's own ports a
   CHECK_FALSE(model::validate_endpoint({model::EndpointMode::dnsrr, {port(81)}}));
   CHECK(world.entries() == entries);
   CHECK(world.add_service(publishing("b", {port(8080, kUdp)})));
+}
+
+model::PortConfig host_port(uint16_t published) {
+  return {.target = 80, .published = published, .mode = model::PublishMode::host};
+}
+
+TEST_CASE("services share a host-mode port, but not with an ingress port or the cluster") {
+  NetworkWorld world(1);
+  const model::ServiceId first = world.create(publishing("first", {host_port(30000)}));
+  const model::ServiceId second = world.create(publishing("second", {host_port(30000)}));
+  CHECK(world.tasks(second)[0]->status.error ==
+        "no suitable node (host-mode port already in use on 1 node)");
+  CHECK(
+      outcome(world.add_service(publishing("b", {port(30000)}))).ends_with("host-published port"));
+  const model::ServiceId mesh = world.create(publishing("mesh", {port(0)}));
+  CHECK(world.store().service(mesh)->ports == std::vector{port(30001)});
+  CHECK(outcome(world.add_service(publishing("b", {host_port(30001)}))).ends_with("ingress port"));
+  CHECK(outcome(world.update(first, publishing("first", {host_port(2377)}))).starts_with("400"));
+  CHECK(model::validate_endpoint({model::EndpointMode::dnsrr, {host_port(81)}}));
+  CHECK_FALSE(model::validate_endpoint({.ports = std::vector(257, host_port(0))}));
+  world.agents_obey();
+  REQUIRE(world.remove(first));
+  CHECK_FALSE(world.tasks(second)[0]->node);  // until the other has stopped
+  world.settle();
+  CHECK(world.running(second) == 1);
+}
+
+TEST_CASE("a host-mode port whose number a node chose is taken too") {
+  NetworkWorld world(1);
+  const model::ServiceId any = world.create(publishing("any", {host_port(0)}));
+  world.agents_obey();
+  world.edit(world.tasks(any)[0]->id,
+             [](model::Task& task) { task.status.host_ports = {host_port(29000)}; });
+  CHECK(outcome(world.add_service(publishing("mesh", {port(29000)}))).starts_with("400"));
+  CHECK_FALSE(world.tasks(world.create(publishing("fixed", {host_port(29000)})))[0]->node);
+  CHECK(world.tasks(world.create(publishing("other", {host_port(0)})))[0]->node);
+}
+
+// Docker accepts these services, and then rejects each of their tasks (moby 34215, 41437).
+TEST_CASE("a service on the host network is refused what needs a namespace of its own") {
+  NetworkWorld world(1);
+  REQUIRE(world.add_network("a"));
+  const auto refused = [&](const std::function<void(model::ServiceSpec&)>& change) {
+    model::ServiceSpec spec = world.attached("web", 1, {"host"});
+    change(spec);
+    return outcome(world.add_service(spec)).starts_with("400");
+  };
+  CHECK(refused([](auto& spec) { spec.task.networks.push_back({"a"}); }));
+  CHECK(refused([](auto& spec) { spec.task.networks[0].aliases = {"www"}; }));
+  CHECK(refused([](auto& spec) { spec.endpoint->ports = {port(8080)}; }));
+  CHECK(refused([](auto& spec) { spec.task.container.sysctls["net.core.somaxconn"] = "9"; }));
+  CHECK_FALSE(refused([](auto& spec) { spec.endpoint->ports = {host_port(8080)}; }));
+  const auto web = world.store().service_by_name("web");
+  CHECK(world.store().spec_of(*web)->task.host_ports == std::vector{host_port(80)});
+}
+
+TEST_CASE("the networks host and bridge take no address, and need no driver of the cluster") {
+  NetworkWorld world(1);
+  REQUIRE(world.add_network("a"));
+  const model::ServiceId both = world.create(world.attached("both", 1, {"bridge", "a"}));
+  CHECK(world.tasks(both)[0]->addresses.size() == 1);
+  CHECK(world.store().service(both)->virtual_ips.size() == 1);
+  REQUIRE(world.update(both, world.attached("both", 1, {"a"})));
+  CHECK(world.roll_back(both));
+  world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
+  CHECK(world.tasks(world.create(world.attached("web", 1, {"host"})))[0]->node);
 }
 
 TEST_CASE("a chosen port keeps its number, and a change of ports replaces no task") {

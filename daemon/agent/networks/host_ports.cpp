@@ -1,0 +1,105 @@
+// The search for a number begins at a place that the task's id decides, so numbers are seldom reused
+// at once and no cursor has to be stored.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/host_ports.hpp"
+
+#include <utility>
+
+namespace skep::agent {
+
+std::set<model::Port> HostPorts::candidates(const List& wanted) {
+  std::set<model::Port> ports;
+  std::set<model::PortProtocol> to_choose;
+  for (const model::PortConfig& port : wanted) {
+    if (port.published != 0) ports.insert(port.on_node());
+    if (port.published == 0) to_choose.insert(port.protocol);
+  }
+  for (const model::PortProtocol protocol : to_choose) {
+    for (uint16_t number = kChosenMin; number <= kChosenMax; ++number)
+      ports.insert({number, protocol});
+  }
+  return ports;
+}
+
+Result<HostPorts::List> HostPorts::claim(model::TaskId task, model::Ipv4 address, List wanted,
+                                         const std::set<model::Port>& listening,
+                                         const std::set<model::Port>& published) {
+  if (knows(task) && !tasks_.at(task).ports.empty()) return tasks_.at(task).ports;
+  std::set<model::Port> taken = ports();
+  for (const model::PortConfig& port : wanted) {
+    const std::string name = "host-mode port " + model::port_text(port.on_node());
+    if (const model::TaskId other = holder_of(port.on_node())) {
+      return fail(ErrorKind::unavailable,
+                  "waiting for " + name + ", which task " + other.str() + " still has");
+    }
+    if (listening.contains(port.on_node())) {
+      return fail(ErrorKind::conflict, name + " is in use by a process on the node");
+    }
+    taken.insert(port.on_node());
+  }
+  constexpr uint64_t kCount = kChosenMax - kChosenMin + 1;
+  uint64_t tried = 0;
+  for (model::PortConfig& port : wanted) {
+    while (port.published == 0) {
+      if (tried == kCount) {
+        return fail(ErrorKind::exhausted,
+                    "no host-mode port left from 29000 to 29999; give a published port");
+      }
+      const uint64_t offset = (task.bits.low % kCount + tried++) % kCount;
+      const model::Port next{static_cast<uint16_t>(kChosenMin + offset), port.protocol};
+      if (!taken.contains(next) && !listening.contains(next) && !published.contains(next))
+        port.published = next.number;
+    }
+  }
+  restore(task, address, wanted);
+  return wanted;
+}
+
+void HostPorts::restore(model::TaskId task, model::Ipv4 address, List ports) {
+  tasks_[task] = {address, std::move(ports)};
+}
+
+bool HostPorts::close(model::TaskId task) {
+  return knows(task) && !std::exchange(tasks_.at(task).closed, true);
+}
+
+model::TaskId HostPorts::holder_of(model::Port port) const {
+  for (const auto& [task, holder] : tasks_) {
+    for (const model::PortConfig& held : holder.ports) {
+      if (!holder.closed && held.on_node() == port) return task;
+    }
+  }
+  return {};
+}
+
+std::set<model::Port> HostPorts::ports() const {
+  std::set<model::Port> all;
+  for (const auto& [task, holder] : tasks_) {
+    for (const model::PortConfig& port : holder.ports) all.insert(port.on_node());
+  }
+  return all;
+}
+
+// A service is named after its port, so connections survive when the port passes to another task.
+std::vector<drivers::BalancedService> HostPorts::services(
+    model::Ipv4 node, const std::set<model::Port>& in_use) const {
+  std::map<model::Port, drivers::BalancedService> by_port;
+  for (const auto& [task, holder] : tasks_) {
+    for (const model::PortConfig& port : holder.ports) {
+      if (in_use.contains(port.on_node())) continue;
+      const drivers::BalancedService::Port own{std::string(protocol_name(port.protocol)),
+                                               port.published, port.target};
+      drivers::BalancedService& service = by_port[port.on_node()];
+      service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
+      if (service.ports.empty()) service.ports = {own};
+      service.backends.push_back(
+          {task.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
+      if (own != service.ports.front()) service.backends.back().targets = {own};
+    }
+  }
+  std::vector<drivers::BalancedService> all;
+  for (auto& [port, service] : by_port) all.push_back(std::move(service));
+  return all;
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,71 @@
+// The host-mode ports of this node's tasks: which task has which number, and what the balancer gets.
+//
+// A host-mode port is a published port that only this node serves, with a backend on this node. So
+// the balancer needs no call of its own for it (docs/decisions/0041). A task has its ports from just
+// before its process starts until that has exited, healthy or not. It then stays a draining backend
+// until its sockets have sent what it wrote, while a successor may have the port already.
+//
+// Does no I/O. The numbers are stored in the task's status.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+#include "daemon/drivers/balancer_driver.hpp"
+
+namespace skep::agent {
+
+class HostPorts {
+ public:
+  using List = std::vector<model::PortConfig>;
+
+  // The numbers that a node chooses from. They are below those of the allocator, and below the
+  // kernel's ephemeral ports, which not every balancer can publish.
+  static constexpr uint16_t kChosenMin = 29000;
+  static constexpr uint16_t kChosenMax = 29999;
+
+  // The ports that claim() might give for `wanted`.
+  static std::set<model::Port> candidates(const List& wanted);
+
+  // The task will claim ports. That keeps the balancer ready while they pass from one task to the next.
+  void expect(model::TaskId task) { tasks_.try_emplace(task); }
+  // Gives the ports to the task at `address`, and returns them with their numbers; the same ones if
+  // it has them already. Processes of the node hold `listening`, and ingress ports have `published`.
+  // Errors change nothing: unavailable (another task still has a port), conflict (a process has it),
+  // exhausted.
+  Result<List> claim(model::TaskId task, model::Ipv4 address, List wanted,
+                     const std::set<model::Port>& listening,
+                     const std::set<model::Port>& published);
+  // Records what claim() returned before skepd restarted.
+  void restore(model::TaskId task, model::Ipv4 address, List ports);
+  // The task's process has exited, so its ports are free. Returns whether that changed anything.
+  bool close(model::TaskId task);
+  // Forgets the task. Returns whether it was known.
+  bool remove(model::TaskId task) { return tasks_.erase(task) > 0; }
+
+  bool empty() const { return tasks_.empty(); }
+  bool knows(model::TaskId task) const { return tasks_.contains(task); }
+  // All that the balancer serves here, also for closed tasks.
+  std::set<model::Port> ports() const;
+  // One service for each port that isn't `in_use` by a process. `node` is this node's address.
+  std::vector<drivers::BalancedService> services(model::Ipv4 node,
+                                                 const std::set<model::Port>& in_use) const;
+
+ private:
+  struct Holder {
+    model::Ipv4 address;  // on the bridge
+    List ports;
+    bool closed = false;
+  };
+
+  // None if no open task has it.
+  model::TaskId holder_of(model::Port port) const;
+
+  std::map<model::TaskId, Holder> tasks_;
+};
+
+}  // namespace skep::agent
