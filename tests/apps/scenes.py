@@ -4,6 +4,9 @@ The scenes share one stack and run in order. Each finds it serving on three read
 write a function with @scene. Arguments choose scenes by a part of their name; the first and the last always run.
 PostgreSQL is pinned to node 2 and Redis to node 1, so node 3 holds no state.
 
+Traefik sends requests straight to the tasks that it found at its last poll. So a task that leaves must go on serving
+until the next one, or requests hang and fail (traefik 7373, 7886, 11252).
+
 SPDX-License-Identifier: Apache-2.0
 """
 import os
@@ -11,8 +14,9 @@ import sys
 import time
 
 from images import push
-from playground import NODES, PREFIX, Reality, playground, wait_until
-from stack import PORT, SERVICES, VARIABLES, Visitor, deploy, docker, run_in, show_state, tasks, wait_until_serving
+from playground import NODES, PREFIX, Reality, container_id, playground, wait_until
+from stack import (ENTRANCE, HAS_TRAEFIK, PORT, SERVICES, VARIABLES, Visitor, deploy, docker, run_in, show_state, tasks,
+                   wait_until_serving)
 from traffic import address_of, converged, differs, expect, get, replicas, wait_for_nodes
 
 SCENES = []
@@ -33,21 +37,31 @@ def wait_for_update(service, before):
 def the_stack_starts():
     for app, name in (("postgres", "postgres:1"), ("redis", "redis"), ("nginx", "nginx:1"), ("notes", "notes:1")):
         push(app, name)
+    # Of its image, Traefik needs only the dynamic loader.
+    push("nginx", "traefik", config={"Entrypoint": ["/traefik"], "Cmd": None, "StopSignal": None})
     for node in NODES:
         docker(f"node update --label-add rack={node} {PREFIX}{node}")
     os.mkdir(VARIABLES["BACKUPS"])
     deploy()
     wait_until_serving()
     expect("the page from a bind", get(address_of(1), PORT, "/"), "<h1>Notes</h1>")
-    expect("desired states", set(docker("stack ps --format {{.DesiredState}} site").split()), {"Running"})
+    for node in NODES:
+        wait_until(30, "the monitor", lambda: differs(get(address_of(node), 80), f"monitor-{PREFIX}{node}"))
+    wait_until(30, "the job's end", lambda: differs(docker("service ps --format {{.CurrentState}} site_migrate")[:8], "Complete"))
+    expect("desired states", set(docker("stack ps --format {{.DesiredState}} site").split()), {"Running", "Complete"})
+    if HAS_TRAEFIK:
+        port = ENTRANCE["port"]
+        wait_until(60, "routes by labels", lambda: differs(get(address_of(1), port, "/"), "<h1>Notes</h1>")
+                   or differs(get(address_of(1), port, "/single/who"), converged("site_single")[0].hostname))
+        expect("Traefik's port on another node", get(address_of(2), port), "ConnectionRefusedError")
 
 
 @scene
 def a_second_deploy_restarts_nothing():
-    before = tasks()
+    before = set(docker("stack ps -q site").split())
     deploy()
     wait_until_serving()
-    expect("replaced services", replaced_since(before), set())
+    expect("the tasks, with the job's", set(docker("stack ps -q site").split()), before)
 
 
 @scene
@@ -90,10 +104,13 @@ def an_update_under_load_loses_no_request():
     push("nginx", "nginx:2", config={"Labels": {"build": "two"}})
     before = tasks()
     # Slow requests are always in flight, and nginx finishes them only if it gets the image's stop signal.
-    with Visitor() as visitor, Visitor("/slow", rate=2) as patient:
+    with Visitor(**ENTRANCE) as visitor, Visitor("/slow", rate=2, **ENTRANCE) as patient:
         deploy(APP_TAG="2", PROXY_TAG="2")
         for service in ("site_app", "site_proxy"):
             wait_for_update(service, before)
+        old = {container_id(task) for task in before["site_proxy"]}
+        wait_until(30, "the end of the old tasks", lambda: old & {
+            one for node in NODES for one in docker("ps -q --no-trunc", node=node).split()})
         visitor.wait_for(10)
     visitor.expect_no_failure("notes during the update")
     patient.expect_no_failure("slow requests during the update")
@@ -103,34 +120,20 @@ def an_update_under_load_loses_no_request():
 
 
 @scene
-def a_health_check_decides_who_serves():
-    """The application's port is open before it can answer. Numbers name public reports about Docker."""
+def a_failing_update_rolls_back_and_loses_no_request():
+    """The new tasks never get healthy, so the old ones must stay (moby 34111)."""
     def wait_for_text(wanted, command):
         wait_until(120, wanted, lambda: wanted not in (text := docker(command)) and f"got {text!r}")
 
-    update_state = "service inspect -f {{.UpdateStatus.State}} slow"
-    # With the long interval, only the start interval lets a task run in time (moby 47152).
-    docker("service create -d --name slow --replicas 2 -p 8090:8000 -e WARM_UP_S=2 --update-order start-first "
-           "--update-parallelism 2 --update-monitor 1s --update-failure-action rollback --rollback-monitor 0s "
-           "--restart-delay 100ms --health-interval 1h --health-start-interval 700ms notes:1")
-    answers = []
-    wait_until(60, "an answer", lambda: answers.append(get(address_of(1), 8090)) or answers[-1].endswith("Error") and answers[-1])
-    first = {one.id for one in converged("slow")}
-    expect("the first answer is a replica's name", answers[-1] in {one.hostname for one in replicas("slow")}, True)
-    with Visitor("/who", rate=20, port=8090) as visitor:
-        docker("service update -d --force slow")
-        wait_for_text("completed", update_state)
-        second = {one.id for one in replicas("slow")}
-        expect("tasks that outlasted the update", first & second, set())
-        # It never gets healthy, so the old tasks must stay (moby 34111).
+    before = tasks()
+    with Visitor("/who", rate=20, **ENTRANCE) as visitor:
         docker("service update -d --env-add WARM_UP_S=3600 --health-start-period 1s --health-interval 1s "
-               "--health-retries 4 slow")
-        wait_for_text("rollback_completed", update_state)
+               "--health-retries 4 site_app")
+        wait_for_text("rollback_completed", "service inspect -f {{.UpdateStatus.State}} site_app")
         visitor.wait_for(10)
-    visitor.expect_no_failure("requests during both updates")
-    expect("the tasks after the rollback", {one.id for one in replicas("slow")}, second)
-    wait_for_text("unhealthy container: the health check exited with 1: wget", "service ps --no-trunc slow")
-    docker("service rm slow")
+    visitor.expect_no_failure("requests during the update and its rollback")
+    expect("replaced services", replaced_since(before), set())
+    wait_for_text("unhealthy container: the health check exited with 1: wget", "service ps --no-trunc site_app")
 
 
 @scene
@@ -213,7 +216,8 @@ def the_database_outlasts_a_short_loss_of_its_link():
 def removal_leaves_only_the_named_volumes():
     docker("stack rm site")
     for node, volumes in zip(NODES, ("site_cache", "site_db", "")):
-        wait_until(60, f"an empty node {node}", lambda: Reality(node).complaint_if_not_empty()
+        # Sooner than the 20 s for which `single` would drain in an update.
+        wait_until(18, f"an empty node {node}", lambda: Reality(node).complaint_if_not_empty()
                    or differs(docker("volume ls -q", node=node), volumes))
 
 

@@ -12,6 +12,9 @@ from playground import NODES, folder, wait_until
 from traffic import OUTSIDE, Load, address_of, converged, expect, get, replicas
 
 PORT = 8080
+HAS_TRAEFIK = "TRAEFIK" in os.environ
+# Where visitors enter during an update: Traefik's host-mode port on the manager, or else nginx's on any node.
+ENTRANCE = {"nodes": (1,), "port": 8088} if HAS_TRAEFIK else {"nodes": NODES, "port": PORT}
 SERVICES = ("site_db", "site_cache", "site_app", "site_proxy")
 # The variables of stack.yml, as last deployed.
 VARIABLES = {"PROXY_TAG": "1", "APP_TAG": "1", "DB_TAG": "1", "BACKUPS": f"{folder(2)}/backups"}
@@ -46,7 +49,8 @@ def tasks():
 def deploy(**variables):
     """Deploys the stack with some variables changed."""
     VARIABLES.update(variables)
-    docker("stack deploy -c", HERE / "site/stack.yml", "site")
+    more = ["-c", HERE / "site/traefik.yml"] if HAS_TRAEFIK else []
+    docker("stack deploy -c", HERE / "site/stack.yml", *more, "site")
 
 
 def wait_until_serving(nodes=NODES):

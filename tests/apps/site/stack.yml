@@ -1,9 +1,11 @@
-# nginx in front of a Python application, with PostgreSQL and Redis behind it. stack.py sets the variables.
+# nginx in front of a Python application, with PostgreSQL and Redis behind it, a job that makes the tables, and a
+# monitor on each node. stack.py sets the variables.
 version: "3.8"
 
 x-rolling: &rolling
   replicas: 3
-  update_config: {order: start-first, parallelism: 2, monitor: 1s}
+  update_config: {order: start-first, parallelism: 2, monitor: 1s, failure_action: rollback}
+  rollback_config: {monitor: 1s}
   restart_policy: {delay: 1s}
 
 services:
@@ -22,10 +24,11 @@ services:
 
   app:
     image: notes:${APP_TAG}
-    # Without a published port or a health check, a task gets connections before it listens.
-    ports: ["8000:8000"]
     networks: [front, back]
-    environment: {DB_PASSWORD: "it's a $$ecret"}
+    # It listens before it can answer, so only the image's health check keeps requests away.
+    environment: {DB_PASSWORD: "it's a $$ecret", WARM_UP_S: 1}
+    # With this interval, only the start interval lets a task run in time (moby 47152).
+    healthcheck: {interval: 1h}
     read_only: true
     volumes:
       - ./html:/app/static:ro
@@ -41,7 +44,6 @@ services:
     secrets: [db_password]
     volumes:
       - db:/var/lib/postgresql/data
-      - ./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro
       - ${BACKUPS}:/backups
       - {type: tmpfs, target: /dev/shm, tmpfs: {size: 134217728}}
     deploy:
@@ -60,7 +62,27 @@ services:
     deploy:
       placement: {constraints: [node.labels.rack == 1]}
 
-networks: {front: {}, back: {}}
+  migrate:
+    image: postgres:1
+    entrypoint: [sh, -c]
+    command:
+      - until pg_isready -h db; do sleep 0.3; done;
+        PGPASSWORD=$$(cat /run/secrets/db_password) psql -h db -U postgres -v ON_ERROR_STOP=1 -f /schema.sql
+    networks: [back]
+    secrets: [db_password]
+    configs: [{source: schema, target: /schema.sql}]
+    healthcheck: {disable: true}
+    deploy:
+      mode: replicated-job
+      placement: {constraints: [node.labels.rack == 2]}
+
+  monitor:
+    image: httpd:2.4.34
+    hostname: "monitor-{{.Node.Hostname}}"
+    networks: [node]
+    deploy: {mode: global}
+
+networks: {front: {}, back: {}, node: {external: true, name: host}}
 volumes: {db: {}, cache: {}}
-configs: {proxy: {file: ./proxy.conf}}
+configs: {proxy: {file: ./proxy.conf}, schema: {file: ./schema.sql}}
 secrets: {db_password: {file: ./db_password.txt}}
