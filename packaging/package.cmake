@@ -2,8 +2,8 @@
 #
 # The libraries that it depends on are read from the binaries, so that list can't go stale.
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-socket DESTINATION bin COMPONENT node)
-install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log volume-local volume-rexray
-  DESTINATION lib/skep/plugins COMPONENT node)
+install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward volume-local
+  volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(FILES packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
 install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
 install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)

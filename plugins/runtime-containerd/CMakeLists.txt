@@ -79,10 +79,20 @@ target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgCon
   PkgConfig::SKEP_CRYPTO CURL::libcurl Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
-add_executable(skep-log skep_log/main.c skep_log/line.c skep_log/sink.c)
+add_executable(skep-log skep_log/main.c skep_log/children.c skep_log/line.c skep_log/sink.c)
 skep_warnings(skep-log)
 target_compile_definitions(skep-log PRIVATE _GNU_SOURCE)
 target_link_options(skep-log PRIVATE -static)
+find_library(SKEP_STATIC_ZLIB libz.a REQUIRED)
+target_link_libraries(skep-log PRIVATE ${SKEP_STATIC_ZLIB})
 set_target_properties(skep-log PROPERTIES POSITION_INDEPENDENT_CODE OFF
   RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
-add_dependencies(runtime-containerd skep-log)
+
+# It runs only for containers that log to a server. It is linked dynamically, for name lookups and TLS.
+find_package(OpenSSL REQUIRED)
+add_executable(skep-log-forward log_forward/formats.cpp log_forward/link.cpp log_forward/main.cpp log_forward/tail.cpp)
+skep_warnings(skep-log-forward)
+target_include_directories(skep-log-forward PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
+target_link_libraries(skep-log-forward PRIVATE OpenSSL::SSL)
+set_target_properties(skep-log-forward PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
+add_dependencies(runtime-containerd skep-log skep-log-forward)

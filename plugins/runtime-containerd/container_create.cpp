@@ -10,6 +10,7 @@
 #include <google/protobuf/empty.pb.h>
 
 #include <chrono>
+#include <fstream>
 #include <system_error>
 #include <thread>
 
@@ -81,6 +82,19 @@ void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) 
                            {"source", folder.string()},
                            {"options", {"bind", "ro"}}});
   }
+}
+
+// Replaces the file at once: after a repeated create, a logger may be reading it.
+void write_log_settings(const std::string& path, const json& settings) {
+  constexpr size_t kBytesMax = (128 << 10) - 1;  // what skep-log reads
+  const std::string text = settings.dump();
+  if (text.size() > kBytesMax) throw Failure(SKEP_E_INVALID, "log: the attributes are too long");
+  const std::string draft = path + ".new";
+  if (!(std::ofstream(draft) << text << std::flush)) {
+    throw Failure(SKEP_E_INTERNAL, "can't write " + draft);
+  }
+  fs::permissions(draft, fs::perms::owner_read | fs::perms::owner_write);
+  fs::rename(draft, path);
 }
 
 }  // namespace
@@ -328,9 +342,23 @@ std::string Containers::log_uri(const json& request) const {
   std::error_code error;
   fs::create_directories(dir, error);
   if (error) throw Failure(SKEP_E_INVALID, "log.dir: " + dir + ": " + error.message());
-  return "binary://" + url_encoded(config_.log_program.string()) + "?dir=" + url_encoded(dir) +
-         "&max_bytes=" + std::to_string(log.value("max_bytes", int64_t{0})) +
-         "&max_files=" + std::to_string(log.value("max_files", int64_t{1}));
+  std::string uri = "binary://" + url_encoded(config_.log_program.string()) +
+                    "?dir=" + url_encoded(dir) +
+                    "&max_bytes=" + std::to_string(log.value("max_bytes", int64_t{0})) +
+                    "&max_files=" + std::to_string(log.value("max_files", int64_t{1})) +
+                    "&buffer_bytes=" + std::to_string(log.value("buffer_bytes", int64_t{0}));
+  if (log.value("discard", false)) return uri + "&discard=1";
+  json attrs = log.value("attrs", json::object());
+  if (log.contains("tag")) attrs["tag"] = log.at("tag");
+  if (!attrs.empty()) write_log_settings(dir + "/attrs", attrs);
+  if (!log.contains("forward")) return log.value("compress", false) ? uri + "&compress=1" : uri;
+  const std::string forwarder = config_.log_program.string() + "-forward";
+  if (!fs::exists(forwarder, error)) throw Failure(SKEP_E_PRECONDITION, forwarder + " is missing");
+  json settings = log.at("forward");
+  settings["container_id"] = id_of(request);
+  settings["attrs"] = log.value("attrs", json::object());
+  write_log_settings(dir + "/forward", settings);
+  return uri + "&forwarder=" + url_encoded(forwarder);
 }
 
 }  // namespace skep::containerd

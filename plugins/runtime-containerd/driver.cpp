@@ -86,8 +86,8 @@ class ContainerdDriver final : public sdk::Driver {
   const void* interface(std::string_view id) noexcept override;
 
   json capabilities(const json&) {
-    return {{"exec", true},  {"images", true}, {"tty", true},
-            {"stats", true}, {"init", false},  {"confinement", true}};
+    return {{"exec", true},  {"images", true},      {"tty", true},        {"stats", true},
+            {"init", false}, {"confinement", true}, {"log_drivers", true}};
   }
   json configure(const json& request);
   json probe(const json&);

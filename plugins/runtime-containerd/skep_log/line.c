@@ -1,5 +1,6 @@
-/* Encodes lines as JSON: {"log": TEXT, "stream": ..., "time": RFC 3339 with nanoseconds}, in Docker's
- * order, which some log shippers rely on. TEXT keeps its newline, so that a reader can reconstruct the stream exactly. A piece of a
+/* Encodes lines as JSON: {"log": TEXT, "stream": ..., "attrs"?: {...}, "time": RFC 3339 with
+ * nanoseconds}, in Docker's order, which some log shippers rely on. TEXT keeps its newline, so that
+ * a reader can reconstruct the stream exactly. A piece of a
  * line has no newline, nor does an unterminated last line. "partial":true marks a split. Invalid
  * UTF-8 becomes U+FFFD, since JSON can't carry it.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -64,7 +65,7 @@ static char* put_escaped(char* out, const char* bytes, size_t length) {
 }
 
 static void emit(struct line* line, struct sink* sink, int partial) {
-  static char record[LINE_MAX_BYTES * 6 + 256];
+  static char record[LINE_MAX_BYTES * 6 + ATTRS_MAX_BYTES + 256];
   struct timespec now;
   struct tm utc;
   clock_gettime(CLOCK_REALTIME, &now);
@@ -72,6 +73,7 @@ static void emit(struct line* line, struct sink* sink, int partial) {
   char* out = record + sprintf(record, "{\"log\":\"");
   out = put_escaped(out, line->bytes, line->length);
   out += sprintf(out, "\",\"stream\":\"%s\",", line->stream);
+  if (sink->attrs[0] != 0) out += sprintf(out, "\"attrs\":%s,", sink->attrs);
   out += strftime(out, 64, "\"time\":\"%Y-%m-%dT%H:%M:%S", &utc);
   out += sprintf(out, ".%09ldZ\"%s}\n", now.tv_nsec, partial ? ",\"partial\":true" : "");
   sink_write(sink, record, (size_t)(out - record));

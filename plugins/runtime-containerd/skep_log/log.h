@@ -1,13 +1,18 @@
-/* Declarations shared by the three parts of skep-log. main.c reads the two pipes. line.c splits
- * each stream into lines and encodes them as JSON objects. sink.c appends them to a file that is
- * rotated by size. Nothing waits for anything but the pipes, and a full disk loses lines rather
- * than stopping the container.
+/* Declarations shared by the parts of skep-log. main.c reads the two pipes. line.c splits each
+ * stream into lines and encodes them as JSON objects. sink.c appends them to a file that is rotated
+ * by size. children.c has the processes that some containers need besides. Nothing here waits for
+ * a log server, and a full disk loses lines rather than stopping the container.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LOG_H
 #define SKEP_LOG_H
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
+
+enum { fd_stdout = 3, fd_stderr = 4, fd_ready = 5 };
+
+#define ATTRS_MAX_BYTES (128u << 10)
 
 #define LINE_MAX_BYTES \
   (16u << 10) /* longer lines are split; all but the last piece are "partial" */
@@ -19,12 +24,19 @@ struct sink {
   int max_files;     /* the current one included; at least 1 */
   int fd;            /* -1 while it could not be opened */
   int64_t size;
+  int compress;      /* rotated files become NAME.gz */
+  pid_t compressor;  /* the child that does that; 0: none */
+  const char* attrs; /* a JSON object for each record; empty: none */
 };
 
 /* Creates the directory and opens the file in it for appending. Returns 0, or -1 with errno. */
 int sink_open(struct sink* sink);
 /* Appends one record that is never split over two files. */
 void sink_write(struct sink* sink, const char* record, size_t length);
+/* Waits until the last rotated file is compressed. */
+void sink_settle(struct sink* sink);
+/* Opens another file in the directory. Returns as open(2). */
+int sink_open_beside(const struct sink* sink, const char* name, int flags);
 
 /* One of the container's two outputs. */
 struct line {
@@ -39,5 +51,22 @@ void line_feed(struct line* line, struct sink* sink, const char* bytes, size_t l
 void line_split(struct line* line, struct sink* sink);
 /* Writes what is left when the stream has ended. */
 void line_end(struct line* line, struct sink* sink);
+
+/* Puts a child and a buffer of `bytes` between the container and each of the two pipes. The child
+ * drops output when a buffer is full, and says so in the stream. Returns 0, or -1 with errno. */
+int relay_start(int64_t bytes);
+
+/* The child that sends the file's lines to a log server. */
+struct forwarder {
+  pid_t pid; /* 0: none */
+  int wake;  /* the pipe to its stdin */
+};
+
+/* Starts `program`. A failure shows in the next forwarder_wake(). */
+void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink);
+/* Tells it that the file has grown. If it is gone, writes that into the file "problem". */
+void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
+/* Gives it a short time to send the rest. It is killed when this process exits. */
+void forwarder_end(struct forwarder* forwarder);
 
 #endif

@@ -3,29 +3,38 @@
  * max_files - 1; older ones are dropped. A reader that follows the current file sees its
  * inode change. Each record is written immediately with one write(2). A record that can't be
  * written (disk full, directory gone) is dropped, and the file is reopened before the next.
+ *
+ * A child compresses a rotated file to ID-json.log.1.gz. Readers know the copy by its time of
+ * modification, which is the original's. If that fails, the file stays as it is.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include "log.h"
 
-static void path_of(const struct sink* sink, int number, char* path, size_t size) {
+enum { path_max = 4200 };
+
+static void path_of(const struct sink* sink, int number, const char* ending, char* path,
+                    size_t size) {
   const char* slash = strrchr(sink->directory, '/');
   const char* id = slash ? slash + 1 : sink->directory;
   if (number == 0) {
     snprintf(path, size, "%s/%.64s-json.log", sink->directory, id);
   } else {
-    snprintf(path, size, "%s/%.64s-json.log.%d", sink->directory, id, number);
+    snprintf(path, size, "%s/%.64s-json.log.%d%s", sink->directory, id, number, ending);
   }
 }
 
 static int open_current(struct sink* sink) {
-  char path[4096];
-  path_of(sink, 0, path, sizeof path);
+  char path[path_max];
+  path_of(sink, 0, "", path, sizeof path);
   sink->fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
   if (sink->fd < 0) return -1;
   struct stat about;
@@ -38,20 +47,66 @@ int sink_open(struct sink* sink) {
   return open_current(sink);
 }
 
+int sink_open_beside(const struct sink* sink, const char* name, int flags) {
+  char path[path_max];
+  snprintf(path, sizeof path, "%s/%.64s", sink->directory, name);
+  return open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0640);
+}
+
+static void compress_newest(const struct sink* sink) {
+  static char chunk[64 << 10];
+  char plain[path_max];
+  char packed[path_max];
+  char draft[path_max];
+  path_of(sink, 1, "", plain, sizeof plain);
+  path_of(sink, 1, ".gz", packed, sizeof packed);
+  snprintf(draft, sizeof draft, "%s/compressing", sink->directory);
+  struct stat about;
+  const int in = open(plain, O_RDONLY | O_NOFOLLOW);
+  if (in < 0 || fstat(in, &about) != 0) return;
+  gzFile out = gzdopen(sink_open_beside(sink, "compressing", O_WRONLY | O_CREAT | O_TRUNC), "wb1");
+  if (out == NULL) return;
+  ssize_t got = 0;
+  do {
+    got = read(in, chunk, sizeof chunk);
+  } while (got > 0 && gzwrite(out, chunk, (unsigned)got) == got);
+  const struct timespec times[2] = {about.st_atim, about.st_mtim};
+  const int done = gzclose(out) == Z_OK && got == 0 && utimensat(AT_FDCWD, draft, times, 0) == 0 &&
+                   rename(draft, packed) == 0;
+  unlink(done ? plain : draft);
+}
+
+void sink_settle(struct sink* sink) {
+  if (sink->compressor > 0) waitpid(sink->compressor, NULL, 0);
+  sink->compressor = 0;
+}
+
 static void rotate(struct sink* sink) {
-  char from[4096];
-  char to[4096];
+  static const char* const endings[] = {"", ".gz"};
+  char from[path_max];
+  char to[path_max];
+  /* The kernel's own stamps are too coarse to tell two files apart. */
+  struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
+  clock_gettime(CLOCK_REALTIME, &times[1]);
+  futimens(sink->fd, times);
   close(sink->fd);
   sink->fd = -1;
-  if (sink->max_files <= 1) {
-    path_of(sink, 0, from, sizeof from);
-    unlink(from);
+  sink_settle(sink);
+  for (int number = sink->max_files - 1; number >= 0; --number) {
+    for (int i = 0; i <= (sink->compress && number > 0); ++i) {
+      path_of(sink, number, endings[i], from, sizeof from);
+      path_of(sink, number + 1, endings[i], to, sizeof to);
+      /* Not an error if missing: the files accumulate over time. */
+      if (number == sink->max_files - 1) {
+        unlink(from);
+      } else {
+        rename(from, to);
+      }
+    }
   }
-  for (int number = sink->max_files - 1; number >= 1; --number) {
-    path_of(sink, number - 1, from, sizeof from);
-    path_of(sink, number, to, sizeof to);
-    rename(from, to); /* not an error if missing: the files accumulate over time */
-  }
+  if (!sink->compress || sink->max_files < 2 || (sink->compressor = fork()) != 0) return;
+  compress_newest(sink);
+  _exit(0);
 }
 
 void sink_write(struct sink* sink, const char* record, size_t length) {

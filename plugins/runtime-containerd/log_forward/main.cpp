@@ -1,0 +1,195 @@
+// skep-log-forward DIR: joins the log's records into lines, and sends each until it gets through.
+//
+// skep-log starts it. A byte on stdin says that the log has grown, and the end of stdin that the
+// container is being removed. Its settings are in DIR/forward.
+//
+// DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
+// because each change of it is reported to the managers. One about lost lines stays for good.
+// SPDX-License-Identifier: Apache-2.0
+#include <poll.h>
+
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "runtime-containerd/log_forward/forward.hpp"
+
+namespace skep::forward {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+using nlohmann::json;
+using std::chrono::milliseconds;
+
+constexpr size_t kPieceBytes = (16 << 10) - 4;  // skep-log's longest record, less a character
+// After this much silence a begun line is sent as a piece.
+constexpr int kSilenceMs = 1000;
+// A problem is over once a connection has lasted this long: the refusal of a datagram comes late.
+constexpr milliseconds kRecovery{1000};
+
+Settings read_settings() {
+  const json all = json::parse(std::ifstream("forward"));
+  Settings settings;
+#define SKEP_READ(member) settings.member = all.value(#member, settings.member)
+  SKEP_READ(protocol), SKEP_READ(transport), SKEP_READ(host), SKEP_READ(port), SKEP_READ(tag);
+  SKEP_READ(container_id), SKEP_READ(container_name), SKEP_READ(image), SKEP_READ(attrs);
+  SKEP_READ(format), SKEP_READ(facility), SKEP_READ(sub_second), SKEP_READ(acknowledged);
+  SKEP_READ(retry_ms), SKEP_READ(retries_max), SKEP_READ(reconnect_ms), SKEP_READ(skip_verify);
+  SKEP_READ(ca_file), SKEP_READ(certificate_file), SKEP_READ(key_file);
+#undef SKEP_READ
+  return settings;
+}
+
+timespec time_of(const std::string& text) {
+  tm parts{};
+  const char* rest = strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S.", &parts);
+  return {.tv_sec = timegm(&parts), .tv_nsec = rest ? std::strtol(rest, nullptr, 10) : 0};
+}
+
+class Forwarder {
+ public:
+  explicit Forwarder(Settings settings)
+      : settings_(std::move(settings)), tail_(settings_.container_id) {}
+
+  void run() {
+    while (true) {
+      const bool is_last_round = ending_;
+      while (const std::optional<std::string> record = tail_.next()) take(*record);
+      const bool has_work = !begun_[0].text.empty() || !begun_[1].text.empty() || !trouble_.empty();
+      if (!is_last_round && await_growth(has_work ? kSilenceMs : -1)) continue;
+      for (Line& line : begun_) {
+        if (!line.text.empty()) finish(line, /*is_last=*/false);
+      }
+      if (is_last_round) return;
+      note_recovery();
+    }
+  }
+
+ private:
+  // Returns false after a silence.
+  bool await_growth(int limit_ms) {
+    pollfd polled{.fd = STDIN_FILENO, .events = POLLIN};
+    if (poll(&polled, 1, limit_ms) == 0) return false;
+    char bytes[4096];
+    if (read(STDIN_FILENO, bytes, sizeof bytes) == 0) ending_ = true;
+    return true;
+  }
+
+  void take(const std::string& text) {
+    if (tail_.was_overtaken()) lose("the log was rotated faster than it could be sent");
+    const json record = json::parse(text, nullptr, /*allow_exceptions=*/false);
+    if (!record.is_object()) return lose("the log file is damaged");
+    const bool is_stderr = record.value("stream", "") == "stderr";
+    Line& line = begun_[is_stderr ? 1 : 0];
+    if (line.text.empty()) line.time = time_of(record.value("time", ""));
+    if (line.number == 0) line.number = ++lines_;
+    line.is_stderr = is_stderr;
+    line.text += record.value("log", "");
+    const bool is_last = !record.value("partial", false);
+    if (line.text.ends_with('\n')) line.text.pop_back();
+    if (is_last || line.text.size() >= kPieceBytes) finish(line, is_last);
+  }
+
+  void finish(Line& line, bool is_last) {
+    line.is_last = is_last;
+    if (!is_last || line.piece > 0) ++line.piece;
+    deliver(line);
+    line.text.clear();
+    if (is_last) line = Line();
+  }
+
+  void deliver(const Line& line) {
+    const std::string message = message_of(settings_, line);
+    if (message.empty()) return;
+    for (int64_t retries = 0;; ++retries) {
+      try {
+        return send(message, acknowledgement_of(settings_, line));
+      } catch (const TooLarge&) {
+        return lose("a line was too long for a datagram");
+      } catch (const std::runtime_error& failure) {
+        link_.reset();
+        report(failure.what());
+      }
+      if (ending_) std::exit(1);
+      if (settings_.retries_max > 0 && retries >= settings_.retries_max) {
+        return lose("the retries were used up");
+      }
+      pollfd closed{.fd = STDIN_FILENO, .events = 0};
+      ending_ = poll(&closed, 1, static_cast<int>(settings_.retry_ms)) > 0;
+    }
+  }
+
+  void send(const std::string& message, const std::string& acknowledgement) {
+    const bool is_old = settings_.reconnect_ms > 0 &&
+                        Clock::now() - connected_at_ > milliseconds(settings_.reconnect_ms);
+    if (!link_ || is_old || !link_->is_open()) {
+      link_.emplace(settings_);
+      connected_at_ = calm_since_ = Clock::now();
+    }
+    link_->send(message, [this] {
+      report("it takes no more");
+      calm_since_ = Clock::now();
+    });
+    if (!acknowledgement.empty()) link_->expect(acknowledgement);
+    link_->check();
+    if (!trouble_.empty() && Clock::now() - calm_since_ >= kRecovery) report("");
+  }
+
+  // After a silence.
+  void note_recovery() {
+    if (!link_) return;
+    try {
+      link_->check();
+      report("");
+    } catch (const std::runtime_error& failure) {
+      link_.reset();
+      report(failure.what());
+    }
+  }
+
+  void lose(const char* why) {
+    if (loss_.empty()) loss_ = std::string("lines may be missing on the log server: ") + why;
+    report(trouble_);
+  }
+
+  // `trouble` is empty if the server is well. A file that can't be written is tried at the next call.
+  void report(std::string trouble) {
+    trouble_ = std::move(trouble);
+    std::string text = loss_;
+    if (!trouble_.empty()) {
+      const std::string port = settings_.port > 0 ? ":" + std::to_string(settings_.port) : "";
+      text = "can't send to " + settings_.protocol + " at " + settings_.host + port + ": " +
+             trouble_ + (loss_.empty() ? "" : "; " + loss_);
+    }
+    if (text == reported_) return;
+    const bool written = text.empty() ? std::remove("problem") == 0
+                                      : (std::ofstream("problem.new") << text << std::flush) &&
+                                            std::rename("problem.new", "problem") == 0;
+    if (written) reported_ = text;
+  }
+
+  const Settings settings_;
+  Tail tail_;
+  std::array<Line, 2> begun_;  // stdout, stderr
+  uint64_t lines_ = 0;
+  std::optional<Link> link_;
+  Clock::time_point connected_at_, calm_since_;
+  std::string trouble_, loss_, reported_;
+  bool ending_ = false;
+};
+
+}  // namespace
+}  // namespace skep::forward
+
+// skep-log reports an early end.
+int main(int count, char** arguments) {
+  if (count != 2 || chdir(arguments[1]) != 0) {
+    std::fputs("usage: skep-log-forward DIR\n", stderr);
+    return 2;
+  }
+  skep::forward::Forwarder(skep::forward::read_settings()).run();
+  return 0;
+}

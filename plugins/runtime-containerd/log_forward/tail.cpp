@@ -1,0 +1,80 @@
+// Files are known by inode, because rotation renames them: the oldest first, the current one last.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "runtime-containerd/log_forward/forward.hpp"
+
+namespace skep::forward {
+namespace {
+
+constexpr int kFilesMax = 1000;  // skep-log's limit
+
+}  // namespace
+
+std::string Tail::path(int number) const {
+  return number == 0 ? name_ : name_ + "." + std::to_string(number);
+}
+
+bool Tail::is_at(int number) const {
+  struct stat about {};
+  return stat(path(number).c_str(), &about) == 0 && about.st_ino == inode_;
+}
+
+// None during a rotation. skep-log wakes us after it.
+Descriptor Tail::open_next() {
+  const auto open_at = [this](int number) {
+    return Descriptor(open(path(number).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+  };
+  struct stat about {};
+  if (file_ && fstat(file_.get(), &about) == 0 && about.st_nlink > 0) {
+    for (int number = 1; number < kFilesMax; ++number) {
+      if (!is_at(number)) continue;
+      Descriptor next = open_at(number - 1);
+      return is_at(number) ? std::move(next) : Descriptor();
+    }
+    return Descriptor();
+  }
+  overtaken_ = static_cast<bool>(file_);
+  for (int number = kFilesMax - 1; number >= 0; --number) {
+    if (Descriptor oldest = open_at(number)) return oldest;
+  }
+  return Descriptor();
+}
+
+bool Tail::read_more() {
+  char chunk[16 << 10];
+  while (true) {
+    ssize_t got = read(file_.get(), chunk, sizeof chunk);
+    if (got <= 0 && file_ && is_at(0)) return false;
+    // It may have grown between that read and its rotation.
+    if (got <= 0) got = read(file_.get(), chunk, sizeof chunk);
+    if (got > 0) {
+      bytes_.append(chunk, static_cast<size_t>(got));
+      return true;
+    }
+    Descriptor next = open_next();
+    struct stat about {};
+    if (!next || fstat(next.get(), &about) != 0) return false;
+    file_ = std::move(next);
+    inode_ = about.st_ino;
+  }
+}
+
+std::optional<std::string> Tail::next() {
+  size_t end = bytes_.find('\n', taken_);
+  while (end == std::string::npos) {
+    bytes_.erase(0, std::exchange(taken_, 0));
+    if (!read_more()) {
+      // On a full disk, skep-log takes back a record that it has written in part.
+      lseek(file_.get(), -static_cast<off_t>(bytes_.size()), SEEK_CUR);
+      bytes_.clear();
+      return std::nullopt;
+    }
+    end = bytes_.find('\n');
+  }
+  const size_t begin = std::exchange(taken_, end + 1);
+  return bytes_.substr(begin, end - begin);
+}
+
+}  // namespace skep::forward
