@@ -92,8 +92,9 @@ void ServiceFields::declare(const Command& command) {
                "Overwrite the default ENTRYPOINT of the image");
   command.text("--endpoint-mode", endpoint_mode, "string", "Endpoint mode (vip or dnsrr)");
   command.text("--isolation", isolation, "string", "Service container isolation mode");
-  command.text("--log-driver", log_driver, "string", "Logging driver for service (\"json-file\")");
-  command.list("--log-opt", log_options, "list", "Logging driver options (max-size, max-file)");
+  command.text("--log-driver", log_driver, "string",
+               "Logging driver for service (json-file, local, none, journald, syslog, fluentd)");
+  command.list("--log-opt", log_options, "list", "Logging driver options");
   command.text("--health-cmd", health_cmd, "string", "Command to run to check health");
   command.duration("--health-interval", health_interval, "Time between running the check");
   command.duration("--health-timeout", health_timeout, "Maximum time to allow one check to run");
@@ -192,13 +193,7 @@ Status ServiceFields::apply(Json& spec) const {
   apply_resources(task);
   apply_restart(task);
   if (replicas_max_per_node) task["Placement"]["MaxReplicas"] = *replicas_max_per_node;
-  // Setting the driver discards the old driver's options.
-  if (log_driver) task["LogDriver"] = {{"Name", *log_driver}};
-  for (const std::string& option : log_options) {
-    const size_t equals = std::min(option.find('='), option.size());
-    task["LogDriver"]["Options"][option.substr(0, equals)] =
-        equals < option.size() ? option.substr(equals + 1) : std::string();
-  }
+  apply_log_driver(log_driver, log_options, task, "/LogDriver");
   if (endpoint_mode) spec["EndpointSpec"]["Mode"] = *endpoint_mode;
   update.apply(spec, "UpdateConfig");
   rollback.apply(spec, "RollbackConfig");
@@ -293,6 +288,17 @@ Result<Words> variables_of_file(const std::string& path) {
     if (variable.find('=') != std::string::npos) variables.push_back(std::move(variable));
   }
   return variables;
+}
+
+void apply_log_driver(const std::optional<std::string>& name, const Words& options, Json& spec,
+                      const char* path) {
+  const Json::json_pointer driver(path);
+  if (name) spec[driver] = {{"Name", *name}};
+  for (const std::string& option : options) {
+    const size_t equals = std::min(option.find('='), option.size());
+    spec[driver]["Options"][option.substr(0, equals)] =
+        equals < option.size() ? option.substr(equals + 1) : std::string();
+  }
 }
 
 Result<Json> parse_preference(const std::string& text) {

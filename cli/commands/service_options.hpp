@@ -76,6 +76,11 @@ std::string resolved_variable(const std::string& variable);
 // Reads an --env-file: one variable per line, with '#' comments.
 Result<Words> variables_of_file(const std::string& path);
 
+// Applies --log-driver and --log-opt to the LogDriver at the JSON pointer `path`. Naming a driver
+// discards the earlier options.
+void apply_log_driver(const std::optional<std::string>& name, const Words& options, Json& spec,
+                      const char* path);
+
 // "spread=node.labels.zone" as a placement preference.
 Result<Json> parse_preference(const std::string& text);
 

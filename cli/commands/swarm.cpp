@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/service_options.hpp"
 #include "cli/commands/swarm_lock.hpp"
 
 namespace skep::cli {
@@ -20,6 +21,8 @@ struct SwarmSettings {
   std::optional<uint64_t> snapshot_interval;
   std::optional<uint64_t> max_snapshots;
   std::optional<bool> autolock;
+  std::optional<std::string> log_driver;
+  Words log_options;
 
   void declare(const Command& command) {
     command.integer("--task-history-limit", task_history_limit,
@@ -33,12 +36,15 @@ struct SwarmSettings {
     command.number("--max-snapshots", max_snapshots,
                    "Number of additional Raft snapshots to retain");
     command.flag("--autolock", autolock, "Change manager autolocking setting (true|false)");
+    command.text("--log-driver", log_driver, "string",
+                 "Logging driver for services that name none");
+    command.list("--log-opt", log_options, "list", "Options of that logging driver");
     command.hide_options({"--max-snapshots"});
   }
 
   bool any() const {
     return task_history_limit || cert_expiry || dispatcher_heartbeat || snapshot_interval ||
-           max_snapshots || autolock;
+           max_snapshots || autolock || log_driver || !log_options.empty();
   }
 
   void apply(Json& spec) const {
@@ -50,6 +56,7 @@ struct SwarmSettings {
     if (snapshot_interval) spec["Raft"]["SnapshotInterval"] = *snapshot_interval;
     if (max_snapshots) spec["Raft"]["KeepOldSnapshots"] = *max_snapshots;
     if (autolock) spec["EncryptionConfig"]["AutoLockManagers"] = *autolock;
+    apply_log_driver(log_driver, log_options, spec, "/TaskDefaults/LogDriver");
   }
 };
 

@@ -99,6 +99,7 @@ struct ClusterSpec {
   std::string default_log_driver;
   uint64_t force_rotate = 0;        // changing it requests a new root of trust
   bool auto_lock_managers = false;  // managers wait for the unlock key at startup
+  std::map<std::string, std::string> default_log_options{};
   bool operator==(const ClusterSpec&) const = default;
 };
 
@@ -411,6 +412,9 @@ struct TaskSpec {
   std::optional<RestartPolicy> restart;  // absent: defaults
   std::optional<Placement> placement;
   std::optional<LogDriver> log_driver;
+  // The cluster's default when this template was stored, if it chose none. Set by the API, never
+  // shown.
+  std::optional<LogDriver> cluster_log_driver{};
   std::vector<NetworkAttachment> networks;
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"

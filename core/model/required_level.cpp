@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
@@ -38,6 +39,10 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kApiLabel)); }},
     {"a health check", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.container.health_check.has_value(); }},
+    {"this log driver or option", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return s.task.cluster_log_driver.has_value() || !is_basic(log_driver_of(s.task));
+     }},
     {"a config", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return !s.task.container.configs.empty(); }},
     {"a secret", FeatureLevel::stacks, ReadBy::all_nodes,

@@ -11,11 +11,11 @@
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/signal.hpp"
-#include "core/model/size.hpp"
 #include "core/model/task_templates.hpp"
 
 namespace skep::model {
@@ -220,13 +220,9 @@ Status validate_container(const ContainerSpec& container) {
   return validate_file_references(container);
 }
 
-Status validate_log_driver(const LogDriver& driver) {
-  for (const auto& [name, value] : driver.options) {
-    const Result<int64_t> size = parse_size(value);
-    if (size && *size > 0) continue;
-    return refuse("TaskTemplate.LogDriver.Options",
-                  name + " is '" + value + "', which is not a size or number above zero");
-  }
+Status validate_log_driver(const std::string& field, const LogDriver& driver) {
+  const Result<LogSettings> settings = log_settings(driver);
+  if (!settings) return fail(ErrorKind::invalid, field + "." + settings.error().message);
   return {};
 }
 
@@ -236,7 +232,7 @@ Status validate_task(const TaskSpec& task) {
   }
   SKEP_TRY(validate_task_resources(task));
   SKEP_TRY(validate_attachments(task.networks));
-  if (task.log_driver) SKEP_TRY(validate_log_driver(*task.log_driver));
+  if (task.log_driver) SKEP_TRY(validate_log_driver("TaskTemplate.LogDriver", *task.log_driver));
   if (task.restart) SKEP_TRY(validate_restart(*task.restart));
   if (!task.placement) return {};
   const Result<std::vector<Constraint>> constraints =
@@ -394,7 +390,8 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
     return refuse("CAConfig.NodeCertExpiry", "must be at least one hour");
   }
   if (spec.snapshot_interval == 0) return refuse("Raft.SnapshotInterval", "must not be 0");
-  return {};
+  return validate_log_driver("TaskDefaults.LogDriver",
+                             {spec.default_log_driver, spec.default_log_options});
 }
 
 Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {

@@ -280,6 +280,10 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
   if (!cluster) return fail(ErrorKind::not_found, "there is no cluster");
   if (!cluster->meta.has_spec_of(version)) return out_of_sequence();
   SKEP_TRY(model::validate_cluster_spec(spec));
+  if (spec.default_log_driver != cluster->spec.default_log_driver ||
+      spec.default_log_options != cluster->spec.default_log_options) {
+    SKEP_TRY(needs_level(draft, model::FeatureLevel::stacks, "a default log driver"));
+  }
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);
   if (change.worker_token) updated.worker_token = *change.worker_token;

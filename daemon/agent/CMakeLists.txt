@@ -2,6 +2,8 @@
 find_package(OpenSSL REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(Boost 1.81 REQUIRED)
+find_package(ZLIB REQUIRED GLOBAL)
+find_library(SKEP_RE2 re2 REQUIRED)
 
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
@@ -11,7 +13,7 @@ skep_library(skep_agent
     lifecycle/secrets_step.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
-    containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
+    containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
@@ -19,7 +21,7 @@ skep_library(skep_agent
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
     networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
   LINK skep_async skep_model skep_endpoints skep_health skep_netcheck skep_drivers Boost::headers Threads::Threads
-  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite)
+  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 
 add_subdirectory(session)

@@ -46,6 +46,9 @@ struct AgentOptions {
   // Log limits for a container whose spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;
+  // Between two looks at whether a container's lines reach its log server. A change is a write on
+  // every manager.
+  std::chrono::milliseconds log_problem_period{3000};
 };
 
 }  // namespace skep::agent

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/validate.hpp"
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/task_files.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
@@ -33,6 +34,11 @@ std::string exit_error(const ProcessExit& exit) {
   std::string text = "task: non-zero exit (" + std::to_string(exit.exit_code) + ")";
   if (exit.oom_killed) text += ": killed for lack of memory";
   return text;
+}
+
+bool sends_logs(const model::TaskSpec& spec) {
+  const Result<model::LogSettings> settings = model::log_settings(model::log_driver_of(spec));
+  return settings && settings->server;
 }
 
 bool has_process(const model::TaskStatus& status) {
@@ -278,7 +284,26 @@ asio::awaitable<std::string> TaskController::await_listening() {
 
 asio::awaitable<void> TaskController::running_step() {
   note_health();
-  if (goes_on()) co_await container_.changed().changed();
+  if (!goes_on()) co_return;
+  if (sends_logs(container_.config().spec)) {
+    note_log_problem();
+    co_await container_.changed().changed_within(node_.options.log_problem_period);
+  } else {
+    co_await container_.changed().changed();
+  }
+}
+
+void TaskController::note_log_problem() {
+  std::string& shown = stored_.status.error;
+  const std::string warnings = container_.warnings();
+  if (shown == warnings || shown.starts_with(health::kFailureBegins)) return;
+  if (warnings.find(kLogProblemBegins) != std::string::npos) {
+    warn({ErrorKind::unavailable, warnings});
+  } else if (shown.find(kLogProblemBegins) == std::string::npos) {
+    return;
+  }
+  shown = warnings;
+  publish_status();
 }
 
 bool TaskController::goes_on() const {

@@ -90,6 +90,8 @@ class TaskController final : private ContainerOwner {
   bool goes_on() const;
   // Brings the status up to date with the container's health.
   void note_health();
+  // The same for whether its lines reach its log server. A failing health check is shown instead.
+  void note_log_problem();
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
 

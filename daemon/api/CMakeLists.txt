@@ -12,7 +12,7 @@ skep_library(skep_api
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_drivers skep_store skep_model Threads::Threads
-  PRIVATE_LINK skep_agent skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
+  PRIVATE_LINK skep_agent skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
     ${SKEP_RE2} skep_async skep_base fmt::fmt)
 
 add_executable(skep-socket socket/keeper.cpp)

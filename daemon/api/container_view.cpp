@@ -250,7 +250,7 @@ Json host_config_json(const Container& c) {
                {"ReadonlyRootfs", c.spec.read_only},
                {"Binds", nullptr},
                {"PortBindings", bindings_json(c)},
-               {"LogConfig", Json{{"Type", "json-file"}, {"Config", Json::object()}}},
+               {"LogConfig", Json{{"Type", c.log_driver.name}, {"Config", c.log_driver.options}}},
                {"CapAdd", list_or_null(c.spec.capability_add)},
                {"CapDrop", list_or_null(c.spec.capability_drop)},
                {"SecurityOpt", list_or_null(security_options(c.spec.privileges))},

@@ -74,6 +74,28 @@ json ulimit_json(const model::Ulimit& ulimit) {
   return document;
 }
 
+json log_server_json(const model::LogServer& server) {
+  json document = {{"protocol", server.protocol},
+                   {"transport", server.transport},
+                   {"host", server.host},
+                   {"tag", server.tag},
+                   {"container_name", server.container_name},
+                   {"image", server.image}};
+  put(document, "port", server.port);
+  put(document, "retry_ms", server.retry_ms);
+  put(document, "retries_max", server.retries_max);
+  put(document, "reconnect_ms", server.reconnect_ms);
+  put(document, "facility", server.facility);
+  put(document, "format", server.format);
+  put(document, "sub_second", server.sub_second);
+  put(document, "acknowledged", server.acknowledged);
+  put(document, "skip_verify", server.skip_verify);
+  put(document, "ca_file", server.ca_file);
+  put(document, "certificate_file", server.certificate_file);
+  put(document, "key_file", server.key_file);
+  return document;
+}
+
 std::vector<ContainerMount> mounts_of(const json& request) {
   std::vector<ContainerMount> mounts;
   for (const json& entry : request.value("mounts", json::array())) {
@@ -132,6 +154,13 @@ json to_json(const ContainerRequest& request) {
   log["dir"] = request.log_dir;
   log["max_bytes"] = request.log_max_bytes;
   log["max_files"] = request.log_max_files;
+  const LogExtras& extras = request.log_extras;
+  put(log, "discard", extras.discard);
+  put(log, "compress", extras.compress);
+  put(log, "buffer_bytes", extras.buffer_bytes);
+  put(log, "tag", extras.tag);
+  put(log, "attrs", extras.attrs);
+  if (extras.forward) log["forward"] = log_server_json(*extras.forward);
   return document;
 }
 

@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/log_drivers.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/drivers/restore_plan.hpp"
@@ -40,6 +41,17 @@ struct ContainerMount {
   bool operator==(const ContainerMount&) const = default;
 };
 
+// What only a driver with the capability "log_drivers" does. sdk/schema/runtime.json has the meanings.
+struct LogExtras {
+  bool discard = false;
+  bool compress = false;
+  int64_t buffer_bytes = 0;
+  std::string tag;
+  model::Labels attrs;
+  std::optional<model::LogServer> forward;
+  bool operator==(const LogExtras&) const = default;
+};
+
 // The container for create().
 struct ContainerRequest {
   std::string id;  // 64 hex, chosen by us
@@ -52,6 +64,7 @@ struct ContainerRequest {
   std::string log_dir;
   int64_t log_max_bytes = 0;
   int64_t log_max_files = 0;
+  LogExtras log_extras;
 };
 
 struct CreatedContainer {

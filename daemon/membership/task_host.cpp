@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/model/log_drivers.hpp"
 #include "core/model/mounts.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"
@@ -222,6 +223,9 @@ model::NodeDescription TaskHost::description() const {
       plugins.push_back({"Volume", model::volume_driver_name(state.id)});
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
     }
+  }
+  for (const char* name : model::kLogDrivers) {
+    if (has_runtime) plugins.push_back({"Log", name});
   }
   // Overlays and published ports each need both drivers.
   if (has_overlay && !balancer.empty()) {

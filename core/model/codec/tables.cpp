@@ -83,6 +83,7 @@ void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
   SKEP_FIELD(default_log_driver);
   SKEP_FIELD(force_rotate);
   SKEP_FIELD(auto_lock_managers);
+  SKEP_FIELD(default_log_options);
 }
 
 void fields(auto& visit, Is<model::RootRotation> auto& value) {
@@ -320,6 +321,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(restart);
   SKEP_FIELD(placement);
   SKEP_FIELD(log_driver);
+  SKEP_FIELD(cluster_log_driver);
   SKEP_FIELD(networks);
   SKEP_FIELD(force_update);
   SKEP_FIELD(runtime);

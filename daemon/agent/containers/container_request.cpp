@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "core/model/mounts.hpp"
-#include "core/model/size.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 
@@ -23,13 +22,6 @@ drivers::ContainerMount bind_mount(const std::string& source, const char* target
   mount.source = source;
   mount.target = target;
   return mount;
-}
-
-int64_t log_option(const model::TaskSpec& spec, const char* name, int64_t otherwise) {
-  if (!spec.log_driver) return otherwise;
-  const auto at = spec.log_driver->options.find(name);
-  if (at == spec.log_driver->options.end()) return otherwise;
-  return model::parse_size(at->second).value_or(otherwise);
 }
 
 }  // namespace
@@ -65,8 +57,8 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
                     bind_mount(files.resolv(), "/etc/resolv.conf")};
   for (drivers::ContainerMount& file : request.mounts) file.read_only = spec.read_only;
   request.log_dir = container_log_folder(options, request.id);
-  request.log_max_bytes = log_option(config.spec, "max-size", options.log_max_bytes);
-  request.log_max_files = log_option(config.spec, "max-file", options.log_max_files);
+  request.log_max_bytes = options.log_max_bytes;
+  request.log_max_files = options.log_max_files;
   return request;
 }
 
@@ -105,6 +97,7 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   const auto check = health::effective_check(container.spec.health_check, image.health_check);
   if (check) container.spec.health_check = check;
   container.limits = config.spec.limits;
+  container.log_driver = model::log_driver_of(config.spec);
   container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;
   return container;

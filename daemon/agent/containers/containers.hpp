@@ -72,7 +72,8 @@ struct Container {
   model::WallTime created_at;
   model::WallTime started_at;
   model::WallTime finished_at;
-  std::string log_path;  // the current JSON lines file
+  std::string log_path;  // the current JSON lines file; empty if it keeps no logs
+  model::LogDriver log_driver{"json-file", {}};
   std::vector<ContainerNetwork> networks;
   std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
@@ -84,6 +85,7 @@ struct LogLine {
   std::string text;  // includes the newline, if one was written
   // False if this continues the stream's previous line, which was too long to deliver whole.
   bool begins = true;
+  model::Labels attrs{};  // its tag, and the chosen labels and environment
 };
 
 struct LogQuery {

@@ -6,6 +6,7 @@
 #include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include <algorithm>
 #include <array>
@@ -50,8 +51,26 @@ constexpr std::chrono::milliseconds kFollowPollPeriod{5000};
 struct LogFile {
   std::string path;
   ino_t inode = 0;
-  uint64_t bytes = 0;
+  uint64_t bytes = 0;  // 0 if compressed
+  bool compressed = false;
+  int64_t modified_ns = 0;
 };
+
+int64_t modified_ns(const struct stat& about) {
+  return int64_t{about.st_mtim.tv_sec} * 1'000'000'000 + about.st_mtim.tv_nsec;
+}
+
+// The file, or its compressed copy. That may replace it at any time.
+std::optional<LogFile> find_log_file(const std::string& path) {
+  for (const bool compressed : {false, true}) {
+    const std::string name = compressed ? path + ".gz" : path;
+    struct stat about {};
+    if (stat(name.c_str(), &about) != 0) continue;
+    return LogFile{name, about.st_ino, compressed ? 0 : static_cast<uint64_t>(about.st_size),
+                   compressed, modified_ns(about)};
+  }
+  return std::nullopt;
+}
 
 ino_t inode_of(const std::string& path) {
   struct stat about {};
@@ -64,7 +83,8 @@ std::vector<LogFile> list_files(const std::string& folder) {
   std::error_code error;
   for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
        at.increment(error)) {
-    const std::string name = at->path().filename().string();
+    std::string name = at->path().filename().string();
+    if (name.ends_with(".gz")) name.resize(name.size() - 3);
     constexpr std::string_view kEnding = "json.log";
     const size_t ending = name.rfind(kEnding);
     if (ending == name.npos) continue;
@@ -74,10 +94,9 @@ std::vector<LogFile> list_files(const std::string& folder) {
       const auto [stop, bad] = std::from_chars(name.data() + dot + 1, last, number);
       if (bad != std::errc() || stop != last) continue;
     }
-    struct stat about {};
-    if (stat(at->path().c_str(), &about) != 0) continue;
-    by_number[number] =
-        LogFile{at->path().string(), about.st_ino, static_cast<uint64_t>(about.st_size)};
+    if (const std::optional<LogFile> file = find_log_file(folder + "/" + name)) {
+      by_number[number] = *file;
+    }
   }
   std::vector<LogFile> files;
   for (auto& [number, file] : by_number) files.push_back(std::move(file));
@@ -121,6 +140,11 @@ std::optional<Record> parse_record(std::string_view text) {
     record.piece.time = model::time_or_unset(time->get_ref<const std::string&>());
   }
   record.piece.is_stderr = stream != object.end() && *stream == "stderr";
+  if (const auto attrs = object.find("attrs"); attrs != object.end() && attrs->is_object()) {
+    for (const auto& one : attrs->items()) {
+      if (one.value().is_string()) record.piece.attrs[one.key()] = one.value();
+    }
+  }
   record.partial = partial != object.end() && *partial == true;
   return record;
 }
@@ -170,13 +194,14 @@ class Reader {
 
   bool has_next() const { return !next_files().empty(); }
 
-  // Bytes read so far, and bytes left to read.
+  // Bytes read so far, and bytes left to read. Compressed files count for neither.
   uint64_t bytes_read() const { return bytes_read_; }
   uint64_t bytes_ahead() const {
     struct stat about {};
     if (!file_ || fstat(file_->get(), &about) != 0) return 0;
     const off_t offset = lseek(file_->get(), 0, SEEK_CUR);
-    uint64_t bytes = static_cast<uint64_t>(std::max(about.st_size - offset, off_t{0}));
+    uint64_t bytes =
+        unpacked_ ? 0 : static_cast<uint64_t>(std::max(about.st_size - offset, off_t{0}));
     for (const LogFile& file : next_files()) bytes += file.bytes;
     return bytes;
   }
@@ -193,18 +218,20 @@ class Reader {
     std::shared_ptr<const Descriptor> file;
     ino_t inode = 0;
     off_t offset = 0;
+    bool compressed = false;
   };
-  // The start of the next line, or nullopt in the middle of a line.
+  // The start of the next line, or nullopt in the middle of a line or of a compressed file.
   std::optional<Place> place() const {
     if (!file_ || joiner_.has_begun()) return std::nullopt;
-    return Place{file_, inode_,
-                 lseek(file_->get(), 0, SEEK_CUR) - static_cast<off_t>(rest_.size())};
+    const off_t offset = lseek(file_->get(), 0, SEEK_CUR);
+    if (unpacked_ && offset != 0) return std::nullopt;
+    return Place{file_, inode_, offset - static_cast<off_t>(rest_.size()), is_compressed()};
   }
   void go_to(const Place& place) {
     file_ = place.file;
     inode_ = place.inode;
     lseek(file_->get(), place.offset, SEEK_SET);
-    rest_.clear();
+    begin_file(place.compressed);
     joiner_ = {};
   }
 
@@ -213,13 +240,15 @@ class Reader {
     char bytes[kLogChunk];
     ssize_t count = 0;
     do {
-      count = read(file_->get(), bytes, sizeof bytes);
-    } while (count < 0 && errno == EINTR);
+      count = unpacked_ ? gzread(unpacked_->get(), bytes, sizeof bytes)
+                        : read(file_->get(), bytes, sizeof bytes);
+    } while (count < 0 && errno == EINTR && !unpacked_);
     if (count < 0) {
-      return fail(ErrorKind::internal, "can't read the log: " + std::string(std::strerror(errno)));
+      const std::string why = unpacked_ ? "a compressed file is damaged" : std::strerror(errno);
+      return fail(ErrorKind::internal, "can't read the log: " + why);
     }
     if (count == 0) return false;
-    bytes_read_ += static_cast<uint64_t>(count);
+    if (!unpacked_) bytes_read_ += static_cast<uint64_t>(count);
     rest_.append(bytes, static_cast<size_t>(count));
     size_t from = 0;
     for (size_t end = rest_.find('\n'); end != std::string::npos; end = rest_.find('\n', from)) {
@@ -240,13 +269,19 @@ class Reader {
   }
 
   bool is_open() const { return file_ != nullptr; }
+  bool is_compressed() const { return unpacked_.has_value(); }
   bool written_to() const { return file_ && may_have_writer(file_->get()); }
 
  private:
   // The files that are newer than the open one. All files if none is open, or if it was deleted.
   std::vector<LogFile> next_files() const {
     std::vector<LogFile> files = log_files(folder_);
-    const auto now = std::ranges::find(files, inode_, &LogFile::inode);
+    auto now = std::ranges::find(files, inode_, &LogFile::inode);
+    if (struct stat about{}; now == files.end() && file_ && fstat(file_->get(), &about) == 0) {
+      now = std::ranges::find_if(files, [&](const LogFile& file) {
+        return file.compressed && file.modified_ns == modified_ns(about);
+      });
+    }
     if (file_ && now != files.end()) files.erase(files.begin(), now + 1);
     return files;
   }
@@ -258,11 +293,20 @@ class Reader {
     if (!*opened || fstat(opened->get(), &about) != 0 || about.st_ino != file.inode) return false;
     file_ = std::move(opened);
     inode_ = about.st_ino;
-    rest_.clear();
+    begin_file(file.compressed);
     return true;
   }
 
+  void begin_file(bool compressed) {
+    rest_.clear();
+    unpacked_.reset();
+    if (compressed)
+      unpacked_.emplace(gzdopen(fcntl(file_->get(), F_DUPFD_CLOEXEC, 0), "rb"), &gzclose);
+  }
+
   std::string folder_;
+  // Set for a compressed file. If it holds null, reading fails.
+  std::optional<std::unique_ptr<gzFile_s, int (*)(gzFile)>> unpacked_;
   std::shared_ptr<const Descriptor> file_;
   ino_t inode_ = 0;
   uint64_t bytes_read_ = 0;
@@ -327,7 +371,7 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
     lines.clear();
     between();
     if (*more) {
-      if (reader.bytes_read() >= end) co_return true;
+      if (reader.bytes_read() >= end && !reader.is_compressed()) co_return true;
       co_await yield_to_loop();
     } else if (!rotated) {
       // One more pass reads anything written between this EOF and the rotation.

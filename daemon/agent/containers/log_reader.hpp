@@ -4,6 +4,7 @@
 // Lines are returned oldest first. Files are tracked by inode, because rotation renames them during
 // a read. The next file is the one numbered just below the current inode's present number, or the
 // oldest file if that inode is gone. An unterminated last line is held back until it is complete.
+// A rotated file may be replaced by NAME.gz, which is known by having the same time of modification.
 // Following uses inotify and never polls.
 //
 // A line too long for one object is stored in pieces, all but the last marked "partial": true. The

@@ -64,6 +64,7 @@ ImageConfig parse_image_config(const std::string& json) {
   const nlohmann::json check = object_member(config, "Healthcheck");
   if (!check.empty()) image.health_check = health_check_of(check);
   image.shell = list_member(config, "Shell");
+  image.env = list_member(config, "Env");
   return image;
 }
 

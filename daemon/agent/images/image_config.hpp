@@ -22,6 +22,7 @@ struct ImageConfig {
   std::string stop_signal;                         // empty: none
   std::optional<model::HealthCheck> health_check;  // as written; it need not be valid
   std::vector<std::string> shell;                  // of its SHELL line; empty: none
+  std::vector<std::string> env{};
 };
 
 // `json` is Image::config_json. Anything else gives an empty configuration.

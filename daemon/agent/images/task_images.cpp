@@ -89,6 +89,7 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   }
   if (!image) co_return fail(std::move(image).error());
   if (is_id) here.reference = image->id;
+  here.id = image->id;
   here.config_json = std::move(image->config_json);
   co_return here;
 }

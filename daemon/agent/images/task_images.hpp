@@ -35,6 +35,7 @@ struct TaskImage {
   std::string reference;    // for the runtime: the full name, or the whole id
   std::string config_json;  // as in Image
   std::string warning;      // why it may not be the newest build; usually empty
+  std::string id{};         // sha256:...; empty if the runtime keeps no images
 };
 
 // Runs on the loop.

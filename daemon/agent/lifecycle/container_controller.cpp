@@ -163,7 +163,9 @@ Container ContainerController::new_row() const {
   const ImageConfig image = parse_image_config(stored().image_config);
   Container row = container_record(config(), image);
   row.health = stored().health;
-  row.log_path = current_log_file(container_log_folder(node_.options, id_));
+  if (row.log_driver.name != "none") {
+    row.log_path = current_log_file(container_log_folder(node_.options, id_));
+  }
   row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
   return row;
 }

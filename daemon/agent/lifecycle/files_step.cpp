@@ -5,8 +5,10 @@
 #include <functional>
 
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 namespace {
@@ -29,11 +31,21 @@ class FilesStep final : public ContainerStep {
     if (extent < Undo::remove) co_return Status();
     const std::string files = container_files_folder(container_.node.options, container_.config.id);
     const std::string logs = container_log_folder(container_.node.options, container_.config.id);
+    // The task may have ended too soon for its status to show this.
+    if (const std::string problem = warning(); !problem.empty()) {
+      base::log_warning("agent", "container " + container_.config.name + " is removed; " + problem);
+    }
     std::function<Status()> remove_folders = [files, logs]() -> Status {
       SKEP_TRY(remove_folder(files));
       return remove_folder(logs);
     };
     co_return co_await container_.node.disk.run(std::move(remove_folders));
+  }
+
+  std::string warning() const override {
+    const std::string problem =
+        read_log_problem(container_log_folder(container_.node.options, container_.config.id));
+    return problem.empty() ? "" : kLogProblemBegins + problem;
   }
 };
 

@@ -2,6 +2,7 @@
 //
 // The controller removes it, because that must have succeeded before any step is undone.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
 namespace skep::agent {
@@ -31,7 +32,19 @@ class RuntimeStep final : public ContainerStep {
         container_.config, node.options, node.networks.namespace_path(container_.config.sandbox));
     put_mounts(container_.mounts, &request);
     request.spec.image = container_.image->reference;
-    return while_wanted(container_, node.runtime.create(std::move(request)));
+    SKEP_CO_TRY(
+        put_log_driver(model::log_driver_of(container_.config.spec), tag_facts(), &request));
+    co_return co_await while_wanted(container_, node.runtime.create(std::move(request)));
+  }
+
+  model::LogTagFacts tag_facts() const {
+    const ImageConfig image = parse_image_config(container_.image->config_json);
+    const Container row = container_record(container_.config, image);
+    model::LogTagFacts facts{
+        row.id,     row.name, row.image, container_.image->id, container_.node.options.hostname,
+        row.labels, image.env};
+    facts.env.insert(facts.env.end(), row.spec.env.begin(), row.spec.env.end());
+    return facts;
   }
 };
 

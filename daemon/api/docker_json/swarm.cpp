@@ -60,6 +60,7 @@ std::span<const Field<Spec>> ca_rows() {
 std::span<const Field<Spec>> log_driver_rows() {
   static const Field<Spec> rows[] = {
       field<Spec, &Spec::default_log_driver>("Name", Show::if_not_empty),
+      field<Spec, &Spec::default_log_options>("Options", Show::if_not_empty),
   };
   return rows;
 }

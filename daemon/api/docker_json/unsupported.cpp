@@ -14,9 +14,7 @@ namespace {
 enum class Refuse : uint8_t {
   when_set,         // anything but null, false, 0, "", [], {}
   when_present,     // anything but null: an empty object means something
-  unless_ours,      // anything but our only log driver
   propagation,      // any mount propagation but the supported one
-  log_options,      // log options other than file size and file count
   unless_tty,       // input for a container without a terminal
   sctp,             // a port of that protocol
   when_false,       // a switch that is on by default
@@ -24,9 +22,7 @@ enum class Refuse : uint8_t {
   several_subnets,  // a list of more than one
 };
 
-constexpr std::string_view kLogDriver = "json-file";
 constexpr std::array kPropagations = {"private", "shared", "rshared", "slave", "rslave"};
-constexpr std::array kLogOptions = {"max-size", "max-file"};
 
 struct Unsupported {
   std::string_view noun;
@@ -61,8 +57,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Init"},
-    Unsupported{"ServiceSpec", "TaskTemplate.LogDriver.Name", Refuse::unless_ours},
-    Unsupported{"ServiceSpec", "TaskTemplate.LogDriver.Options", Refuse::log_options},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.OpenStdin", Refuse::unless_tty},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
@@ -70,7 +64,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.SwapBytes"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.MemorySwappiness"},
     Unsupported{"SwarmSpec", "CAConfig.ExternalCAs"},
-    Unsupported{"SwarmSpec", "TaskDefaults.LogDriver.Options"},
     Unsupported{"SwarmSpec", "Raft.KeepOldSnapshots"},
     Unsupported{"SwarmInit", "DataPathAddr"},
     Unsupported{"SwarmInit", "Spec.CAConfig.SigningCACert"},
@@ -94,15 +87,9 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
       return !is_empty_value(value);
     case Refuse::when_present:
       return true;
-    case Refuse::unless_ours:
-      return !is_empty_value(value) && value != kLogDriver;
     case Refuse::propagation:
       return std::ranges::any_of(kPropagations,
                                  [&](std::string_view other) { return is_word(value, other); });
-    case Refuse::log_options:
-      return value.is_object() && std::ranges::any_of(value.items(), [](const auto& option) {
-               return std::ranges::find(kLogOptions, option.key()) == kLogOptions.end();
-             });
     case Refuse::unless_tty:
       return !is_empty_value(value) && !has_terminal(whole);
     case Refuse::sctp:
@@ -120,8 +107,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
 // The message text that follows the path.
 std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::propagation) return ": the only propagation is rprivate";
-  if (refuse == Refuse::unless_ours) return ": the only log driver is json-file";
-  if (refuse == Refuse::log_options) return ": the only options are max-size and max-file";
   if (refuse == Refuse::unless_tty) return " without TTY";
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";

@@ -3,7 +3,10 @@
 //
 // `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 #include <nlohmann/json.hpp>
 
@@ -139,11 +142,29 @@ Result<agent::LogQuery> parse_log_query(const Context& context, const Request& r
 struct LogFormat {
   bool tty = false;
   bool timestamps = false;
+  bool details = false;
 };
+
+// As in a URL's query, which is how Docker's clients decode a line's attributes.
+std::string query_escaped(std::string_view text) {
+  std::string out;
+  for (const unsigned char c : text) {
+    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
+    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
+  }
+  return out;
+}
 
 std::string log_bytes(const agent::LogLine& line, LogFormat format) {
   std::string text;
   if (format.timestamps && line.begins) text = model::time_text_nine(line.time) + " ";
+  if (format.details && line.begins) {
+    std::string pairs;
+    for (const auto& [name, value] : line.attrs) {
+      pairs += (pairs.empty() ? "" : ",") + query_escaped(name) + "=" + query_escaped(value);
+    }
+    text += pairs + " ";
+  }
   text += line.text;
   return format.tty ? text : framed(line.is_stderr, text);
 }
@@ -166,7 +187,12 @@ asio::awaitable<Result<Response>> logs(Context& context, const Request& request,
                                        Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const agent::LogQuery query, parse_log_query(context, request));
+  if (container->log_driver.name == "none") {
+    co_return fail(ErrorKind::unimplemented,
+                   "container " + container->name + " keeps no logs: its log driver is none");
+  }
   LogFormat format;
+  format.details = request.query_flag("details");
   format.tty = container->spec.tty;
   format.timestamps = request.query_flag("timestamps");
   const std::string type = format.tty ? kRawStream : kMultiplexed;

@@ -7,10 +7,13 @@
 #include <utility>
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
+#include "core/update/match.hpp"
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -30,6 +33,7 @@ Status login_is_usable(const Request& request) {
 Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
   SKEP_TRY(model::validate_service_spec(spec));
+  SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   return spec;
 }
 
@@ -43,20 +47,29 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
 
 // The last step before a spec is stored. `before` is the service's present spec, or null.
 void settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
-                 std::vector<std::string>& warnings) {
+                 const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
+  // A change of the cluster's default must not make an unchanged service replace its tasks.
+  std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
+  if (before) logs = before->task.cluster_log_driver;
+  if (!before || update::replaces_tasks(before->task, spec.task)) {
+    logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
+    const bool is_nodes_own = model::is_basic(*logs) && logs->options.empty();
+    if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
+  }
   for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
 }
 
 asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
                                                  Exchange&) {
-  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request));
   spec.task.registry_auth = request.registry_auth.value_or("");
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
-  settle_spec(spec, nullptr, warnings);
+  settle_spec(spec, nullptr, cluster->spec, warnings);
   manager::CreateService create{std::move(spec)};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201);
@@ -165,11 +178,12 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
     SKEP_CO_TRY_ASSIGN(const auto network, find_network(*store, attachment.target));
     attachment.target = network->id.str();
   }
+  const store::Row<model::Cluster> cluster = store->cluster();
   // The store must not be used after this wait.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   keep_template(before->task, after);
-  settle_spec(after, before.get(), warnings);
+  settle_spec(after, before.get(), cluster->spec, warnings);
   manager::UpdateService update{service->id, version, std::move(after)};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));

@@ -5,8 +5,15 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/lookup.hpp"
 
+#include "daemon/agent/containers/log_request.hpp"
+
 namespace skep::api {
 namespace {
+
+Status check_default_log_patterns(const model::ClusterSpec& spec) {
+  return agent::check_log_patterns("TaskDefaults.LogDriver",
+                                   {spec.default_log_driver, spec.default_log_options});
+}
 
 constexpr std::string_view kNotManager = "This node is not a swarm manager. ";
 
@@ -14,6 +21,7 @@ asio::awaitable<Result<Response>> init(Context& context, const Request& request,
   SKEP_CO_TRY_ASSIGN(const docker_json::SwarmInit body,
                      docker_json::parse_swarm_init(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(body.spec));
+  SKEP_CO_TRY(check_default_log_patterns(body.spec));
   manager::InitRequest wanted;
   wanted.listen_address = body.listen_address;
   wanted.advertise_address = body.advertise_address;
@@ -60,14 +68,11 @@ asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request&
 
 asio::awaitable<Result<Response>> update_swarm(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::ClusterSpec spec, docker_json::parse_cluster_spec(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(spec));
-  if (spec.default_log_driver != store->cluster()->spec.default_log_driver) {
-    co_return fail(ErrorKind::unimplemented,
-                   "not implemented yet: changing TaskDefaults.LogDriver");
-  }
+  SKEP_CO_TRY(check_default_log_patterns(spec));
   manager::TokenRotation rotate;
   rotate.worker = request.query_flag("rotateWorkerToken");
   rotate.manager = request.query_flag("rotateManagerToken");

@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/model/log_drivers.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -134,10 +135,10 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["Plugins"] = Json{{"Volume", context.volumes.drivers()},
                          {"Network", Json::array({"bridge"})},
                          {"Authorization", nullptr},
-                         {"Log", Json::array({"json-file"})}};
+                         {"Log", model::kLogDrivers}};
   if (context.networks.supports_overlays()) json["Plugins"]["Network"].push_back("overlay");
   add_host(context, host, json);
-  json["LoggingDriver"] = "json-file";
+  json["LoggingDriver"] = model::kDefaultLogDriver;
   json["Debug"] = false;
   json["NFd"] = 0;
   json["NGoroutines"] = 0;

@@ -7,7 +7,7 @@ add_executable(agent_test world.cpp task_test.cpp restart_test.cpp containers_te
   path_probes_test.cpp volumes_trouble_test.cpp volumes_again_test.cpp volumes_race_test.cpp networks_test.cpp)
 target_include_directories(agent_test PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(agent_test PRIVATE skep_agent nlohmann_json::nlohmann_json
-  SQLite::SQLite3 skep_test_main)
+  SQLite::SQLite3 ZLIB::ZLIB skep_test_main)
 skep_warnings(agent_test)
 add_test(NAME unit.agent COMMAND agent_test)
 set_tests_properties(unit.agent PROPERTIES LABELS unit TIMEOUT 120)

@@ -3,6 +3,7 @@
 #include <linux/capability.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -46,6 +47,17 @@ struct Folder {
   void rotate() const {
     if (fs::exists(path + "/json.log.1")) fs::rename(path + "/json.log.1", path + "/json.log.2");
     fs::rename(path + "/json.log", path + "/json.log.1");
+  }
+  // As the logger does it.
+  void compress(const std::string& name) const {
+    const std::string plain = path + "/" + name;
+    std::string text;
+    std::getline(std::ifstream(plain), text, '\0');
+    const gzFile packed = gzopen((plain + ".gz").c_str(), "wb");
+    REQUIRE(gzputs(packed, text.c_str()) > 0);
+    REQUIRE(gzclose(packed) == Z_OK);
+    fs::last_write_time(plain + ".gz", fs::last_write_time(plain));
+    fs::remove(plain);
   }
   std::string path;
 };
@@ -99,6 +111,24 @@ TEST_CASE("rotated files are read oldest first, under Docker's name and under th
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.ok);
   CHECK(reading.text == "a\nb\nc\nd\n");
+}
+
+TEST_CASE("compressed files are read, also for a tail and if one is compressed meanwhile") {
+  const Folder folder;
+  std::string many;
+  for (int i = 0; i < 3000; ++i) many += line(1, "a");
+  folder.append("json.log.2", many + line(1, "z"));
+  fs::last_write_time(folder.path + "/json.log.2",
+                      fs::file_time_type::clock::now() - std::chrono::hours(1));
+  folder.compress("json.log.2");
+  folder.append("json.log.1", line(2, "b"));
+  folder.append("json.log", line(3, "c"));
+  Reading reading(folder, {.tail = 4});
+  reading.taken = [&] {
+    if (reading.text == "a\nz\nb\n") folder.compress("json.log.1");
+  };
+  REQUIRE(reading.until([&] { return reading.done; }));
+  CHECK(reading.text == "a\nz\nb\nc\n");
 }
 
 TEST_CASE("tail, since, until and streams select lines") {

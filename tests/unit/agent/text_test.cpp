@@ -4,6 +4,7 @@
 
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "tests/unit/agent/world.hpp"
@@ -26,15 +27,52 @@ TEST_CASE("host-gateway in a container's hosts maps to the node") {
   CHECK(hosts_text(spec, "web", "", "").find("gateway") == std::string::npos);
 }
 
-TEST_CASE("a container has its log options, and its short id as host name") {
-  ContainerConfig config{.id = World::id(World::task(1))};
-  config.spec.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}, {"max-file", "2"}}};
-  AgentOptions options;
-  options.data_dir = "/d";
-  const drivers::ContainerRequest request = container_request(config, options, "/n");
+TEST_CASE("a container has its short id as host name") {
+  const ContainerConfig config{.id = World::id(World::task(1))};
+  const drivers::ContainerRequest request = container_request(config, AgentOptions(), "/n");
+  CHECK(request.spec.hostname == request.id.substr(0, 12));
+}
+
+drivers::ContainerRequest request_with_log(const std::string& name, const model::Labels& options) {
+  const model::LogTagFacts facts{std::string(64, 'c'),
+                                 "web.1.t",
+                                 "nginx:1",
+                                 "sha256:0123456789abcdef",
+                                 "node",
+                                 {{"a", "1"}, {"team.x", "2"}, {"b", "3"}},
+                                 {"A=image", "A=x=y", "B=", "UNSET", "SECRET=s"}};
+  drivers::ContainerRequest request = container_request({}, AgentOptions(), "/n");
+  REQUIRE(put_log_driver({name, options}, facts, &request));
+  return request;
+}
+
+TEST_CASE("the size and number of log files need no newer runtime driver") {
+  const auto request = request_with_log("json-file", {{"max-size", "10m"}, {"max-file", "2"}});
   CHECK(request.log_max_bytes == 10 << 20);
   CHECK(request.log_max_files == 2);
-  CHECK(request.spec.hostname == request.id.substr(0, 12));
+  CHECK((request.log_extras == drivers::LogExtras()));
+}
+
+TEST_CASE("a log gets its tag, and only the chosen labels and variables") {
+  const auto request = request_with_log(
+      "local", {{"tag", R"({{.ImageName}}/{{.Name}}/{{.ImageID}}/{{index .ContainerLabels "b"}})"},
+                {"labels", "a,missing"},
+                {"labels-regex", "^team"},
+                {"env", "A,UNSET"},
+                {"env-regex", "^B$"}});
+  CHECK(request.log_extras.tag == "nginx:1/web.1.t/0123456789ab/3");
+  CHECK((request.log_extras.attrs ==
+         model::Labels{{"A", "x=y"}, {"B", ""}, {"a", "1"}, {"team.x", "2"}}));
+  CHECK(request.log_extras.compress);
+}
+
+TEST_CASE("the rotated files of a container that logs to a server hold its buffer") {
+  const auto request = request_with_log(
+      "fluentd", {{"max-size", "1m"}, {"max-file", "1"}, {"fluentd-buffer-limit", "8m"}});
+  CHECK(request.log_max_files == 2);
+  CHECK(request.log_max_bytes == 8 << 20);
+  CHECK(request.log_extras.buffer_bytes == 0);
+  CHECK(request.log_extras.forward.value().tag == std::string(12, 'c'));
 }
 
 TEST_CASE("registry credentials are decoded from base64") {

@@ -152,20 +152,15 @@ TEST_CASE("empty values of unimplemented features are accepted") {
       "EndpointSpec":{"Ports":null},"Mode":{"Global":null}})"));
 }
 
-TEST_CASE("a log driver that would be ignored is rejected by name") {
+TEST_CASE("a setting that would be ignored is rejected by name") {
   const auto refusal = [](const std::string& task) {
     const auto spec = parse_service_spec(R"({"TaskTemplate":)" + task + "}");
     return spec ? std::string() : spec.error().message;
   };
   CHECK(refusal(R"({"LogDriver":{"Name":"json-file","Options":{"max-size":"1m"}}})").empty());
   CHECK(refusal(R"({"ContainerSpec":{"Init":false,"Env":["A={"]}})").empty());
-  CHECK(refusal(R"({"LogDriver":{"Name":"syslog"}})") ==
-        "not implemented yet: TaskTemplate.LogDriver.Name: the only log driver is json-file");
   CHECK(refusal(R"({"ContainerSpec":{"Init":true}})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.Init");
-  CHECK(refusal(R"({"LogDriver":{"Options":{"max-file":"2","tag":"x"}}})") ==
-        "not implemented yet: TaskTemplate.LogDriver.Options: the only options are max-size and "
-        "max-file");
   CHECK(refusal(R"({"ContainerSpec":{"OpenStdin":true,"TTY":true}})").empty());
   CHECK(refusal(R"({"ContainerSpec":{"OpenStdin":true}})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.OpenStdin without TTY");

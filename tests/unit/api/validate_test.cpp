@@ -169,14 +169,6 @@ TEST_CASE("a name can't add lines to a container's hosts file or resolv.conf") {
   check_refused(spec, "TaskTemplate.ContainerSpec.Hostname");
 }
 
-TEST_CASE("log size and file count must be parsable") {
-  ServiceSpec spec = good();
-  spec.task.log_driver = LogDriver{"json-file", {{"max-size", "100mb"}, {"max-file", "3"}}};
-  CHECK(validate_service_spec(spec));
-  spec.task.log_driver->options["max-size"] = "much";
-  check_refused(spec, "TaskTemplate.LogDriver.Options");
-}
-
 TEST_CASE("constraints and labels are validated when set, but preferences are not") {
   ServiceSpec spec = good();
   spec.task.placement.emplace().constraints = {"node.rol==worker"};

@@ -25,7 +25,8 @@ inline model::Cluster cluster() {
             6,
             "json-file",
             11,
-            true};
+            true,
+            {{"max-file", "2"}}};
   c.ca_certificate_pem = "cert";
   c.ca_key_pem = "key";
   c.worker_token = "SWMTKN-1-w";
@@ -127,6 +128,7 @@ inline model::ServiceSpec service_spec() {
   s.task.placement =
       model::Placement{{"node.role==worker"}, {"node.labels.zone"}, 2, {{"aarch64", "linux"}}};
   s.task.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}}};
+  s.task.cluster_log_driver = model::LogDriver{"syslog", {{"tag", "x"}}};
   s.task.force_update = 3;
   s.task.maps_docker_paths = true;
   s.task.host_ports = {kPort};

@@ -83,6 +83,18 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   CHECK(planner::needs_level(world.store(), kNew, "this"));
 }
 
+TEST_CASE("a default log driver waits for the last manager's upgrade") {
+  World world(1);
+  begin_old(world);
+  runs(world, 0, kOld);
+  store::Draft draft(world.store());
+  model::ClusterSpec spec = draft.cluster()->spec;
+  spec.default_log_options["max-file"] = "2";
+  const Status refused = planner::update_cluster(draft, draft.cluster()->meta.version, spec, {});
+  REQUIRE_FALSE(refused);
+  CHECK(refused.error().message.starts_with("a default log driver needs all managers"));
+}
+
 TEST_CASE("a refusal names every manager that is too old") {
   World world(2);
   begin_old(world);

@@ -68,6 +68,14 @@ skep::drivers::ContainerRequest full_container() {
   request.log_dir = "/var/lib/skep/logs/x";
   request.log_max_bytes = 1 << 20;
   request.log_max_files = 3;
+  request.log_extras = {
+      true,
+      true,
+      1,
+      "tag",
+      {{"a", "b"}},
+      skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
+                             "/ca", "/cert", "/key", "tag", "name", "image"}};
   return request;
 }
 

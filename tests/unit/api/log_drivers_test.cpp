@@ -1,0 +1,113 @@
+// Tests the options of log drivers, and how the cluster's default gets into a service.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/log_drivers.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/model/required_level.hpp"
+#include "core/store/draft.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+namespace {
+
+std::string log_refusal(const std::string& name, const model::Labels& options) {
+  const Result<model::LogSettings> settings = model::log_settings({name, options});
+  return settings ? "" : settings.error().message;
+}
+
+TEST_CASE("a log driver or an option that skep would not honour is refused") {
+  CHECK(log_refusal("splunk", {}).starts_with("Name: unknown log driver 'splunk'; skep has "));
+  CHECK(log_refusal("", {{"syslog-address", "udp://a"}}) ==
+        "Options: the log driver json-file has no option 'syslog-address'");
+  CHECK(log_refusal("local", {{"max-size", "much"}}) ==
+        "Options: max-size is 'much', which is not a size or number above zero");
+  CHECK(log_refusal("", {{"max-buffer-size", "4m"}}) ==
+        "Options: max-buffer-size needs mode=non-blocking");
+  CHECK_THAT(log_refusal("", {{"tag", "{{.Nmae}}"}}), Catch::Contains("field Nmae"));
+  CHECK_THAT(log_refusal("syslog", {{"mode", "blocking"}}), Catch::Contains("never waits"));
+  CHECK_THAT(log_refusal("fluentd", {{"fluentd-async", "false"}}), Catch::Contains("never waits"));
+  const model::Labels wrong = {{"compress", "true"},          {"mode", "fast"},
+                               {"syslog-facility", "24"},     {"syslog-format", "json"},
+                               {"syslog-tls-cert", "/c.pem"}, {"syslog-tls-skip-verify", "true"}};
+  for (const auto& option : wrong) CHECK(log_refusal("syslog", {option}) != "");
+  CHECK(log_refusal("", {{"mode", "blocking"}, {"tag", ""}}) == "");
+}
+
+TEST_CASE("the address of a log server has Docker's forms and default ports") {
+  const auto read = [](const std::string& name, const std::string& address) -> std::string {
+    const auto settings = model::log_settings({name, {{name + "-address", address}}});
+    if (!settings) return "refused";
+    const model::LogServer& server = *settings->server;
+    return server.transport + " " + server.host + " " + std::to_string(server.port);
+  };
+  CHECK(read("syslog", "") == "unix /dev/log 0");
+  CHECK(read("syslog", "udp://logs") == "udp logs 514");
+  CHECK(read("syslog", "tcp+tls://[::1]:6514") == "tls ::1 6514");
+  CHECK(read("syslog", "unixgram:///run/log") == "unix /run/log 0");
+  CHECK(read("fluentd", "") == "tcp 127.0.0.1 24224");
+  CHECK(read("fluentd", "logs:1") == "tcp logs 1");
+  CHECK(read("fluentd", ":1") == "tcp 127.0.0.1 1");
+  for (const char* bad : {"logs:514", "http://logs", "tcp://a:0", "tcp://a:65536", "tcp://a/b",
+                          "tcp://::1", "unix://log"}) {
+    CHECK(read("syslog", bad) == "refused");
+  }
+}
+
+// A manager with one service, in a cluster whose default log driver is syslog.
+struct SyslogWorld : ApiWorld {
+  SyslogWorld() {
+    cluster.membership.state = manager::LocalState::active;
+    cluster.membership.is_manager = true;
+    cluster.leader.bits = {1, 1};
+    store::Draft draft(cluster.store);
+    model::Cluster row{.id = {{1, 1}}};
+    row.spec.default_log_driver = "syslog";
+    row.spec.default_log_options = {{"tag", "x"}};
+    draft.put(row);
+    model::ServiceSpec spec{.name = "web"};
+    spec.task.container.image = image;
+    const model::Service service{.id = {{5, 5}}, .name = spec.name};
+    draft.put_spec({service.id, 1}, spec);
+    draft.put(service);
+    cluster.store.apply(1, draft.transaction({1}));
+  }
+
+  // `task` has further members of the task template.
+  std::string update(const std::string& task) {
+    return told(ask("POST", "/services/web/update?version=1",
+                    R"({"Name":"web","TaskTemplate":{)" + task + R"("ContainerSpec":{"Image":")" +
+                        image + R"("}}})"));
+  }
+  model::LogDriver driver() const { return model::log_driver_of(cluster.updated_service.task); }
+  model::FeatureLevel level() const { return model::required_level(cluster.updated_service).nodes; }
+
+  const std::string image = "app@sha256:" + std::string(64, 'a');
+};
+
+TEST_CASE("a service takes the cluster's log driver when its tasks are replaced anyway") {
+  SyslogWorld world;
+  REQUIRE(world.update("").starts_with("200"));
+  CHECK(world.driver().name == "json-file");
+  CHECK(world.level() == model::FeatureLevel::base);
+
+  world.update(R"("ForceUpdate":1,"LogDriver":{},)");
+  CHECK((world.driver() == model::LogDriver{"syslog", {{"tag", "x"}}}));
+  CHECK(world.level() == model::FeatureLevel::stacks);
+
+  world.update(R"("LogDriver":{"Options":{"max-file":"2"}},)");
+  CHECK((world.driver() == model::LogDriver{"json-file", {{"max-file", "2"}}}));
+  CHECK(world.level() == model::FeatureLevel::base);
+
+  world.update(R"("LogDriver":{"Options":{"tag":"y"}},)");
+  CHECK(world.level() == model::FeatureLevel::stacks);
+}
+
+TEST_CASE("a log option's regular expression is checked at the command") {
+  SyslogWorld world;
+  CHECK_THAT(world.update(R"("LogDriver":{"Options":{"env-regex":"[a"}},)"),
+             Catch::StartsWith("400 TaskTemplate.LogDriver.Options: env-regex is not a regular"));
+}
+
+}  // namespace
+}  // namespace skep::api::test
