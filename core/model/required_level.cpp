@@ -47,6 +47,10 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return !s.task.container.configs.empty(); }},
     {"a secret", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return !s.task.container.secrets.empty(); }},
+    {"the failure action rollback for a rollback", FeatureLevel::stacks, ReadBy::managers,
+     [](const ServiceSpec& s) {
+       return s.rollback && s.rollback->failure_action == UpdateFailureAction::rollback;
+     }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

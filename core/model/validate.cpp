@@ -93,16 +93,12 @@ Status validate_restart(const RestartPolicy& policy) {
   return validate_duration(std::string(kField) + ".Window", policy.window);
 }
 
-Status validate_update(std::string_view field, const UpdateConfig& update, bool may_roll_back) {
+Status validate_update(std::string_view field, const UpdateConfig& update) {
   const std::string name(field);
   SKEP_TRY(validate_duration(name + ".Delay", update.delay));
   SKEP_TRY(validate_duration(name + ".Monitor", update.monitor));
   if (!(update.max_failure_ratio >= 0 && update.max_failure_ratio <= 1)) {
     return refuse(name + ".MaxFailureRatio", "must be between 0 and 1");
-  }
-  if (!may_roll_back && update.failure_action == UpdateFailureAction::rollback) {
-    return refuse(name + ".FailureAction",
-                  "a rollback can't be rolled back, use pause or continue");
   }
   return {};
 }
@@ -352,8 +348,8 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
   SKEP_TRY(validate_task(spec.task));
   SKEP_TRY(validate_mode(spec));
-  if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update, true));
-  if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback, false));
+  if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update));
+  if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback));
   if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));
   return validate_host_network(spec);
 }

@@ -54,9 +54,6 @@ class Run {
     }
     if (random_.per_mille(400))
       spec.task.container.mounts = {{model::MountType::volume, "data", "/d"}};
-    if (spec.rollback->failure_action == model::UpdateFailureAction::rollback) {
-      spec.rollback->failure_action = model::UpdateFailureAction::pause;  // never a second one
-    }
     service_ = world_.create(spec);
   }
 
