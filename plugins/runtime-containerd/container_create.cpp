@@ -258,7 +258,6 @@ void Containers::create_record(Draft& draft) {
   (*record.mutable_labels())[kImageIdLabel] = draft.image->id;
   // By the time of the stop, the tag may name another image, or none.
   const std::string stop_signal = image.value("StopSignal", std::string());
-  if (!stop_signal.empty()) parse_signal(stop_signal);  // refuses an unknown one
   (*record.mutable_labels())[kStopSignalLabel] = stop_signal.empty() ? "SIGTERM" : stop_signal;
   auto& extension = (*record.mutable_extensions())[kRequestExtension];
   extension.set_type_url(kRequestExtension);

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "core/model/mounts.hpp"
+#include "core/model/signal.hpp"
 
 namespace skep::agent {
 namespace {
@@ -68,7 +69,12 @@ ImageConfig parse_image_config(const std::string& json) {
   return image;
 }
 
-Status validate_image_config(const ImageConfig& image) {
+Status validate_image_config(const ImageConfig& image, const model::ContainerSpec& spec) {
+  if (spec.stop_signal.empty() && !image.stop_signal.empty() &&
+      !model::is_signal(image.stop_signal)) {
+    return fail(ErrorKind::invalid, "the image's STOPSIGNAL '" + image.stop_signal.substr(0, 40) +
+                                        "' is not a signal; give the service a stop signal");
+  }
   if (image.volumes.size() > model::kMountsMax) {
     return fail(ErrorKind::invalid, "the image has more than 256 volumes");
   }

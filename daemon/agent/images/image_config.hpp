@@ -28,8 +28,9 @@ struct ImageConfig {
 // `json` is Image::config_json. Anything else gives an empty configuration.
 ImageConfig parse_image_config(const std::string& json);
 
-// Errors: invalid, if no container can have the image's volumes.
-Status validate_image_config(const ImageConfig& image);
+// Errors: invalid, if no container can have the image's volumes, or if `spec` leaves the stop signal
+// to an image that names an unknown one.
+Status validate_image_config(const ImageConfig& image, const model::ContainerSpec& spec);
 
 // `mounts`, and an anonymous volume for each of the image's volumes whose path has no mount.
 std::vector<model::Mount> with_image_volumes(std::vector<model::Mount> mounts,

@@ -27,7 +27,8 @@ asio::awaitable<Status> ensure_image(StepContext& container) {
   SKEP_CO_TRY_ASSIGN(
       TaskImage image,
       co_await while_wanted(container, container.node.images.ensure(std::move(need))));
-  SKEP_CO_TRY(validate_image_config(parse_image_config(image.config_json)));
+  SKEP_CO_TRY(validate_image_config(parse_image_config(image.config_json),
+                                    container.config.spec.container));
   container.stored.image_config = image.config_json;
   container.image = std::move(image);
   co_return Status();

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/model/base64.hpp"
+#include "daemon/agent/images/image_config.hpp"
 #include "tests/unit/agent/world.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -24,6 +25,14 @@ TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a res
   REQUIRE(world.is(task, TaskState::running));
   CHECK(world.runtime.pulls == (task.task.is_restart ? 0 : 1));
   CHECK(world.last(task).error.empty());
+}
+
+TEST_CASE("an image's unknown stop signal is refused only if the service names none") {
+  const ImageConfig image = parse_image_config(R"({"StopSignal":"SIGTREM"})");
+  CHECK(validate_image_config(image, {}).error().message ==
+        "the image's STOPSIGNAL 'SIGTREM' is not a signal; give the service a stop signal");
+  CHECK(validate_image_config(image, {.stop_signal = "SIGINT"}));
+  CHECK(validate_image_config(parse_image_config(R"({"StopSignal":"quit"})"), {}));
 }
 
 TEST_CASE("a digest or an id that the node has is never asked of the registry") {
