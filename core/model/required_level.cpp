@@ -22,6 +22,16 @@ struct NewSetting {
   bool (*is_set)(const ServiceSpec&);
 };
 
+// Compares with what 0.5 knew, so a new option needs no row of its own.
+bool has_new_options(const Mount& mount) {
+  const BindOptions bind = mount.bind.value_or(BindOptions());
+  const VolumeOptions volume = mount.volume.value_or(VolumeOptions());
+  const TmpfsOptions tmpfs = mount.tmpfs.value_or(TmpfsOptions());
+  return (bind != BindOptions() && bind != BindOptions{"rprivate"}) ||
+         volume != VolumeOptions{volume.no_copy, volume.labels, volume.driver} ||
+         tmpfs != TmpfsOptions{tmpfs.size_bytes, tmpfs.mode};
+}
+
 constexpr NewSetting kNewSettings[] = {
     {"the label skep.node-loss-grace", FeatureLevel::node_loss_grace, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(kNodeLossGraceLabel)); }},
@@ -50,6 +60,10 @@ constexpr NewSetting kNewSettings[] = {
     {"the failure action rollback for a rollback", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) {
        return s.rollback && s.rollback->failure_action == UpdateFailureAction::rollback;
+     }},
+    {"this option of a mount", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return std::ranges::any_of(s.task.container.mounts, &has_new_options);
      }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,

@@ -61,8 +61,8 @@ json mount_json(const ContainerMount& mount) {
   put(document, "read_only", mount.read_only);
   put(document, "populate", mount.populate);
   put(document, "volume", mount.volume);
-  put(document, "size_bytes", mount.size_bytes);
-  put(document, "mode", mount.mode);
+  put(document, "size_bytes", mount.tmpfs.size_bytes);
+  put(document, "mode", mount.tmpfs.mode);
   return document;
 }
 
@@ -106,8 +106,8 @@ std::vector<ContainerMount> mounts_of(const json& request) {
     get(entry, "read_only", mount.read_only);
     get(entry, "populate", mount.populate);
     get(entry, "volume", mount.volume);
-    get(entry, "size_bytes", mount.size_bytes);
-    get(entry, "mode", mount.mode);
+    get(entry, "size_bytes", mount.tmpfs.size_bytes);
+    get(entry, "mode", mount.tmpfs.mode);
   }
   return mounts;
 }

@@ -34,10 +34,10 @@ struct ContainerMount {
   std::string source;  // a bind's path on the node
   std::string target;
   bool read_only = false;
-  bool populate = false;   // fill an empty source from the image's files at the target
-  std::string volume{};    // the source's volume; the driver only stores it
-  int64_t size_bytes = 0;  // of a tmpfs; 0: no limit
-  int64_t mode = 0;        // of a tmpfs's root; 0: 1777
+  bool populate = false;  // fill an empty source from the image's files at the target
+  std::string volume{};   // the source's volume; the driver only stores it
+  model::BindOptions bind{};
+  model::TmpfsOptions tmpfs{};
   bool operator==(const ContainerMount&) const = default;
 };
 

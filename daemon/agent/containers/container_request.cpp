@@ -67,12 +67,9 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount) {
   made.target = model::clean_path(mount.target);
   made.read_only = mount.read_only;
   if (mount.type == model::MountType::bind) made.source = mount.source;
-  if (mount.type != model::MountType::tmpfs) return made;
-  made.type = drivers::ContainerMount::Type::tmpfs;
-  if (mount.tmpfs) {
-    made.size_bytes = mount.tmpfs->size_bytes;
-    made.mode = mount.tmpfs->mode;
-  }
+  if (mount.type == model::MountType::tmpfs) made.type = drivers::ContainerMount::Type::tmpfs;
+  made.bind = mount.bind.value_or(model::BindOptions());
+  made.tmpfs = mount.tmpfs.value_or(model::TmpfsOptions());
   return made;
 }
 

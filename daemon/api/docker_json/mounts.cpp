@@ -148,6 +148,26 @@ std::span<const Field<VolumeCreate>> Table<VolumeCreate>::fields() {
   return rows;
 }
 
+namespace {
+
+// Docker keeps adding options, and one that is dropped may expose or lose data.
+template <class Options>
+Status refuse_unknown_options(const Json& mount, const std::string& key) {
+  const Json* options = find_member(mount, key);
+  if (!options || !options->is_object()) return {};
+  for (const auto& option : options->items()) {
+    const bool known = std::ranges::any_of(Table<Options>::fields(), [&](const auto& row) {
+      return same_word(row.key, option.key());
+    });
+    if (known || is_empty_value(option.value())) continue;
+    return fail(ErrorKind::unimplemented,
+                "not implemented yet: " + key + "." + option.key().substr(0, 100));
+  }
+  return {};
+}
+
+}  // namespace
+
 Status refuse_unsupported_mounts(const Json& service_spec) {
   const Json* mounts = find_path(service_spec, "TaskTemplate.ContainerSpec.Mounts");
   if (!mounts || !mounts->is_array()) return {};
@@ -161,6 +181,9 @@ Status refuse_unsupported_mounts(const Json& service_spec) {
       }
     }
     SKEP_TRY(refuse_unsupported("Mount", mount));
+    SKEP_TRY(refuse_unknown_options<model::BindOptions>(mount, "BindOptions"));
+    SKEP_TRY(refuse_unknown_options<model::VolumeOptions>(mount, "VolumeOptions"));
+    SKEP_TRY(refuse_unknown_options<model::TmpfsOptions>(mount, "TmpfsOptions"));
   }
   return {};
 }

@@ -33,13 +33,7 @@ struct Unsupported {
 constexpr std::array kUnsupported = {
     Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
     Unsupported{"FileSpec", "Driver"},
-    Unsupported{"Mount", "BindOptions.NonRecursive"},
-    Unsupported{"Mount", "BindOptions.CreateMountpoint"},
-    Unsupported{"Mount", "BindOptions.ReadOnlyNonRecursive"},
-    Unsupported{"Mount", "BindOptions.ReadOnlyForceRecursive"},
     Unsupported{"Mount", "BindOptions.Propagation", Refuse::propagation},
-    Unsupported{"Mount", "VolumeOptions.Subpath"},
-    Unsupported{"Mount", "TmpfsOptions.Options"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},

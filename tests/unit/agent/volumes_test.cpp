@@ -349,8 +349,8 @@ TEST_CASE("binds need their source, and mounts are ordered by target") {
   CHECK(mounts[0].volume == "data");
   CHECK(mounts[1].source == bind.source);
   CHECK(mounts[2].type == drivers::ContainerMount::Type::tmpfs);
-  CHECK(mounts[2].size_bytes == 1 << 20);
-  CHECK(mounts[2].mode == 0700);
+  CHECK(mounts[2].tmpfs.size_bytes == 1 << 20);
+  CHECK(mounts[2].tmpfs.mode == 0700);
   CHECK(world.agent->resources().containers.find(World::id(other)).value()->mounts.size() == 3);
 }
 

@@ -1,5 +1,7 @@
 // Each model type round-trips through bytes, and decoding errors name the field.
 // SPDX-License-Identifier: Apache-2.0
+#include <google/protobuf/text_format.h>
+
 #include <catch2/catch.hpp>
 
 #include "core/model/codec/cluster.pb.h"
@@ -55,8 +57,32 @@ void every_field_is_set(const google::protobuf::Message& message) {
       CHECK(reflection->HasField(message, field));
     }
     if (field->cpp_type() == google::protobuf::FieldDescriptor::CPPTYPE_MESSAGE &&
-        !field->is_repeated() && reflection->HasField(message, field)) {
+        !field->is_repeated() && reflection->HasField(message, field) &&
+        field->message_type() != proto::TaskSpec::descriptor()) {  // that has its own test
       every_field_is_set(reflection->GetMessage(message, field));
+    }
+  }
+}
+
+// Gives every field of the message, and of its parts, a value that isn't the default.
+void fill_every_field(google::protobuf::Message& message) {
+  using Field = google::protobuf::FieldDescriptor;
+  const google::protobuf::Reflection& access = *message.GetReflection();
+  for (int i = 0; i < message.GetDescriptor()->field_count(); ++i) {
+    const Field* field = message.GetDescriptor()->field(i);
+    const bool list = field->is_repeated();
+    const auto number = static_cast<uint32_t>(field->number());
+    if (field->cpp_type() == Field::CPPTYPE_MESSAGE) {
+      fill_every_field(list ? *access.AddMessage(&message, field)
+                            : *access.MutableMessage(&message, field));
+    } else if (field->cpp_type() == Field::CPPTYPE_STRING) {
+      if (list) access.AddString(&message, field, field->name());
+      if (!list) access.SetString(&message, field, field->name());
+    } else {
+      const bool is_switch =
+          field->cpp_type() == Field::CPPTYPE_BOOL || field->cpp_type() == Field::CPPTYPE_ENUM;
+      REQUIRE(google::protobuf::TextFormat::ParseFieldValueFromString(
+          std::to_string(is_switch ? 1 : number), field, &message));
     }
   }
 }
@@ -69,6 +95,14 @@ void sample_is_full(const Model& value) {
 }
 
 }  // namespace
+
+TEST_CASE("every field of a task template's message is in the codec's tables") {
+  proto::TaskSpec full;
+  fill_every_field(full);
+  proto::TaskSpec again;
+  codec::encode(codec::decode(full).value(), &again);
+  CHECK(again.DebugString() == full.DebugString());
+}
 
 TEST_CASE("every model type round-trips with all fields set") {
   survives<proto::Cluster>(samples::cluster());
