@@ -2,8 +2,8 @@
 #
 # The libraries that it depends on are read from the binaries, so that list can't go stale.
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-socket DESTINATION bin COMPONENT node)
-install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward volume-local
-  volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
+install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-stdin
+  volume-local volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(FILES packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
 install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
 install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)
@@ -23,7 +23,7 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, passwd")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, passwd, tini")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)

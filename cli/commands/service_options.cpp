@@ -119,7 +119,6 @@ void ServiceFields::declare(const Command& command) {
   command.flag("--no-resolve-image", no_resolve_image,
                "Do not query the registry to resolve image digest and supported platforms");
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
-  command.hide_options({"--init"});
 }
 
 void ServiceFields::apply_resources(Json& task) const {

@@ -65,6 +65,10 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) {
        return std::ranges::any_of(s.task.container.mounts, &has_new_options);
      }},
+    {"init", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.task.container.init.value_or(false); }},
+    {"an open input without a terminal", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.task.container.stdin_open && !s.task.container.tty; }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

@@ -96,3 +96,12 @@ target_include_directories(skep-log-forward PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_
 target_link_libraries(skep-log-forward PRIVATE OpenSSL::SSL)
 set_target_properties(skep-log-forward PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 add_dependencies(runtime-containerd skep-log skep-log-forward)
+
+# It runs inside containers, whose images may have no C library.
+add_executable(skep-stdin skep_stdin.c)
+skep_warnings(skep-stdin)
+target_compile_definitions(skep-stdin PRIVATE _GNU_SOURCE)
+target_link_options(skep-stdin PRIVATE -static)
+set_target_properties(skep-stdin PROPERTIES POSITION_INDEPENDENT_CODE OFF
+  RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
+add_dependencies(runtime-containerd skep-stdin)

@@ -24,6 +24,8 @@ const char* const kConfigSchema = R"({
     "runtime": {"type": "string", "default": "io.containerd.runc.v2", "description": "the shim"},
     "registry_config_path": {"type": "string",
       "description": "containerd's registry.config_path, if that is containerd 2 and not its default"},
+    "init_program": {"type": "string", "default": "/usr/bin/tini-static",
+      "description": "absolute path of a static program that runs as PID 1 of containers with init"},
     "log_program": {"type": "string",
       "description": "absolute path of skep-log, when it is not in the driver's folder"}
   }
@@ -51,6 +53,7 @@ Config Config::parse(const sdk::json& request) {
                           : name == "namespace"            ? &config.space
                           : name == "snapshotter"          ? &config.snapshotter
                           : name == "runtime"              ? &config.runtime
+                          : name == "init_program"         ? &config.init_program
                           : name == "log_program"          ? &log_program
                           : name == "registry_config_path" ? &config.registry_config_path
                                                            : nullptr;
@@ -65,6 +68,9 @@ Config Config::parse(const sdk::json& request) {
   if (config.address.size() > kSocketPathMax) {
     throw invalid("config.address: longer than the 107 bytes a socket's path may have");
   }
+  if (!config.init_program.starts_with('/'))
+    throw invalid("config.init_program: not an absolute path");
+  config.stdin_program = fs::path(request.value("plugin_dir", std::string())) / "skep-stdin";
   config.node = request.value("node", std::string());
   if (config.node.empty()) throw invalid("node: missing");
   config.data_dir = request.value("data_dir", std::string());

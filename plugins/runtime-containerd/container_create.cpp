@@ -8,6 +8,7 @@
 // (strays.hpp). Create waits for both.
 // SPDX-License-Identifier: Apache-2.0
 #include <google/protobuf/empty.pb.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <fstream>
@@ -95,6 +96,36 @@ void write_log_settings(const std::string& path, const json& settings) {
   }
   fs::permissions(draft, fs::perms::owner_read | fs::perms::owner_write);
   fs::rename(draft, path);
+}
+
+// Mounts the node's `program` into the container, and puts `words` in front of the command. The
+// first word is the mount's target.
+void run_first(const std::string& program, const std::vector<std::string>& words, json& spec) {
+  spec.at("mounts").push_back(json{{"destination", words.front()},
+                                   {"type", "bind"},
+                                   {"source", program},
+                                   {"options", {"bind", "ro"}}});
+  std::vector<std::string> command = words;
+  for (std::string& word : text_list(spec.at("process"), "args"))
+    command.push_back(std::move(word));
+  spec["process"]["args"] = command;
+}
+
+void add_first_programs(const json& request, const Config& config, json& spec) {
+  if (request.value("init", false)) {
+    if (access(config.init_program.c_str(), X_OK) != 0) {
+      throw Failure(SKEP_E_PRECONDITION, "init needs " + config.init_program +
+                                             " on this node: install the package tini");
+    }
+    run_first(config.init_program, {"/sbin/docker-init", "--"}, spec);  // scripts know this name
+  }
+  // A terminal stays open by itself.
+  if (request.value("stdin_open", false) && !request.value("tty", false)) {
+    if (access(config.stdin_program.c_str(), X_OK) != 0) {
+      throw Failure(SKEP_E_PRECONDITION, "skep-stdin was not found beside the driver");
+    }
+    run_first(config.stdin_program.string(), {"/sbin/skep-stdin"}, spec);
+  }
 }
 
 }  // namespace
@@ -241,6 +272,7 @@ void Containers::create_record(Draft& draft) {
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
   draft.spec = container_spec(draft.request, image, user);
+  add_first_programs(draft.request, config_, draft.spec);
   keep_tmpfs_modes(draft.request, config_.data_dir / "modes", draft.spec);
   if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {
     draft.spec["process"]["apparmorProfile"] = profile;

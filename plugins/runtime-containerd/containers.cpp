@@ -418,6 +418,12 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const json main = spec.is_object() ? spec.value("process", json::object()) : json::object();
   const json user = main.value("user", json::object());
   const auto image_id = record.labels().find(kImageIdLabel);
+  // Without the words of the programs that run first (container_create.cpp), as in Docker.
+  json argv = main.value("args", json::array());
+  const auto drop = [&argv](const char* word) {
+    if (!argv.empty() && argv.front() == word) argv.erase(argv.begin());
+  };
+  for (const char* word : {"/sbin/skep-stdin", "/sbin/docker-init", "--"}) drop(word);
   json out = {{"id", record.id()},
               {"spec", request},
               {"image", record.image()},
@@ -425,7 +431,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
               {"state", process ? state_name(process->status()) : "stopped"},
               {"created_at", rfc3339(record.created_at())},
               {"process",
-               {{"argv", main.value("args", json::array())},
+               {{"argv", argv},
                 {"env", main.value("env", json::array())},
                 {"working_dir", main.value("cwd", std::string("/"))},
                 {"user", std::to_string(user.value("uid", 0U)) + ":" +

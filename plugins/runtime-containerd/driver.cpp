@@ -87,7 +87,7 @@ class ContainerdDriver final : public sdk::Driver {
 
   json capabilities(const json&) {
     return {{"exec", true},  {"images", true},      {"tty", true},        {"stats", true},
-            {"init", false}, {"confinement", true}, {"log_drivers", true}};
+            {"init", true}, {"confinement", true}, {"log_drivers", true}};
   }
   json configure(const json& request);
   json probe(const json&);

@@ -407,9 +407,6 @@ std::string user_text(const json& request, const json& image) {
 }
 
 json container_spec(const json& request, const json& image, const User& user) {
-  if (request.value("init", false)) {
-    throw Failure(SKEP_E_UNIMPLEMENTED, "an init process inside the container is not supported");
-  }
   json spec = {{"ociVersion", "1.0.2"},
                {"process", process_member(request, image, user)},
                {"root", {{"path", "rootfs"}, {"readonly", request.value("read_only", false)}}},

@@ -15,7 +15,6 @@ enum class Refuse : uint8_t {
   when_set,         // anything but null, false, 0, "", [], {}
   when_present,     // anything but null: an empty object means something
   propagation,      // any mount propagation but the supported one
-  unless_tty,       // input for a container without a terminal
   sctp,             // a port of that protocol
   when_false,       // a switch that is on by default
   unless_default,   // anything but the word "default"
@@ -50,8 +49,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"Port", "Protocol", Refuse::sctp},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Init"},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.OpenStdin", Refuse::unless_tty},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.Reservations.GenericResources"},
@@ -69,13 +66,7 @@ bool is_word(const Json& value, std::string_view word) {
   return value.is_string() && same_word(value.get_ref<const std::string&>(), word);
 }
 
-bool has_terminal(const Json& service) {
-  const Json* tty = find_path(service, "TaskTemplate.ContainerSpec.TTY");
-  return tty && *tty == true;
-}
-
-// `whole` is the document that holds the value.
-bool refused(const Json& value, Refuse refuse, const Json& whole) {
+bool refused(const Json& value, Refuse refuse) {
   switch (refuse) {
     case Refuse::when_set:
       return !is_empty_value(value);
@@ -84,8 +75,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
     case Refuse::propagation:
       return std::ranges::any_of(kPropagations,
                                  [&](std::string_view other) { return is_word(value, other); });
-    case Refuse::unless_tty:
-      return !is_empty_value(value) && !has_terminal(whole);
     case Refuse::sctp:
       return is_word(value, "sctp");
     case Refuse::when_false:
@@ -101,7 +90,6 @@ bool refused(const Json& value, Refuse refuse, const Json& whole) {
 // The message text that follows the path.
 std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::propagation) return ": the only propagation is rprivate";
-  if (refuse == Refuse::unless_tty) return " without TTY";
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";
   if (refuse == Refuse::unless_default) return " other than default";
@@ -115,7 +103,7 @@ Status refuse_unsupported(std::string_view noun, const Json& json) {
   for (const Unsupported& entry : kUnsupported) {
     if (entry.noun != noun) continue;
     const Json* value = find_path(json, entry.path);
-    if (value && refused(*value, entry.refuse, json)) {
+    if (value && refused(*value, entry.refuse)) {
       return fail(ErrorKind::unimplemented, "not implemented yet: " + std::string(entry.path) +
                                                 std::string(detail(entry.refuse)));
     }

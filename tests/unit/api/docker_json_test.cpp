@@ -159,11 +159,7 @@ TEST_CASE("a setting that would be ignored is rejected by name") {
   };
   CHECK(refusal(R"({"LogDriver":{"Name":"json-file","Options":{"max-size":"1m"}}})").empty());
   CHECK(refusal(R"({"ContainerSpec":{"Init":false,"Env":["A={"]}})").empty());
-  CHECK(refusal(R"({"ContainerSpec":{"Init":true}})") ==
-        "not implemented yet: TaskTemplate.ContainerSpec.Init");
   CHECK(refusal(R"({"ContainerSpec":{"OpenStdin":true,"TTY":true}})").empty());
-  CHECK(refusal(R"({"ContainerSpec":{"OpenStdin":true}})") ==
-        "not implemented yet: TaskTemplate.ContainerSpec.OpenStdin without TTY");
 }
 
 // Each new member is compared with those before it: half a million would take minutes.
