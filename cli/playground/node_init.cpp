@@ -90,6 +90,10 @@ Status boot(const Layout& layout, const Node& node) {
   SKEP_TRY(mount_over("proc", "/proc", ""));
   SKEP_TRY(mount_over("tmpfs", "/run", "mode=0755"));
   SKEP_TRY(mount_over("tmpfs", node.run_dir(), "mode=0755"));
+  // As systemd does; binds with a propagation need it. The host is in none of these peer groups.
+  if (mount(nullptr, "/", nullptr, MS_REC | MS_SHARED, nullptr) != 0) {
+    return fail(last_error("making mounts shared"));
+  }
   if (mkdir("/run/netns", 0755) != 0) return fail(last_error("/run/netns"));
   if (sethostname(node.name.data(), node.name.size()) != 0) return fail(last_error("sethostname"));
   return {};

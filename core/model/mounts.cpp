@@ -31,6 +31,14 @@ Status validate_bind(const Mount& mount) {
   }
   if (!mount.bind) return {};
   const std::string& propagation = mount.bind->propagation;
+  // Mounts that propagate into the container later are writable.
+  const bool may_gain_mounts = !propagation.empty() && propagation != "rprivate";
+  if (mount.bind->read_only_force_recursive &&
+      (mount.bind->read_only_non_recursive || may_gain_mounts)) {
+    return refuse_for(
+        mount,
+        "ReadOnlyForceRecursive excludes ReadOnlyNonRecursive and any propagation but rprivate");
+  }
   for (const std::string_view known :
        {"", "private", "rprivate", "shared", "rshared", "slave", "rslave"}) {
     if (propagation == known) return {};
@@ -46,6 +54,13 @@ Status validate_volume(const Mount& mount) {
     return refuse_for(mount, "must not set ReadOnly mode when using anonymous volumes");
   }
   if (!mount.source.empty()) SKEP_TRY(validate_volume_name(mount.source));
+  if (!mount.volume || mount.volume->subpath.empty()) return {};
+  const std::string& subpath = mount.volume->subpath;
+  if (mount.source.empty()) return refuse_for(mount, "an anonymous volume can't have a Subpath");
+  if (is_absolute(subpath) || holds_zero_byte(subpath) ||
+      ("/" + subpath + "/").find("/../") != std::string::npos) {
+    return refuse_for(mount, "the Subpath must be a relative path without '..'");
+  }
   return {};
 }
 

@@ -276,11 +276,16 @@ struct VolumeOptions {
   bool no_copy = false;  // leave a new volume empty, whatever the image has at the target
   Labels labels;
   std::optional<VolumeDriverConfig> driver;
+  std::string subpath{};  // the file or folder in the volume that is mounted; empty: all of it
   bool operator==(const VolumeOptions&) const = default;
 };
 
 struct BindOptions {
-  std::string propagation;  // "" or "rprivate"
+  std::string propagation;               // "[r]private", "[r]shared" or "[r]slave"; empty: rprivate
+  bool non_recursive = false;            // leave out the mounts below the source
+  bool create_mountpoint = false;        // a missing source is made, as a folder
+  bool read_only_non_recursive = false;  // read_only doesn't extend to the mounts below
+  bool read_only_force_recursive = false;  // it must; skep's default is the same
   bool operator==(const BindOptions&) const = default;
 };
 

@@ -103,7 +103,10 @@ Json mounts_json(const Container& c) {
     if (!mount.driver.empty()) shown["Driver"] = mount.driver;
     shown["Mode"] = "";
     shown["RW"] = !mount.read_only;
-    shown["Propagation"] = bind ? "rprivate" : "";
+    const auto asked = std::ranges::find(c.spec.mounts, mount.target, &model::Mount::target);
+    const bool chose =
+        asked != c.spec.mounts.end() && asked->bind && !asked->bind->propagation.empty();
+    shown["Propagation"] = chose ? asked->bind->propagation : std::string(bind ? "rprivate" : "");
     list.push_back(std::move(shown));
   }
   return list;

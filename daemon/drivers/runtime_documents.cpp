@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_documents.hpp"
 
+#include <algorithm>
 #include <array>
 #include <nlohmann/json.hpp>
 #include <string_view>
@@ -53,6 +54,12 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
     {"tmpfs", ContainerMount::Type::tmpfs},
 }};
 
+// The members of create that a driver must name in its capability "members".
+constexpr std::string_view kLaterMembers[] = {
+    "mounts.subpath",       "mounts.propagation",    "mounts.non_recursive",
+    "mounts.create_source", "mounts.writable_below",
+};
+
 json mount_json(const ContainerMount& mount) {
   json document = json::object();
   document["type"] = mount.type == ContainerMount::Type::bind ? "bind" : "tmpfs";
@@ -61,6 +68,11 @@ json mount_json(const ContainerMount& mount) {
   put(document, "read_only", mount.read_only);
   put(document, "populate", mount.populate);
   put(document, "volume", mount.volume);
+  put(document, "subpath", mount.subpath);
+  if (mount.bind.propagation != "rprivate") put(document, "propagation", mount.bind.propagation);
+  put(document, "non_recursive", mount.bind.non_recursive);
+  put(document, "create_source", mount.bind.create_mountpoint);
+  put(document, "writable_below", mount.read_only && mount.bind.read_only_non_recursive);
   put(document, "size_bytes", mount.tmpfs.size_bytes);
   put(document, "mode", mount.tmpfs.mode);
   return document;
@@ -162,6 +174,33 @@ json to_json(const ContainerRequest& request) {
   put(log, "attrs", extras.attrs);
   if (extras.forward) log["forward"] = log_server_json(*extras.forward);
   return document;
+}
+
+std::vector<std::string> optional_members(const json& create) {
+  std::vector<std::string> used;
+  for (const char* name : {"init", "no_new_privileges", "seccomp_profile"}) {
+    if (create.contains(name)) used.emplace_back(name);
+  }
+  const auto note = [&](const std::string& prefix, const json& object) {
+    for (const auto& member : object.items()) {
+      const std::string name = prefix + member.key();
+      if (std::ranges::count(kLaterMembers, name) > 0) used.push_back(name);
+    }
+  };
+  note("", create);
+  note("resources.", create.value("resources", json::object()));
+  for (const json& mount : create.value("mounts", json::array())) note("mounts.", mount);
+  return used;
+}
+
+std::vector<std::string> honoured_members(const json& capabilities) {
+  std::vector<std::string> names;
+  get(capabilities, "members", names);
+  if (capabilities.value("init", false)) names.emplace_back("init");
+  if (capabilities.value("confinement", false)) {
+    names.insert(names.end(), {"no_new_privileges", "seccomp_profile"});
+  }
+  return names;
 }
 
 json to_json(const ExecRequest& request) {

@@ -16,6 +16,10 @@ nlohmann::json to_json(const ContainerRequest& request);
 nlohmann::json to_json(const ExecRequest& request);
 nlohmann::json to_json(const RegistryAuth& auth);
 
+// The members of a create request that not every driver honours, and those that this one does.
+std::vector<std::string> optional_members(const nlohmann::json& create);
+std::vector<std::string> honoured_members(const nlohmann::json& capabilities);
+
 CreatedContainer created_container(const nlohmann::json& document);
 StartedContainer started_container(const nlohmann::json& document);
 ContainerExit container_exit(const nlohmann::json& document);

@@ -54,12 +54,8 @@ std::string image_key(const std::string& reference) {
   return reference.substr(reference.size() - std::min<size_t>(reference.size(), SKEP_ID_MAX));
 }
 
-bool read_confinement(const json& capabilities) {
-  return capabilities.value("confinement", false);
-}
 bool read_log_drivers(const json& capabilities) {
   return capabilities.value("log_drivers", false);
-}
 int64_t read_pid(const json& document) {
   return document.at("pid").get<int64_t>();
 }
@@ -97,15 +93,17 @@ asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHea
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
-  // Drivers ignore members that they don't know, which here would leave the container unconfined.
-  const model::Privileges& privileges = request.spec.privileges;
-  if (privileges.no_new_privileges || !privileges.seccomp_profile.empty()) {
+  // Drivers ignore members that they don't know, which could leave the container unconfined.
+  const json document = to_json(request);
+  if (const std::vector<std::string> needed = optional_members(document); !needed.empty()) {
     const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
-    SKEP_CO_TRY_ASSIGN(const bool confines, co_await ask(*plugin_, capabilities, std::string(),
-                                                         "{}", CallOptions(), &read_confinement));
-    if (!confines) {
+    SKEP_CO_TRY_ASSIGN(const std::vector<std::string> honoured,
+                       co_await ask(*plugin_, capabilities, std::string(), "{}", CallOptions(),
+                                    &honoured_members));
+    for (const std::string& name : needed) {
+      if (std::ranges::count(honoured, name) > 0) continue;
       co_return fail(ErrorKind::unimplemented,
-                     "the runtime driver supports neither NoNewPrivileges nor seccomp profiles");
+                     "the runtime driver doesn't support the setting " + name);
     }
   }
   if (request.log_extras != LogExtras()) {
@@ -119,7 +117,7 @@ asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest
   }
   const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),
                                  [](const ContainerMount& mount) { return mount.populate; });
-  co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(to_json(request)),
+  co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(document),
                          within_ms(fills ? host::kFillingCreateMs : kCreateDeadlineMs),
                          &created_container);
 }

@@ -36,6 +36,7 @@ struct ContainerMount {
   bool read_only = false;
   bool populate = false;  // fill an empty source from the image's files at the target
   std::string volume{};   // the source's volume; the driver only stores it
+  std::string subpath{};  // the part of the source that is mounted; empty: all of it
   model::BindOptions bind{};
   model::TmpfsOptions tmpfs{};
   bool operator==(const ContainerMount&) const = default;

@@ -64,12 +64,15 @@ function(list_members constant schema)
   set(members "${members}inline constexpr std::array ${constant}{${names}};\n" PARENT_SCOPE)
 endfunction()
 list_members(kRecordMembers runtime.json definitions spec)
+list_members(kMountMembers runtime.json definitions spec properties mounts items)
+list_members(kResourceMembers runtime.json definitions spec properties resources)
 list_members(kExecMembers runtime-exec.json operations create request)
 file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  apparmor.cpp cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
+  apparmor.cpp bind_sources.cpp
+  cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_common.cpp populate_record.cpp populate_view.cpp record.cpp registries.cpp registry_client.cpp
   registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp)

@@ -18,6 +18,7 @@
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
+#include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
@@ -138,6 +139,7 @@ struct Containers::Draft {
   std::future<bool> leased;
   ImageFactsPtr image;
   snapshots::PrepareSnapshotResponse snapshot;
+  json prepared;  // the request, with the sources that runc is to bind
   json spec;
   bool has_snapshot = false;
   bool has_record = false;
@@ -220,9 +222,12 @@ std::optional<json> Containers::try_create_container(const json& request) {
     // An existing lease is reused. It shows that an earlier create crashed.
     if (draft.leased.get()) await_cleanup({draft.id});
     prepare_snapshot(draft);
+    unpin_subpaths(pins_folder(draft.id));  // of a create that crashed
+    draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
     populate_mounts(draft);
     create_record(draft);
     create_task(draft);
+    unpin_subpaths(pins_folder(draft.id));
   } catch (const Failure& failure) {
     undo(draft);
     if (failure.code() != SKEP_E_EXISTS || draft.has_record) throw;
@@ -255,9 +260,14 @@ void Containers::prepare_snapshot(Draft& draft) {
 }
 
 void Containers::populate_mounts(const Draft& draft) {
-  for (const json& mount : draft.request.value("mounts", json::array())) {
+  const json all = draft.prepared.value("mounts", json::array());
+  for (size_t i = 0; i < all.size(); ++i) {
+    const json& mount = all[i];
     if (!mount.value("populate", false)) continue;
     Filling filling;
+    if (const std::string subpath = mount.value("subpath", std::string()); !subpath.empty()) {
+      filling.lasting_path = text_of(draft.request.at("mounts").at(i), "source") + "/" + subpath;
+    }
     filling.folder = mount.at("source").get<std::string>();
     filling.target = mount.at("target").get<std::string>();
     filling.layers = layers_of(draft.snapshot);
@@ -271,7 +281,7 @@ void Containers::create_record(Draft& draft) {
   const json& image = draft.image->run_config();
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
-  draft.spec = container_spec(draft.request, image, user);
+  draft.spec = container_spec(draft.prepared, image, user);
   add_first_programs(draft.request, config_, draft.spec);
   keep_tmpfs_modes(draft.request, config_.data_dir / "modes", draft.spec);
   if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {

@@ -18,6 +18,7 @@
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
+#include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
@@ -101,6 +102,10 @@ ContainerRecord Containers::record(const std::string& id) {
 
 fs::path Containers::start_file(const std::string& id) const {
   return config_.data_dir / "started" / id;
+}
+
+fs::path Containers::pins_folder(const std::string& id) const {
+  return config_.data_dir / "subpaths" / id;
 }
 
 std::string Containers::lost_reason(const std::string& id) const {
@@ -363,6 +368,7 @@ bool Containers::delete_own_snapshot(const std::string& id) {
 }
 
 void Containers::delete_snapshot(const std::string& id) {
+  unpin_subpaths(pins_folder(id));  // first: after a crash, only the snapshot leads to them
   snapshots::RemoveSnapshotRequest request;
   request.set_snapshotter(config_.snapshotter);
   request.set_key(id);

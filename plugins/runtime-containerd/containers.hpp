@@ -87,6 +87,8 @@ class Containers {
   void await_end(HeldPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);
   void kill_then_await(HeldPtr held, const std::string& id);
+  // Where its subpaths are mounted during create (bind_sources.hpp).
+  std::filesystem::path pins_folder(const std::string& id) const;
   // The file holds "TIME LIFE": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known

@@ -20,6 +20,7 @@
 #include "runtime-containerd/registries.hpp"
 #include "runtime-containerd/rpc.hpp"
 #include "runtime-containerd/sweep.hpp"
+#include "schema_members.hpp"
 #include "skep/cpp/driver.hpp"
 #include "skep/runtime.h"
 
@@ -86,8 +87,12 @@ class ContainerdDriver final : public sdk::Driver {
   const void* interface(std::string_view id) noexcept override;
 
   json capabilities(const json&) {
-    return {{"exec", true},  {"images", true},      {"tty", true},        {"stats", true},
-            {"init", true}, {"confinement", true}, {"log_drivers", true}};
+    std::vector<std::string> members(kRecordMembers.begin(), kRecordMembers.end());
+    for (const char* name : kMountMembers) members.push_back(std::string("mounts.") + name);
+    for (const char* name : kResourceMembers) members.push_back(std::string("resources.") + name);
+    return {{"exec", true}, {"images", true},      {"tty", true},       {"stats", true},
+            {"init", true}, {"confinement", true}, {"log_drivers", true},
+            {"members", members}};
   }
   json configure(const json& request);
   json probe(const json&);

@@ -245,8 +245,10 @@ json user_mount(const json& mount) {
     throw Failure(SKEP_E_INVALID, "the mount target '" + target + "' is not absolute");
   }
   if (type == "bind") {
-    json options = {"rbind", "rprivate", mode};
-    if (mode == "ro") options.push_back(recursive_read_only());
+    json options = {mount.value("non_recursive", false) ? "bind" : "rbind",
+                    mount.value("propagation", std::string("rprivate")), mode};
+    if (mode == "ro" && !mount.value("writable_below", false))
+      options.push_back(recursive_read_only());
     return {{"destination", target},
             {"type", "bind"},
             {"source", mount.at("source")},
@@ -382,6 +384,11 @@ json linux_member(const json& request) {
                  {"resources", resources(request)},
                  {"cgroupsPath", request.value("cgroup_parent", std::string("/skep")) + "/" +
                                      request.at("id").get<std::string>()}};
+  // By default runc makes all mounts slaves of the node's before it binds any of them.
+  for (const json& mount : request.value("mounts", json::array())) {
+    if (mount.value("propagation", std::string()).ends_with("shared"))
+      member["rootfsPropagation"] = "shared";
+  }
   if (!request.value("privileged", false)) {
     member["maskedPaths"] = masked_paths();
     member["readonlyPaths"] = {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",

@@ -35,7 +35,7 @@ class Work {
 
   void run() {
     lock_.emplace(records_.lock(folder_, stop_));
-    if (const std::optional<Begun> begun = records_.find(filling_.folder)) {
+    if (const std::optional<Begun> begun = records_.find(recorded_path())) {
       if (begun->moving) {
         move_up(*begun);
       } else {
@@ -44,7 +44,7 @@ class Work {
     }
     // Check even after recovery: the volume may have been recreated since.
     if (has_data() || is_read_only() || !view().has_source()) return;
-    Begun begun = records_.begin(filling_.folder);
+    Begun begun = records_.begin(recorded_path());
     try {
       gather(begun);
     } catch (const Failure&) {
@@ -124,6 +124,10 @@ class Work {
     if (!all) return take_back(begun);
     if (unlinkat(folder_, begun.name.c_str(), AT_REMOVEDIR) != 0) throw filling_failed(begun.name);
     records_.end(begun);
+  }
+
+  const std::string& recorded_path() const {
+    return filling_.lasting_path.empty() ? filling_.folder : filling_.lasting_path;
   }
 
   const Filling& filling_;

@@ -34,7 +34,8 @@ struct Filling {
   // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
   // exception.
   std::function<void()> check;
-  std::string copier = "cp";  // takes cp's arguments
+  std::string copier = "cp";   // takes cp's arguments
+  std::string lasting_path{};  // names the folder in records, if `folder` is a temporary mount
 };
 
 // Blocks while copying, and while another caller populates the same directory. Throws Failure

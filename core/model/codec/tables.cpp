@@ -210,12 +210,17 @@ void fields(auto& visit, Is<model::VolumeDriverConfig> auto& value) {
 
 void fields(auto& visit, Is<model::VolumeOptions> auto& value) {
   SKEP_FIELD(no_copy);
+  SKEP_FIELD(subpath);
   SKEP_FIELD(labels);
   SKEP_FIELD(driver);
 }
 
 void fields(auto& visit, Is<model::BindOptions> auto& value) {
   SKEP_FIELD(propagation);
+  SKEP_FIELD(non_recursive);
+  SKEP_FIELD(create_mountpoint);
+  SKEP_FIELD(read_only_non_recursive);
+  SKEP_FIELD(read_only_force_recursive);
 }
 
 void fields(auto& visit, Is<model::TmpfsOptions> auto& value) {

@@ -68,6 +68,7 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount) {
   made.read_only = mount.read_only;
   if (mount.type == model::MountType::bind) made.source = mount.source;
   if (mount.type == model::MountType::tmpfs) made.type = drivers::ContainerMount::Type::tmpfs;
+  if (mount.volume) made.subpath = mount.volume->subpath;
   made.bind = mount.bind.value_or(model::BindOptions());
   made.tmpfs = mount.tmpfs.value_or(model::TmpfsOptions());
   return made;

@@ -65,8 +65,10 @@ class MountsStep final : public ContainerStep {
       if (mount.type != model::MountType::bind) continue;
       const Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
       if (!there) co_return fail(there.error().within("bind source path " + mount.source));
-      if (!mount.read_only) writable.insert(*there);
-      if (*there != PathKind::missing) continue;
+      const bool will_be_made =
+          *there == PathKind::missing && mount.bind && mount.bind->create_mountpoint;
+      if (!mount.read_only) writable.insert(will_be_made ? PathKind::folder : *there);
+      if (*there != PathKind::missing || will_be_made) continue;
       co_return fail(ErrorKind::invalid,
                      "invalid mount config for type \"bind\": bind source path does not exist: " +
                          mount.source);

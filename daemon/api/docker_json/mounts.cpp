@@ -66,7 +66,12 @@ struct Table<model::BindOptions> {
     using T = model::BindOptions;
     static const Field<T> rows[] = {
         {"Propagation", Show::if_not_empty, &parse_propagation,
-         [](const T& options, Writer& out) { out.print(options.propagation); }}};
+         [](const T& options, Writer& out) { out.print(options.propagation); }},
+        field<T, &T::non_recursive>("NonRecursive", Show::if_not_empty),
+        field<T, &T::create_mountpoint>("CreateMountpoint", Show::if_not_empty),
+        field<T, &T::read_only_non_recursive>("ReadOnlyNonRecursive", Show::if_not_empty),
+        field<T, &T::read_only_force_recursive>("ReadOnlyForceRecursive", Show::if_not_empty),
+    };
     return rows;
   }
 };
@@ -90,6 +95,7 @@ struct Table<model::VolumeOptions> {
     static const Field<T> rows[] = {
         field<T, &T::no_copy>("NoCopy", Show::if_not_empty),
         field<T, &T::labels>("Labels", Show::if_not_empty),
+        field<T, &T::subpath>("Subpath", Show::if_not_empty),
         field<T, &T::driver>("DriverConfig", Show::if_not_null),
     };
     return rows;

@@ -14,14 +14,12 @@ namespace {
 enum class Refuse : uint8_t {
   when_set,         // anything but null, false, 0, "", [], {}
   when_present,     // anything but null: an empty object means something
-  propagation,      // any mount propagation but the supported one
   sctp,             // a port of that protocol
   when_false,       // a switch that is on by default
   unless_default,   // anything but the word "default"
   several_subnets,  // a list of more than one
 };
 
-constexpr std::array kPropagations = {"private", "shared", "rshared", "slave", "rslave"};
 
 struct Unsupported {
   std::string_view noun;
@@ -32,7 +30,6 @@ struct Unsupported {
 constexpr std::array kUnsupported = {
     Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
     Unsupported{"FileSpec", "Driver"},
-    Unsupported{"Mount", "BindOptions.Propagation", Refuse::propagation},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},
@@ -72,9 +69,6 @@ bool refused(const Json& value, Refuse refuse) {
       return !is_empty_value(value);
     case Refuse::when_present:
       return true;
-    case Refuse::propagation:
-      return std::ranges::any_of(kPropagations,
-                                 [&](std::string_view other) { return is_word(value, other); });
     case Refuse::sctp:
       return is_word(value, "sctp");
     case Refuse::when_false:
@@ -89,7 +83,6 @@ bool refused(const Json& value, Refuse refuse) {
 
 // The message text that follows the path.
 std::string_view detail(Refuse refuse) {
-  if (refuse == Refuse::propagation) return ": the only propagation is rprivate";
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";
   if (refuse == Refuse::unless_default) return " other than default";

@@ -11,6 +11,8 @@
  * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL,
  * "confinement"?: BOOL (honours "no_new_privileges" and "seccomp_profile" of create)}, each false
  * where it is absent. Likewise "log_drivers"?: BOOL (honours the optional members of create's "log").
+ * "members"?: [NAME..]: the request of create has more members than are listed below. Each is
+ * described in the schema, and is sent only to a driver that names it here.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_RUNTIME_H
 #define SKEP_RUNTIME_H

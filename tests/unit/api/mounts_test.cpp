@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/tables.hpp"
@@ -162,18 +163,51 @@ TEST_CASE("unimplemented mount types and options are rejected by name") {
   };
   CHECK(refused(R"({"Type":"cluster","Source":"x","Target":"/x"})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster");
-  CHECK(refused(R"({"Type":"volume","Target":"/x","VolumeOptions":{"Subpath":"a"}})") ==
-        "not implemented yet: VolumeOptions.Subpath");
+  CHECK(refused(R"({"Type":"volume","Target":"/x","VolumeOptions":{"Later":"a"}})") ==
+        "not implemented yet: VolumeOptions.Later");
   CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
-      "BindOptions":{"Propagation":"rshared"}})") ==
-        "not implemented yet: BindOptions.Propagation: the only propagation is rprivate");
-  CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
-      "BindOptions":{"Propagation":"rprivate","NonRecursive":false}})") == "accepted");
+      "BindOptions":{"Propagation":"rprivate","Later":false}})") == "accepted");
   CHECK(refused(R"({"Type":"Cluster","Source":"x","Target":"/x"})") ==
         "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster");
-  CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
-      "BindOptions":{"Propagation":"RShared"}})") ==
-        "not implemented yet: BindOptions.Propagation: the only propagation is rprivate");
+}
+
+TEST_CASE("a subpath stays inside a named volume") {
+  Mount mount = mount_of(MountType::volume, "data", "/x");
+  for (const char* good : {"a", "a/b/", "..a/b..", "."}) {
+    mount.volume = model::VolumeOptions{.subpath = good};
+    CHECK(mount_refusal(mount) == "accepted");
+  }
+  for (const char* bad : {"/a", "..", "../a", "a/../../b", "a/.."}) {
+    mount.volume = model::VolumeOptions{.subpath = bad};
+    CHECK(mount_refusal(mount).ends_with("the Subpath must be a relative path without '..'"));
+  }
+  mount.source.clear();
+  CHECK(mount_refusal(mount).ends_with("an anonymous volume can't have a Subpath"));
+}
+
+TEST_CASE("a bind that must be read-only throughout can't gain writable mounts") {
+  Mount mount = mount_of(MountType::bind, "/", "/host");
+  mount.bind = model::BindOptions{.read_only_force_recursive = true};
+  CHECK(mount_refusal(mount) == "accepted");
+  SECTION("by propagation") {
+    mount.bind->propagation = "rslave";
+  }
+  SECTION("by the opposite option") {
+    mount.bind->read_only_non_recursive = true;
+  }
+  CHECK_THAT(mount_refusal(mount), Catch::Contains("ReadOnlyForceRecursive excludes"));
+}
+
+TEST_CASE("only the mount options that 0.5 lacked need newer nodes") {
+  const auto is_new = [](const std::string& options) {
+    const auto spec = parse_service_spec(service_with("[{" + options + "}]"));
+    return model::required_level(spec.value()).nodes == model::FeatureLevel::stacks;
+  };
+  CHECK_FALSE(is_new(R"("BindOptions":{"Propagation":"rprivate"})"));
+  CHECK_FALSE(is_new(R"("VolumeOptions":{"NoCopy":true},"TmpfsOptions":{"Mode":1})"));
+  CHECK(is_new(R"("BindOptions":{"Propagation":"rslave"})"));
+  CHECK(is_new(R"("BindOptions":{"NonRecursive":true})"));
+  CHECK(is_new(R"("VolumeOptions":{"Subpath":"a"})"));
 }
 
 TEST_CASE("mount keywords may be upper case, and the default type is bind") {

@@ -43,7 +43,6 @@ skep::drivers::ContainerRequest full_container() {
   request.spec.groups = {"2"};
   request.spec.hostname = "web";
   request.spec.tty = request.spec.stdin_open = request.spec.read_only = true;
-  request.spec.init = true;
   request.spec.capability_add = {"ALL"};
   request.spec.capability_drop = {"CAP_CHOWN"};
   request.spec.privileges.seccomp = skep::model::SeccompMode::unconfined;
@@ -187,6 +186,12 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
   }
   SECTION("a seccomp profile") {
     request.spec.privileges.seccomp_profile = "{}";
+  }
+  SECTION("an init") {
+    request.spec.init = true;
+  }
+  SECTION("a subpath") {
+    request.mounts = {{.source = "/volume", .target = "/data", .subpath = "part"}};
   }
   CHECK_FALSE(driver.outcome(runtime.create(request)).has_value());
   CHECK(driver.requests("skep.runtime/1").empty());

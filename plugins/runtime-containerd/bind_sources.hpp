@@ -1,0 +1,25 @@
+// Gets the sources of a container's binds ready for runc: makes them, checks their propagation, and
+// pins their subpaths.
+//
+// A subpath lies in a volume, where a container can replace any folder by a link at any moment. A
+// path that was checked may lead to the node's root by the time runc uses it (CVE-2017-1002101). So
+// the kernel resolves it beneath the volume, and the open file is mounted in the driver's own
+// folder. runc gets that path. The mount is needed only until the container's task is created.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <filesystem>
+
+#include "skep/cpp/driver.hpp"
+
+namespace skep::containerd {
+
+// Returns the create request with each subpath's source replaced by a mount in `pins`, a folder
+// that only this container uses. Call unpin_subpaths() afterwards, also after an error. May block.
+// Throws Failure: PRECONDITION if a source isn't what the mount needs, BUSY if a retry may help.
+sdk::json prepare_bind_sources(sdk::json request, const std::filesystem::path& pins);
+
+// Unmounts and removes `pins`, if it exists. Deletes no data. Throws Failure(SKEP_E_INTERNAL).
+void unpin_subpaths(const std::filesystem::path& pins);
+
+}  // namespace skep::containerd
