@@ -6,6 +6,8 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "core/model/size.hpp"
+
 namespace skep::cli {
 namespace {
 
@@ -71,6 +73,10 @@ void ServiceFields::declare(const Command& command) {
   command.bytes("--limit-memory", limit_memory, "Limit Memory");
   command.integer("--limit-pids", limit_pids,
                   "Limit maximum number of processes (default 0 = unlimited)");
+  command.text("--memory-swap", memory_swap, "bytes",
+               "Swap beyond the memory limit (-1: unlimited)");
+  command.integer("--memory-swappiness", memory_swappiness,
+                  "Tune memory swappiness (0 to 100; -1: the node's)");
   command.cpus("--reserve-cpu", reserve_cpu, "Reserve CPUs");
   command.bytes("--reserve-memory", reserve_memory, "Reserve Memory");
   command.text("--restart-condition", restart_condition, "string",
@@ -121,7 +127,7 @@ void ServiceFields::declare(const Command& command) {
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
 }
 
-void ServiceFields::apply_resources(Json& task) const {
+Status ServiceFields::apply_resources(Json& task) const {
   if (limit_cpu || limit_memory || limit_pids) {
     Json& limits = task["Resources"]["Limits"];
     set(limits, "NanoCPUs", limit_cpu);
@@ -133,6 +139,13 @@ void ServiceFields::apply_resources(Json& task) const {
     set(reservations, "NanoCPUs", reserve_cpu);
     set(reservations, "MemoryBytes", reserve_memory);
   }
+  if (memory_swappiness) task["Resources"]["MemorySwappiness"] = *memory_swappiness;
+  if (!memory_swap) return {};
+  const Result<int64_t> swap =
+      *memory_swap == "-1" ? Result<int64_t>(-1) : model::parse_size(*memory_swap);
+  if (!swap) return fail(swap.error().within("--memory-swap"));
+  task["Resources"]["SwapBytes"] = *swap;
+  return {};
 }
 
 void ServiceFields::apply_restart(Json& task) const {
@@ -189,7 +202,7 @@ Status ServiceFields::apply_health_check(Json& container) const {
 Status ServiceFields::apply(Json& spec) const {
   Json& task = spec["TaskTemplate"];
   SKEP_TRY(apply_container(task["ContainerSpec"]));
-  apply_resources(task);
+  SKEP_TRY(apply_resources(task));
   apply_restart(task);
   if (replicas_max_per_node) task["Placement"]["MaxReplicas"] = *replicas_max_per_node;
   apply_log_driver(log_driver, log_options, task, "/LogDriver");

@@ -35,6 +35,8 @@ struct ServiceFields {
   std::optional<uint64_t> replicas_max_per_node;
   std::optional<uint64_t> restart_max_attempts;
   std::optional<int64_t> limit_cpu, limit_memory, limit_pids, reserve_cpu, reserve_memory;
+  std::optional<int64_t> memory_swappiness;
+  std::optional<std::string> memory_swap;
   std::optional<int64_t> restart_delay, restart_window, stop_grace_period, oom_score_adj;
   std::optional<std::string> restart_condition, stop_signal, hostname, workdir, user, entrypoint;
   std::optional<std::string> endpoint_mode, log_driver, isolation;
@@ -56,7 +58,7 @@ struct ServiceFields {
   Status apply(Json& spec) const;
 
  private:
-  void apply_resources(Json& task) const;
+  Status apply_resources(Json& task) const;
   void apply_restart(Json& task) const;
   Status apply_container(Json& container) const;
   Status apply_health_check(Json& container) const;

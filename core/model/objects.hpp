@@ -374,6 +374,9 @@ struct ContainerSpec {
   std::optional<HealthCheck> health_check;  // absent: the image's
   std::vector<FileReference> configs;
   std::vector<FileReference> secrets;
+  // Swap beyond the memory limit. -1: unlimited; absent: as much as the limit.
+  std::optional<int64_t> swap_bytes{};
+  std::optional<int64_t> swappiness{};  // 0 to 100; -1 or absent: the node's
   bool operator==(const ContainerSpec&) const = default;
 };
 

@@ -69,6 +69,10 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.task.container.init.value_or(false); }},
     {"an open input without a terminal", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.container.stdin_open && !s.task.container.tty; }},
+    {"a swap setting", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return s.task.container.swap_bytes || s.task.container.swappiness;
+     }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

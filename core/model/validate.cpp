@@ -87,6 +87,20 @@ Status validate_task_resources(const TaskSpec& task) {
   return {};
 }
 
+Status validate_swap(const TaskSpec& task) {
+  const std::string field = "TaskTemplate.Resources.";
+  const int64_t swappiness = task.container.swappiness.value_or(-1);
+  if (swappiness < -1 || swappiness > 100)
+    return refuse(field + "MemorySwappiness", "must be between 0 and 100, or -1");
+  if (!task.container.swap_bytes) return {};
+  const int64_t memory = task.limits ? task.limits->memory_bytes : 0;
+  if (memory == 0) return refuse(field + "SwapBytes", "needs a memory limit");
+  if (*task.container.swap_bytes < -1 || *task.container.swap_bytes > INT64_MAX - memory) {
+    return refuse(field + "SwapBytes", "must be a size, or -1 for no limit");
+  }
+  return {};
+}
+
 Status validate_restart(const RestartPolicy& policy) {
   constexpr std::string_view kField = "TaskTemplate.RestartPolicy";
   if (policy.delay) SKEP_TRY(validate_duration(std::string(kField) + ".Delay", *policy.delay));
@@ -227,6 +241,7 @@ Status validate_task(const TaskSpec& task) {
     return refuse("TaskTemplate.Runtime", "unknown runtime '" + task.runtime + "'");
   }
   SKEP_TRY(validate_task_resources(task));
+  SKEP_TRY(validate_swap(task));
   SKEP_TRY(validate_attachments(task.networks));
   if (task.log_driver) SKEP_TRY(validate_log_driver("TaskTemplate.LogDriver", *task.log_driver));
   if (task.restart) SKEP_TRY(validate_restart(*task.restart));

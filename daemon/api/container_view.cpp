@@ -262,6 +262,10 @@ Json host_config_json(const Container& c) {
                {"NanoCpus", c.limits ? c.limits->nano_cpus : 0},
                {"PidsLimit", c.limits && c.limits->pids > 0 ? Json(c.limits->pids) : Json(nullptr)},
                {"Init", c.spec.init ? Json(*c.spec.init) : Json(nullptr)}};
+  if (const auto swap = c.spec.swap_bytes; swap && c.limits) {
+    json["MemorySwap"] = *swap < 0 ? *swap : c.limits->memory_bytes + *swap;
+  }
+  if (c.spec.swappiness.value_or(-1) >= 0) json["MemorySwappiness"] = *c.spec.swappiness;
   return json;
 }
 

@@ -56,8 +56,8 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
 
 // The members of create that a driver must name in its capability "members".
 constexpr std::string_view kLaterMembers[] = {
-    "mounts.subpath",       "mounts.propagation",    "mounts.non_recursive",
-    "mounts.create_source", "mounts.writable_below",
+    "resources.swap_bytes", "resources.swappiness", "mounts.subpath",        "mounts.propagation",
+    "mounts.non_recursive", "mounts.create_source", "mounts.writable_below",
 };
 
 json mount_json(const ContainerMount& mount) {
@@ -157,6 +157,8 @@ json to_json(const ContainerRequest& request) {
   put(resources, "nano_cpus", request.limits.nano_cpus);
   put(resources, "memory_bytes", request.limits.memory_bytes);
   put(resources, "pids", request.limits.pids);
+  if (spec.swap_bytes) resources["swap_bytes"] = *spec.swap_bytes;
+  if (spec.swappiness.value_or(-1) >= 0) resources["swappiness"] = *spec.swappiness;
   if (!resources.empty()) document["resources"] = std::move(resources);
   for (const ContainerMount& mount : request.mounts) {
     document["mounts"].push_back(mount_json(mount));
@@ -236,6 +238,7 @@ CreatedContainer created_container(const json& document) {
     created.handle = handle->dump();
   }
   get(document, "image_id", created.image_id);
+  get(document, "warning", created.warning);
   return created;
 }
 

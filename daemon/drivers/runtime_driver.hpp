@@ -71,6 +71,7 @@ struct ContainerRequest {
 struct CreatedContainer {
   std::string handle;  // opaque JSON text, for its RestorePlan
   std::string image_id;
+  std::string warning{};  // about limits that the node can't enforce; usually empty
 };
 
 struct StartedContainer {

@@ -129,6 +129,12 @@ void add_first_programs(const json& request, const Config& config, json& spec) {
   }
 }
 
+json create_reply(const json& request, const std::string& image_id) {
+  json reply = {{"handle", {{"version", 1}}}, {"image_id", image_id}};
+  if (const std::string text = unenforced_limits(request); !text.empty()) reply["warning"] = text;
+  return reply;
+}
+
 }  // namespace
 
 struct Containers::Draft {
@@ -187,7 +193,7 @@ std::optional<json> Containers::existing(const json& request) {
   auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
   const RpcStatus status = task.status();
   if (status.ok()) {
-    return json{{"handle", {{"version", 1}}}, {"image_id", old.labels().at(kImageIdLabel)}};
+    return create_reply(request, old.labels().at(kImageIdLabel));
   }
   if (status.code != RpcCode::not_found) throw_if_failed(status);
   remove({{"id", id}, {"force", true}});
@@ -237,7 +243,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
     throw;
   }
   leases_.end(draft.under_lease.lease);
-  return json{{"handle", {{"version", 1}}}, {"image_id", draft.image->id}};
+  return create_reply(request, draft.image->id);
 }
 
 void Containers::prepare_snapshot(Draft& draft) {

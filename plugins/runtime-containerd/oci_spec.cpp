@@ -334,9 +334,13 @@ json resources(const json& request) {
   }
   if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
     out["memory"] = {{"limit", bytes}};
-    // As in Docker, as much swap again. The member is the sum of both.
-    if (bytes <= INT64_MAX / 2 && can_limit_swap()) out["memory"]["swap"] = 2 * bytes;
+    // As in Docker, the default is as much swap again. The member is the sum of both.
+    const int64_t swap = wanted.value("swap_bytes", bytes);
+    if (swap <= INT64_MAX - bytes && can_limit_swap())
+      out["memory"]["swap"] = swap < 0 ? int64_t{-1} : bytes + swap;
   }
+  if (wanted.contains("swappiness") && !is_unified())
+    out["memory"]["swappiness"] = wanted.at("swappiness");
   if (const int64_t pids = wanted.value("pids", int64_t{0}); pids > 0) {
     out["pids"] = {{"limit", pids}};
   }
@@ -423,6 +427,18 @@ json container_spec(const json& request, const json& image, const User& user) {
     spec["hostname"] = host;
   }
   return spec;
+}
+
+std::string unenforced_limits(const json& request) {
+  const json wanted = request.value("resources", json::object());
+  std::string text;
+  if (wanted.value("swap_bytes", int64_t{-1}) >= 0 && !can_limit_swap()) {
+    text = "the swap limit has no effect: this node's kernel doesn't count swap";
+  }
+  if (wanted.contains("swappiness") && is_unified()) {
+    text += std::string(text.empty() ? "" : "; ") + "the swappiness has no effect with cgroup v2";
+  }
+  return text;
 }
 
 json exec_process(const json& request, const json& spec, const User& user) {

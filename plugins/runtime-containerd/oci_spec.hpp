@@ -16,6 +16,9 @@ namespace skep::containerd {
 // Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
 
+// A sentence about the limits that container_spec() leaves out on this node; usually empty.
+std::string unenforced_limits(const sdk::json& request);
+
 // The process member for an exec: the container's, with the request's overrides.
 sdk::json exec_process(const sdk::json& request, const sdk::json& container_spec, const User& user);
 

@@ -293,6 +293,8 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(health_check);
   SKEP_FIELD(configs);
   SKEP_FIELD(secrets);
+  SKEP_FIELD(swap_bytes);
+  SKEP_FIELD(swappiness);
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {

@@ -21,8 +21,11 @@ class RuntimeStep final : public ContainerStep {
     }
     if (!made) co_return fail(std::move(made).error());
     container_.stored.handle = made->handle;
+    warning_ = made->warning;
     co_return Status();
   }
+
+  std::string warning() const override { return warning_; }
 
  private:
   // Populating a volume can take minutes.
@@ -46,6 +49,8 @@ class RuntimeStep final : public ContainerStep {
     facts.env.insert(facts.env.end(), row.spec.env.begin(), row.spec.env.end());
     return facts;
   }
+
+  std::string warning_;
 };
 
 }  // namespace

@@ -49,8 +49,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.Reservations.GenericResources"},
-    Unsupported{"ServiceSpec", "TaskTemplate.Resources.SwapBytes"},
-    Unsupported{"ServiceSpec", "TaskTemplate.Resources.MemorySwappiness"},
     Unsupported{"SwarmSpec", "CAConfig.ExternalCAs"},
     Unsupported{"SwarmSpec", "Raft.KeepOldSnapshots"},
     Unsupported{"SwarmInit", "DataPathAddr"},

@@ -47,7 +47,7 @@ typedef struct skep_runtime_1 {
    *  "labels"?: {K: V}, "log": {"dir": DIR, "max_bytes": N, "max_files": N, "discard"?: BOOL,
    *    "compress"?: BOOL, "buffer_bytes"?: N, "tag"?, "attrs"?: {K: V}, "forward"?: {..} (a log server; see
    *    the schema)}}
-   *  -> {"handle": ANY, "image_id": "sha256:.."}.
+   *  -> {"handle": ANY, "image_id": "sha256:..", "warning"?: TEXT (limits that the node can't enforce)}.
    * 60 s, or 15 minutes if a mount has "populate". Cancellation or a near deadline stops the copying and fails
    * the call (SKEP_E_CANCELLED, SKEP_E_DEADLINE). After any interruption, including a crash, the next create for
    * that folder removes the partial copy and starts again; it never touches files that others added. A create

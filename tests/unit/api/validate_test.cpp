@@ -123,6 +123,21 @@ TEST_CASE("resources below what the kernel can enforce are rejected") {
   check_refused(spec, "TaskTemplate.Resources.Reservations.MemoryBytes");
 }
 
+TEST_CASE("a swap limit needs a memory limit, and swappiness is a percentage") {
+  ServiceSpec spec = good();
+  spec.task.container.swap_bytes = 0;
+  check_refused(spec, "TaskTemplate.Resources.SwapBytes");
+  spec.task.limits = Resources{.memory_bytes = 64 << 20};
+  CHECK(validate_service_spec(spec));
+  for (const int64_t bad : {int64_t{-2}, int64_t{INT64_MAX}}) {
+    spec.task.container.swap_bytes = bad;
+    check_refused(spec, "TaskTemplate.Resources.SwapBytes");
+  }
+  spec = good();
+  spec.task.container.swappiness = 101;
+  check_refused(spec, "TaskTemplate.Resources.MemorySwappiness");
+}
+
 TEST_CASE("durations are not negative and the ratio is between 0 and 1") {
   ServiceSpec spec = good();
   spec.task.restart.emplace().delay = Nanoseconds(-1);
