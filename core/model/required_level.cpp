@@ -73,6 +73,8 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) {
        return s.task.container.swap_bytes || s.task.container.swappiness;
      }},
+    {"an SELinux label", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.task.container.privileges.selinux != SelinuxContext(); }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

@@ -137,6 +137,16 @@ Status validate_privileges(const Privileges& privileges) {
   if (custom && profile.empty()) return refuse(kField, "is required with the mode custom");
   if (!custom && !profile.empty()) return refuse(kField, "needs the mode custom");
   if (profile.size() > kProfileBytesMax) return refuse(kField, "must be at most 64 KiB");
+  // The level also becomes part of a mount option.
+  const SelinuxContext& label = privileges.selinux;
+  const auto is_word = [](const std::string& text, std::string_view marks) {
+    return std::ranges::all_of(
+        text, [&](char c) { return is_letter_or_digit(c) || marks.find(c) != marks.npos; });
+  };
+  if (!is_word(label.user + label.role + label.type, "_.-") || !is_word(label.level, "_.-:,")) {
+    return refuse("TaskTemplate.ContainerSpec.Privileges.SELinuxContext",
+                  "has a character that no label can have");
+  }
   return {};
 }
 

@@ -241,6 +241,12 @@ std::vector<std::string> security_options(const model::Privileges& privileges) {
   if (privileges.apparmor == model::AppArmorMode::disabled) {
     options.emplace_back("apparmor=unconfined");
   }
+  const model::SelinuxContext& label = privileges.selinux;
+  if (label.disable) options.emplace_back("label=disable");
+  for (const std::string& part :
+       {"user:" + label.user, "role:" + label.role, "type:" + label.type, "level:" + label.level}) {
+    if (!part.ends_with(':')) options.push_back("label=" + part);
+  }
   if (privileges.no_new_privileges) options.emplace_back("no-new-privileges=true");
   return options;
 }

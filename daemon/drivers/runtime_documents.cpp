@@ -56,8 +56,14 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
 
 // The members of create that a driver must name in its capability "members".
 constexpr std::string_view kLaterMembers[] = {
-    "resources.swap_bytes", "resources.swappiness", "mounts.subpath",        "mounts.propagation",
-    "mounts.non_recursive", "mounts.create_source", "mounts.writable_below",
+    "selinux",
+    "resources.swap_bytes",
+    "resources.swappiness",
+    "mounts.subpath",
+    "mounts.propagation",
+    "mounts.non_recursive",
+    "mounts.create_source",
+    "mounts.writable_below",
 };
 
 json mount_json(const ContainerMount& mount) {
@@ -148,6 +154,14 @@ json to_json(const ContainerRequest& request) {
   put(document, "no_seccomp", spec.privileges.seccomp == model::SeccompMode::unconfined);
   put(document, "seccomp_profile", spec.privileges.seccomp_profile);
   put(document, "no_apparmor", spec.privileges.apparmor == model::AppArmorMode::disabled);
+  if (const model::SelinuxContext& label = spec.privileges.selinux; !label.disable) {
+    json parts = json::object();
+    put(parts, "user", label.user);
+    put(parts, "role", label.role);
+    put(parts, "type", label.type);
+    put(parts, "level", label.level);
+    if (!parts.empty()) document["selinux"] = std::move(parts);
+  }
   put(document, "sysctls", spec.sysctls);
   for (const model::Ulimit& limit : spec.ulimits) document["ulimits"].push_back(ulimit_json(limit));
   put(document, "oom_score_adj", spec.oom_score_adj);

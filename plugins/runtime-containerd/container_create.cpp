@@ -320,6 +320,11 @@ void Containers::create_task(Draft& draft) {
   tasks::CreateTaskRequest request;
   request.set_container_id(draft.id);
   *request.mutable_rootfs() = draft.snapshot.mounts();
+  // runc labels only the mounts that it makes itself.
+  if (const std::string label = draft.spec.at("linux").value("mountLabel", std::string());
+      !label.empty()) {
+    for (auto& root : *request.mutable_rootfs()) root.add_options("context=\"" + label + "\"");
+  }
   request.set_terminal(draft.request.value("tty", false));
   const std::string uri = log_uri(draft.request);
   request.set_stdout(uri);

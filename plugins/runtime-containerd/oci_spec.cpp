@@ -8,6 +8,7 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -404,6 +405,18 @@ json linux_member(const json& request) {
   return member;
 }
 
+// The defaults are those of the policy container-selinux.
+void add_selinux_labels(const json& parts, json& spec) {
+  const auto part = [&](const char* name, const char* otherwise) {
+    return parts.value(name, std::string(otherwise));
+  };
+  const std::string user = part("user", "system_u");
+  const std::string level = part("level", "s0");
+  spec["process"]["selinuxLabel"] =
+      user + ":" + part("role", "system_r") + ":" + part("type", "container_t") + ":" + level;
+  spec["linux"]["mountLabel"] = user + ":object_r:container_file_t:" + level;
+}
+
 }  // namespace
 
 std::vector<std::string> text_list(const json& object, const char* member) {
@@ -425,6 +438,9 @@ json container_spec(const json& request, const json& image, const User& user) {
                {"linux", linux_member(request)}};
   if (const std::string host = request.value("hostname", std::string()); !host.empty()) {
     spec["hostname"] = host;
+  }
+  if (request.contains("selinux") && access("/sys/fs/selinux/enforce", F_OK) == 0) {
+    add_selinux_labels(request.at("selinux"), spec);
   }
   return spec;
 }

@@ -239,11 +239,20 @@ void fields(auto& visit, Is<model::Mount> auto& value) {
   SKEP_FIELD(tmpfs);
 }
 
+void fields(auto& visit, Is<model::SelinuxContext> auto& value) {
+  SKEP_FIELD(disable);
+  SKEP_FIELD(user);
+  SKEP_FIELD(role);
+  SKEP_FIELD(type);
+  SKEP_FIELD(level);
+}
+
 void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(seccomp);
   SKEP_FIELD(seccomp_profile);
   SKEP_FIELD(apparmor);
   SKEP_FIELD(no_new_privileges);
+  SKEP_FIELD(selinux);
 }
 
 void fields(auto& visit, Is<model::FileReference> auto& value) {

@@ -182,10 +182,26 @@ std::span<const Field<model::Privileges>> apparmor_rows() {
 }  // namespace
 
 template <>
+struct Table<model::SelinuxContext> {
+  static std::span<const Field<model::SelinuxContext>> fields() {
+    using T = model::SelinuxContext;
+    static const Field<T> rows[] = {
+        field<T, &T::disable>("Disable", Show::if_not_empty),
+        field<T, &T::user>("User", Show::if_not_empty),
+        field<T, &T::role>("Role", Show::if_not_empty),
+        field<T, &T::type>("Type", Show::if_not_empty),
+        field<T, &T::level>("Level", Show::if_not_empty),
+    };
+    return rows;
+  }
+};
+
+template <>
 struct Table<model::Privileges> {
   static std::span<const Field<model::Privileges>> fields() {
     using T = model::Privileges;
     static const Field<T> rows[] = {
+        field<T, &T::selinux>("SELinuxContext", Show::if_not_empty),
         group<T, &seccomp_rows>("Seccomp", Show::if_not_empty),
         group<T, &apparmor_rows>("AppArmor", Show::if_not_empty),
         field<T, &T::no_new_privileges>("NoNewPrivileges", Show::if_not_empty),

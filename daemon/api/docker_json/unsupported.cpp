@@ -45,7 +45,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"NetworkAttachment", "DriverOpts"},
     Unsupported{"Port", "Protocol", Refuse::sctp},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
-    Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.Resources.Reservations.GenericResources"},

@@ -99,8 +99,6 @@ TEST_CASE("a wrong type names its path") {
 TEST_CASE("unimplemented Docker features are rejected by name") {
   const std::vector<std::pair<const char*, const char*>> cases = {
       {R"({"TaskTemplate":{"ContainerSpec":{"Configs":[{"Runtime":{}}]}}})", "Runtime"},
-      {R"({"TaskTemplate":{"ContainerSpec":{"Privileges":{"SELinuxContext":{"User":"u"}}}}})",
-       "TaskTemplate.ContainerSpec.Privileges.SELinuxContext"},
       {R"({"TaskTemplate":{"Networks":[{"DriverOpts":{"k":"v"}}]}})", "DriverOpts"},
       {R"({"Networks":[{"DriverOpts":{"k":"v"}}]})", "DriverOpts"},
       {R"({"TaskTemplate":{"Resources":{"Reservations":{"GenericResources":[{}]}}}})",

@@ -138,6 +138,14 @@ TEST_CASE("a swap limit needs a memory limit, and swappiness is a percentage") {
   check_refused(spec, "TaskTemplate.Resources.MemorySwappiness");
 }
 
+TEST_CASE("an SELinux label can't smuggle in a mount option") {
+  ServiceSpec spec = good();
+  spec.task.container.privileges.selinux = {.type = "spc_t", .level = "s0:c1,c2"};
+  CHECK(validate_service_spec(spec));
+  spec.task.container.privileges.selinux.level = "s0\",upperdir=/etc";
+  check_refused(spec, "TaskTemplate.ContainerSpec.Privileges.SELinuxContext");
+}
+
 TEST_CASE("durations are not negative and the ratio is between 0 and 1") {
   ServiceSpec spec = good();
   spec.task.restart.emplace().delay = Nanoseconds(-1);
