@@ -3,6 +3,7 @@
 #include "cli/commands/service_edit.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -165,6 +166,26 @@ Status edit_placement(const EditOptions& options, Json& task) {
   return {};
 }
 
+// "gpu=2".
+Result<Json> parse_generic_resource(const std::string& text) {
+  const size_t equals = text.find('=');
+  const char* const end = text.data() + text.size();
+  int64_t count = 0;
+  const auto [stop, error] =
+      std::from_chars(equals == text.npos ? end : text.data() + equals + 1, end, count);
+  if (error != std::errc() || stop != end)
+    return fail(ErrorKind::invalid, "'" + text + "' is not KIND=NUMBER");
+  return Json{{"DiscreteResourceSpec", {{"Kind", text.substr(0, equals)}, {"Value", count}}}};
+}
+
+Status edit_generic_resources(const ListChange& change, Json& task) {
+  if (change.empty()) return {};
+  SKEP_TRY_ASSIGN(const std::vector<Json> added, parsed(change.add, parse_generic_resource));
+  change_list(task["Resources"]["Reservations"], "GenericResources", change.remove, added,
+              [](const Json& one) { return text_at(one, "/DiscreteResourceSpec/Kind"); });
+  return {};
+}
+
 // Validates an option by parsing it and discarding the result. It is parsed again for use later.
 template <auto parse>
 Status readable(const std::string& text) {
@@ -212,7 +233,8 @@ void CreateOptions::declare(const Command& command) {
                readable<parse_file_reference>);
   command.list("--secret", secrets, "secret", "Give the service a secret",
                readable<parse_file_reference>);
-  command.unbuilt("--generic-resource", "list", "generic resources");
+  command.list("--generic-resource", generic_resources, "list",
+               "Reserve a generic resource (kind=number)", readable<parse_generic_resource>);
 }
 
 Result<Json> make_spec(const CreateOptions& options, const Words& words) {
@@ -225,6 +247,7 @@ Result<Json> make_spec(const CreateOptions& options, const Words& words) {
   if (!options.preferences.empty()) {
     SKEP_TRY(append(task["Placement"], "Preferences", options.preferences, parse_preference));
   }
+  SKEP_TRY(edit_generic_resources({.add = options.generic_resources, .remove = {}}, task));
   SKEP_TRY(append(task, "Networks", options.networks, parse_network_attachment));
   SKEP_TRY(edit_ports({.add = options.ports, .remove = {}}, spec));
   SKEP_TRY(options.fields.apply(spec));
@@ -258,8 +281,8 @@ void EditOptions::declare(const Command& command) {
   command.flag("--rollback", rollback, "Rollback to previous specification");
   configs.declare(command, "config", "a config", readable<parse_file_reference>);
   secrets.declare(command, "secret", "a secret", readable<parse_file_reference>);
-  command.unbuilt("--generic-resource-add", "list", "generic resources");
-  command.unbuilt("--generic-resource-rm", "list", "generic resources");
+  generic_resources.declare(command, "generic-resource", "a generic resource, known by its kind",
+                            readable<parse_generic_resource>);
 }
 
 Status edit_spec(const EditOptions& options, Json& spec) {
@@ -268,6 +291,7 @@ Status edit_spec(const EditOptions& options, Json& spec) {
   Json& task = spec["TaskTemplate"];
   SKEP_TRY(edit_container(options, task["ContainerSpec"]));
   SKEP_TRY(edit_placement(options, task));
+  SKEP_TRY(edit_generic_resources(options.generic_resources, task));
   if (options.force) task["ForceUpdate"] = integer_at(task, "/ForceUpdate") + 1;
   return edit_ports(options.ports, spec);  // may invalidate the reference above
 }

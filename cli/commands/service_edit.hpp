@@ -17,7 +17,7 @@ struct CreateOptions {
   std::optional<std::string> mode;
   Words constraints, labels, container_labels, env, env_files, preferences, networks, ports, mounts;
   Words hosts, groups, cap_add, cap_drop, dns, dns_options, dns_search, sysctls, ulimits;
-  Words configs, secrets;
+  Words configs, secrets, generic_resources;
 
   void declare(const Command& command);
 };
@@ -31,7 +31,7 @@ struct EditOptions {
   std::optional<std::string> args;
   ListChange labels, container_labels, constraints, env, preferences, networks, ports, mounts;
   ListChange hosts, groups, dns, dns_options, dns_search, sysctls, ulimits;
-  ListChange configs, secrets;
+  ListChange configs, secrets, generic_resources;
   Words cap_add, cap_drop;
   bool force = false;
   bool rollback = false;

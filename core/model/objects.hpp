@@ -169,10 +169,19 @@ struct NodeSpec {
   bool operator==(const NodeSpec&) const = default;
 };
 
+// An amount of something that an administrator declared for a node (generic_resources.hpp).
+struct GenericResource {
+  std::string kind;    // "gpu"
+  int64_t count = 0;   // 1 if it has a name
+  std::string name{};  // of this one unit; empty: the units are only counted
+  bool operator==(const GenericResource&) const = default;
+};
+
 struct Resources {
   int64_t nano_cpus = 0;  // 1e9 is one CPU; 0: no reservation or no limit
   int64_t memory_bytes = 0;
-  int64_t pids = 0;  // limits only
+  int64_t pids = 0;                        // limits only
+  std::vector<GenericResource> generic{};  // nodes and reservations only
   bool operator==(const Resources&) const = default;
 };
 
@@ -664,6 +673,7 @@ struct Task {
   bool lost_node = false;
   // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
+  std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.

@@ -75,6 +75,10 @@ constexpr NewSetting kNewSettings[] = {
      }},
     {"an SELinux label", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.task.container.privileges.selinux != SelinuxContext(); }},
+    {"a generic resource", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return s.task.reservations && !s.task.reservations->generic.empty();
+     }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

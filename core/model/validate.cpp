@@ -10,6 +10,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
+#include "core/model/generic_resources.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
@@ -73,9 +74,14 @@ Status validate_resources(const std::string& field, const Resources& r) {
 Status validate_task_resources(const TaskSpec& task) {
   constexpr std::string_view kField = "TaskTemplate.Resources";
   if (task.limits) SKEP_TRY(validate_resources(std::string(kField) + ".Limits", *task.limits));
+  if (task.limits && !task.limits->generic.empty()) {
+    return refuse(std::string(kField) + ".Limits.GenericResources", "can only be reserved");
+  }
   if (!task.reservations) return {};
   const std::string field = std::string(kField) + ".Reservations";
   SKEP_TRY(validate_resources(field, *task.reservations));
+  const Status generic = validate_generic_reservations(task.reservations->generic);
+  if (!generic) return fail(generic.error().within(field + ".GenericResources"));
   if (!task.limits) return {};
   if (task.limits->memory_bytes != 0 &&
       task.reservations->memory_bytes > task.limits->memory_bytes) {

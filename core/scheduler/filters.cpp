@@ -28,7 +28,9 @@ bool has_resources(const Demand& demand, const Offer& offer) {
   const model::Resources& total = description_of(offer).resources;
   const auto fits = [](int64_t wanted, int64_t left) { return wanted <= 0 || wanted <= left; };
   return fits(demand.reserved.nano_cpus, total.nano_cpus - offer.load.reserved_nano_cpus) &&
-         fits(demand.reserved.memory_bytes, total.memory_bytes - offer.load.reserved_memory_bytes);
+         fits(demand.reserved.memory_bytes,
+              total.memory_bytes - offer.load.reserved_memory_bytes) &&
+         offer.load.generic_share(demand.reserved).has_value();
 }
 
 bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {

@@ -11,6 +11,7 @@ using model::TaskState;
 
 void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
   if (task.ended()) return;
+  reserved_generic.count(task.generic_resources, by);
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   if (spec && spec->task.reservations) {
     reserved_nano_cpus += by * spec->task.reservations->nano_cpus;

@@ -15,6 +15,7 @@
 #include <map>
 #include <vector>
 
+#include "core/model/generic_resources.hpp"
 #include "core/store/changes.hpp"
 #include "core/store/view.hpp"
 
@@ -29,6 +30,7 @@ struct NodeLoad {
   size_t active_tasks = 0;
   int64_t reserved_nano_cpus = 0;
   int64_t reserved_memory_bytes = 0;
+  model::GenericClaims reserved_generic;
   std::map<model::ServiceId, size_t> active_of_service;
   std::map<model::Port, int64_t> host_ports;  // those that are taken, with a count above 0
   std::map<model::SpecKey, std::vector<model::WallTime>> failures;
@@ -37,6 +39,10 @@ struct NodeLoad {
   void add(const store::View& view, const model::Task& task) { count(view, task, 1); }
   void remove(const store::View& view, const model::Task& task) { count(view, task, -1); }
 
+  // The generic resources that a task would get here; nullopt if too few are free.
+  std::optional<model::GenericResources> generic_share(const model::Resources& reserved) const {
+    return reserved_generic.choose(node->description.resources.generic, reserved.generic);
+  }
   size_t active(model::ServiceId service) const;
   // Failures of this spec within the window before `now`.
   size_t recent_failures(const model::SpecKey& spec, model::WallTime now) const;

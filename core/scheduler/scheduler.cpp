@@ -203,6 +203,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   const auto settle = [&](const store::Row<Task>& before, model::NodeId node, std::string error) {
     Task task = at_node(*before, node, now);
     task.status.error = std::move(error);
+    if (node) task.generic_resources = *loads.all().at(node).generic_share(demand.reserved);
     draft.put(task);
     changed.push_back(draft.task(task.id));
     loads.follow(draft, store::Replaced<Task>{before, changed.back()});
@@ -241,6 +242,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   const Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
   if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
   Task placed = at_node(next, old.node, now);
+  placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;
   placed.start_at = now;
   placed.start_after = old.id;
@@ -267,16 +269,23 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
   });
   std::sort(tasks.begin(), tasks.end(), [](const auto& a, const auto& b) { return a->id < b->id; });
   model::Resources left = node.description.resources;
+  model::GenericClaims kept;
   for (const store::Row<Task>& row : tasks) {
     const store::Row<model::ServiceSpec> spec = draft.spec_of(*row);
     if (!spec) continue;
     Demand demand = demand_of(draft, *spec, {row->service, row->spec_version});
-    if (shares_place(draft, *row)) demand.reserved = {};
+    model::GenericResources generic = row->generic_resources;
+    if (shares_place(draft, *row)) {
+      demand.reserved = {};
+      generic.clear();
+    }
     if (row->slot.node) demand.constraints.clear();  // they decide whether its slot exists
     left.nano_cpus -= demand.reserved.nano_cpus;
     left.memory_bytes -= demand.reserved.memory_bytes;
     const bool overfull = (demand.reserved.nano_cpus > 0 && left.nano_cpus < 0) ||
-                          (demand.reserved.memory_bytes > 0 && left.memory_bytes < 0);
+                          (demand.reserved.memory_bytes > 0 && left.memory_bytes < 0) ||
+                          !kept.has_free(left.generic, generic);
+    if (!overfull) kept.count(generic, 1);
     if (!overfull && model::matches_all(demand.constraints, node)) continue;
     if (overfull) {
       left.nano_cpus += demand.reserved.nano_cpus;

@@ -3,6 +3,7 @@
 #include "daemon/agent/task_container.hpp"
 
 #include "core/model/networks.hpp"
+#include "core/model/generic_resources.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -35,11 +36,21 @@ Status name_after_node(const AssignedTask&, const AgentOptions& options, model::
   return {};
 }
 
+// Last in the list, so they replace the service's own variables of these names.
+Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
+                              model::TaskSpec* spec) {
+  for (std::string& variable : model::resource_variables(assigned.task.generic_resources)) {
+    spec->container.env.push_back(std::move(variable));
+  }
+  return {};
+}
+
 using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
 constexpr SpecRewrite kSpecRewrites[] = {
     fill_in_templates,
     add_swarm_labels,
     name_after_node,
+    name_generic_resources,
 };
 
 }  // namespace

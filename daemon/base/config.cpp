@@ -13,6 +13,7 @@
 #include <sstream>
 #include <vector>
 
+#include "core/model/generic_resources.hpp"
 #include "sdk/host/limits.hpp"
 
 namespace skep::base {
@@ -264,6 +265,11 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   SKEP_TRY(top.text("data_dir", config.data_dir));
   SKEP_TRY(top.text("run_dir", config.run_dir));
   SKEP_TRY(top.text("hostname", config.hostname));
+  SKEP_TRY(top.texts("generic_resources", config.generic_resources));
+  if (const auto declared = model::parse_node_resources(config.generic_resources); !declared) {
+    return complain(origin, *root.get("generic_resources"),
+                    "'generic_resources': " + declared.error().message);
+  }
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
@@ -358,6 +364,10 @@ run_dir = "/run/skep"
 
 # The name under which the node appears; empty: the machine's host name.
 hostname = ""
+
+# What services can reserve on this node with --generic-resource: a number of a kind, as "licence=3",
+# or its units by name, as "gpu=GPU-7af7", "gpu=GPU-e934".
+generic_resources = []
 
 # The first of these that works on this kernel serves published ports and virtual IPs. These two need
 # no section below. `skep plugin reload` takes up a change.

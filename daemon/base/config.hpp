@@ -39,6 +39,7 @@ struct Config {
   std::string api_group = "skep";
   std::string log_level = "info";  // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
+  std::vector<std::string> generic_resources;    // valid for model::parse_node_resources()
   std::map<std::string, PluginSection> plugins;  // by name
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "core/model/log_drivers.hpp"
+#include "core/model/generic_resources.hpp"
 #include "core/model/mounts.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"
@@ -237,6 +238,7 @@ model::NodeDescription TaskHost::description() const {
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.trouble = std::move(trouble);
   description.takes_no_tasks = !has_runtime;
+  description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;
   return description;
 }

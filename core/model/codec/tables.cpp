@@ -21,10 +21,17 @@ void fields(auto& visit, Is<model::Meta> auto& value) {
   SKEP_FIELD_AS(updated_at, updated_at_unix_ns);
 }
 
+void fields(auto& visit, Is<model::GenericResource> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(count);
+  SKEP_FIELD(name);
+}
+
 void fields(auto& visit, Is<model::Resources> auto& value) {
   SKEP_FIELD(nano_cpus);
   SKEP_FIELD(memory_bytes);
   SKEP_FIELD(pids);
+  SKEP_FIELD(generic);
 }
 
 void fields(auto& visit, Is<model::Issuer> auto& value) {
@@ -458,6 +465,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(outgoing);
   SKEP_FIELD(is_restart);
   SKEP_FIELD(lost_node);
+  SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);
 }
 

@@ -41,6 +41,8 @@ std::span<const Field<NodeView>> resource_rows() {
       field<T, [](auto& n) -> auto& { return n.node.description.resources.nano_cpus; }>("NanoCPUs"),
       field<T, [](auto& n) -> auto& { return n.node.description.resources.memory_bytes; }>(
           "MemoryBytes"),
+      field<T, [](auto& n) -> auto& { return n.node.description.resources.generic; }>(
+          "GenericResources", Show::if_not_empty),
   };
   return rows;
 }

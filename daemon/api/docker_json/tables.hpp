@@ -71,6 +71,13 @@ struct Codec<A> {
   static void print(const A& value, Writer& out) { out.string(value ? value.str() : ""); }
 };
 
+// {"DiscreteResourceSpec": {"Kind", "Value"}}, or the same with "NamedResourceSpec".
+template <>
+struct Codec<model::GenericResource> {
+  static Status parse(const Json& json, model::GenericResource& out, const Path& path);
+  static void print(const model::GenericResource& value, Writer& out);
+};
+
 // Uses the table, with special handling for a missing type.
 template <>
 struct Codec<model::Mount> {

@@ -130,6 +130,8 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       group<T, &task_status_rows>("Status"),
       field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),
       shown<T>("NetworksAttachments", &print_attachments, Show::if_not_empty),
+      field<T, [](auto& t) -> auto& { return t.task.generic_resources; }>(
+          "GenericResources", Show::if_not_empty),
       shown<T>("JobIteration", &print_job_iteration, Show::if_not_null),
   };
   return rows;

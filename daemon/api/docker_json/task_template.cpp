@@ -77,6 +77,40 @@ struct Table<model::HealthCheck> {
   }
 };
 
+namespace {
+
+template <auto Value>
+std::span<const Field<model::GenericResource>> generic_resource_rows() {
+  using T = model::GenericResource;
+  static const Field<T> rows[] = {field<T, &T::kind>("Kind"), field<T, Value>("Value")};
+  return rows;
+}
+
+}  // namespace
+
+Status Codec<model::GenericResource>::parse(const Json& json, model::GenericResource& out,
+                                            const Path& path) {
+  using T = model::GenericResource;
+  const Json* counted = find_member(json, "DiscreteResourceSpec");
+  const Json* named = find_member(json, "NamedResourceSpec");
+  if (!counted == !named)
+    return wrong_value(path, "expected either DiscreteResourceSpec or NamedResourceSpec");
+  const Path inner{&path, named ? "NamedResourceSpec" : "DiscreteResourceSpec"};
+  if (counted) return parse_fields<T>(*counted, out, inner, generic_resource_rows<&T::count>());
+  out.count = 1;
+  return parse_fields<T>(*named, out, inner, generic_resource_rows<&T::name>());
+}
+
+void Codec<model::GenericResource>::print(const model::GenericResource& value, Writer& out) {
+  using T = model::GenericResource;
+  const bool named = !value.name.empty();
+  const auto rows = named ? generic_resource_rows<&T::name>() : generic_resource_rows<&T::count>();
+  out.object([&] {
+    out.member(named ? "NamedResourceSpec" : "DiscreteResourceSpec",
+               [&] { print_fields<T>(value, rows, out); });
+  });
+}
+
 template <>
 struct Table<model::Resources> {
   static std::span<const Field<model::Resources>> fields() {
@@ -85,6 +119,7 @@ struct Table<model::Resources> {
         field<T, &T::nano_cpus>("NanoCPUs", Show::if_not_empty),
         field<T, &T::memory_bytes>("MemoryBytes", Show::if_not_empty),
         field<T, &T::pids>("Pids", Show::if_not_empty),
+        field<T, &T::generic>("GenericResources", Show::if_not_empty),
     };
     return rows;
   }

@@ -47,7 +47,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
-    Unsupported{"ServiceSpec", "TaskTemplate.Resources.Reservations.GenericResources"},
     Unsupported{"SwarmSpec", "CAConfig.ExternalCAs"},
     Unsupported{"SwarmSpec", "Raft.KeepOldSnapshots"},
     Unsupported{"SwarmInit", "DataPathAddr"},

@@ -43,6 +43,10 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
     escape(label.mutable_key());
     escape(label.mutable_value());
   }
+  for (proto::GenericResource& resource : *sent.mutable_resources()->mutable_generic()) {
+    escape(resource.mutable_kind());
+    escape(resource.mutable_name());
+  }
   for (proto::EnginePlugin& plugin : *sent.mutable_plugins()) {
     escape(plugin.mutable_type());
     escape(plugin.mutable_name());

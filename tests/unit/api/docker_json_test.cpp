@@ -101,8 +101,6 @@ TEST_CASE("unimplemented Docker features are rejected by name") {
       {R"({"TaskTemplate":{"ContainerSpec":{"Configs":[{"Runtime":{}}]}}})", "Runtime"},
       {R"({"TaskTemplate":{"Networks":[{"DriverOpts":{"k":"v"}}]}})", "DriverOpts"},
       {R"({"Networks":[{"DriverOpts":{"k":"v"}}]})", "DriverOpts"},
-      {R"({"TaskTemplate":{"Resources":{"Reservations":{"GenericResources":[{}]}}}})",
-       "TaskTemplate.Resources.Reservations.GenericResources"},
       {R"({"EndpointSpec":{"Ports":[{"Protocol":"sctp"}]}})", "Protocol sctp"},
   };
   for (const auto& [text, field] : cases) {

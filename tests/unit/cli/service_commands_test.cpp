@@ -137,8 +137,8 @@ TEST_CASE("service update recognises every docker option") {
     INFO(option);
     CHECK_THAT(run_skep(daemon, "service update --" + option), !Catch::Contains("unknown flag"));
   }
-  CHECK(run_skep(daemon, "service update --generic-resource-add gpu=1 web") ==
-        "not implemented yet: generic resources (--generic-resource-add)\nexit 1\n");
+  CHECK(run_skep(daemon, "service update --credential-spec x web") ==
+        "not implemented yet: credential specs (--credential-spec)\nexit 1\n");
 }
 
 }  // namespace

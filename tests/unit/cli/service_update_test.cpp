@@ -91,6 +91,15 @@ TEST_CASE("updated container settings replace the old values") {
          {"--oom-score-adj 100", "/OomScoreAdj", "100"}});
 }
 
+TEST_CASE("swap settings and generic resources are part of the resources") {
+  check("/TaskTemplate/Resources", {{"--memory-swap 1k", "/SwapBytes", "1024"},
+                                    {"--memory-swap=-1", "/SwapBytes", "-1"},
+                                    {"--memory-swappiness 0", "/MemorySwappiness", "0"},
+                                    {"--generic-resource-add gpu=1 --generic-resource-add gpu=2",
+                                     "/Reservations/GenericResources",
+                                     R"([{"DiscreteResourceSpec":{"Kind":"gpu","Value":2}}])"}});
+}
+
 TEST_CASE("an added item replaces the one with the same name and keeps the rest") {
   check("/TaskTemplate/ContainerSpec",
         {{"--env-add A=9 --env-add C=3", "/Env", R"(["Z=0","A=9","B=2","C=3"])"},
@@ -211,8 +220,8 @@ TEST_CASE("input that the docker CLI rejects isn't sent") {
         "--dns-search-add a..b", "--ulimit-add nofile", "--ulimit-add nofile=6:5",
         "--ulimit-add nofile=-1:5", "--ulimit-add nonsense=6", "--placement-pref-add foo=bar",
         "--label-add =x", "--env-add =x", "--mount-add type=volume", "--publish-add x",
-        "--secret-add target=t", "--config-add src=c,mode=rw", "--generic-resource-add gpu=1",
-        "--max-concurrent 2"}) {
+        "--secret-add target=t", "--config-add src=c,mode=rw", "--generic-resource-add gpu=a",
+        "--memory-swap much", "--max-concurrent 2"}) {
     INFO(words);
     CHECK(updated(words).is_null());
   }

@@ -53,6 +53,7 @@ inline model::Node node() {
       "worker-1", {{"disk", "ssd"}}, model::NodeRole::manager, model::NodeAvailability::drain};
   n.description = {"host",  {"x86_64", "linux"}, {4'000'000'000, 1 << 30, 1000},
                    "0.1.0", {{"zone", "b"}},     {{"Network", "overlay"}, {"Log", "json-file"}}};
+  n.description.resources.generic = {{"gpu", 1, "a"}};
   n.description.trouble = "driver x is unhealthy";
   n.description.takes_no_tasks = true;
   n.description.feature_level = model::FeatureLevel{7};
@@ -182,6 +183,7 @@ inline model::Task task() {
   t.outgoing = true;
   t.is_restart = true;
   t.lost_node = true;
+  t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
   t.status.health_checked = true;
   t.status.unhealthy = true;
