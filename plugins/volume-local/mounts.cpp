@@ -3,8 +3,14 @@
 #include "mounts.hpp"
 
 #include <netdb.h>
+#include <poll.h>
+#include <signal.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <array>
 #include <cerrno>
@@ -13,10 +19,15 @@
 #include <memory>
 #include <sstream>
 
+#include "sdk/os/descriptor.hpp"
+
 namespace skep::volume_local {
 namespace {
 
 using sdk::Failure;
+
+constexpr int kServerPatienceMs = 10'000;  // well below the host's deadline for a call
+constexpr int kKillPatienceMs = 1'000;
 
 // mountinfo escapes space, tab, newline and backslash as three octal digits.
 std::string unescaped(const std::string& text) {
@@ -47,6 +58,9 @@ skep_status code_of_mount_errno(int number) {
     case EHOSTUNREACH:
     case ENETUNREACH:
     case ECONNREFUSED:
+    case ECONNRESET:
+    case EHOSTDOWN:
+    case EINPROGRESS:  // from CIFS, if its connection timed out
       return SKEP_E_UNAVAILABLE;
     default:
       return sdk::detail::code_of_errno(number);
@@ -57,34 +71,70 @@ skep_status code_of_mount_errno(int number) {
   const char* reason = std::strerror(number);
   if (number == ENODEV) reason = "the kernel has no file system of this type";
   if (number == EINVAL) reason = "the kernel does not take these options";
+  if (number == ETIMEDOUT) reason = "the server does not answer";
   throw Failure(code_of_mount_errno(number),
                 "mounting " + plan.device + " as " + plan.type + ": " + reason);
 }
 
-// The kernel's NFS and CIFS need the server's address, but users write its name.
-std::string resolved(const MountPlan& plan) {
-  std::istringstream words(plan.data);
-  std::string data;
-  for (std::string word; std::getline(words, word, ',');) {
-    if (word.starts_with("addr=")) {
-      const std::string name = word.substr(5);
-      addrinfo wanted = {};
-      wanted.ai_socktype = SOCK_STREAM;
-      addrinfo* raw = nullptr;
-      const int error = getaddrinfo(name.c_str(), nullptr, &wanted, &raw);
-      if (error != 0) {
-        throw Failure(error == EAI_AGAIN ? SKEP_E_UNAVAILABLE : SKEP_E_PRECONDITION,
-                      "\"options.o\": " + name + ": " + gai_strerror(error));
-      }
-      const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> found(raw, freeaddrinfo);
-      std::array<char, NI_MAXHOST> address{};
-      getnameinfo(found->ai_addr, found->ai_addrlen, address.data(), address.size(), nullptr, 0,
-                  NI_NUMERICHOST);
-      word = std::string("addr=") + address.data();
-    }
-    data += (data.empty() ? "" : ",") + word;
+// The kernel's NFS and CIFS need the server's address, but users write its name. IPv4 is preferred,
+// as in Docker.
+std::string server_address(const std::string& name) {
+  addrinfo wanted = {};
+  wanted.ai_socktype = SOCK_STREAM;
+  addrinfo* raw = nullptr;
+  if (const int error = getaddrinfo(name.c_str(), nullptr, &wanted, &raw); error != 0) {
+    throw Failure(error == EAI_AGAIN ? SKEP_E_UNAVAILABLE : SKEP_E_PRECONDITION,
+                  "looking up the server " + name + ": " + gai_strerror(error));
   }
-  return data;
+  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> found(raw, freeaddrinfo);
+  const addrinfo* best = raw;
+  while (best != nullptr && best->ai_family != AF_INET) best = best->ai_next;
+  if (best == nullptr) best = raw;
+  std::array<char, NI_MAXHOST> address{};
+  getnameinfo(best->ai_addr, best->ai_addrlen, address.data(), address.size(), nullptr, 0,
+              NI_NUMERICHOST);
+  return address.data();
+}
+
+// Makes a system call that may wait for a dead server for minutes, or forever. Returns 0 or its
+// errno, which is ETIMEDOUT after kServerPatienceMs. Only SIGKILL ends such a wait, so `call` runs
+// in a child process, where it may use nothing but system calls.
+template <class Call>
+int with_patience(Call call) {
+  const pid_t child = fork();
+  if (child < 0) return errno;
+  if (child == 0) {
+    syscall(SYS_close_range, 0U, ~0U, 0U);
+    _exit(call() == 0 ? 0 : errno);
+  }
+  const Descriptor process(static_cast<int>(syscall(SYS_pidfd_open, child, 0U)));
+  const auto ends_within = [&](int limit_ms) {
+    pollfd end{process.get(), POLLIN, 0};
+    int ready = 0;
+    while ((ready = poll(&end, 1, limit_ms)) < 0 && errno == EINTR) {
+    }
+    return ready > 0;
+  };
+  const bool ended = ends_within(kServerPatienceMs);
+  if (!ended) kill(child, SIGKILL);
+  int status = 0;
+  // A child that even SIGKILL doesn't end is abandoned.
+  const bool reaped =
+      (ended || ends_within(kKillPatienceMs)) && waitpid(child, &status, 0) == child;
+  return reaped && WIFEXITED(status) ? WEXITSTATUS(status) : ETIMEDOUT;
+}
+
+// Returns 0 or an errno.
+int mount_device(const MountPlan& plan, const std::string& path) {
+  std::string data = plan.data;
+  if (plan.remote())
+    data = "addr=" + server_address(plan.server) + (data.empty() ? "" : ",") + data;
+  const auto call = [&] {
+    return mount(plan.device.c_str(), path.c_str(), plan.type.c_str(), plan.flags,
+                 data.empty() ? nullptr : data.c_str());
+  };
+  if (plan.remote()) return with_patience(call);
+  return call() == 0 ? 0 : errno;
 }
 
 }  // namespace
@@ -108,13 +158,16 @@ std::vector<std::string> mounts_below(const std::string& folder) {
 void mount_on(const MountPlan& plan, const std::string& path) {
   const std::vector<std::string> there = mounts_below(path);
   if (there.empty()) {
-    const std::string data = plan.remote() ? resolved(plan) : plan.data;
-    const char* const text = data.empty() ? nullptr : data.c_str();
-    if (mount(plan.device.c_str(), path.c_str(), plan.type.c_str(), plan.flags, text) != 0) {
-      fail(plan, errno);
-    }
+    if (const int number = mount_device(plan, path); number != 0) fail(plan, number);
   } else if (there.front() != path) {
     return;
+  } else if (plan.remote()) {
+    // The runtime would hang on a mount whose server has died. statfs always asks the server.
+    struct statfs about {};
+    if (const int number = with_patience([&] { return statfs(path.c_str(), &about); });
+        number != 0) {
+      fail(plan, number);
+    }
   }
   // A bind mount's flags and any mount's propagation need separate calls. A driver that was killed
   // in between leaves a mount without them.
@@ -134,18 +187,22 @@ void mount_on(const MountPlan& plan, const std::string& path) {
 void unmount_below(const std::string& path, bool force) {
   std::vector<std::string> mounts = mounts_below(path);
   // A recursive bind shares its submounts with the source. Make them private first, or unmounting
-  // here would also unmount them there.
-  if (!mounts.empty() && mounts.front() == path &&
+  // here would also unmount them there. A single mount needs no such call, which would wait for a
+  // dead server.
+  if (mounts.size() > 1 && mounts.front() == path &&
       mount(nullptr, path.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 && errno != EINVAL) {
     throw Failure(sdk::detail::code_of_errno(errno), path + ": " + std::strerror(errno));
   }
   for (; !mounts.empty(); mounts.pop_back()) {
     const std::string& last = mounts.back();
-    if (umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0)) == 0) continue;
+    const int number = with_patience(
+        [&] { return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0)); });
+    // The kernel removes a mount first, and then waits to take leave of its server.
+    if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
     // EINVAL: a forced unmount has already detached this one too.
-    if (errno == EINVAL && force) continue;
-    throw Failure(sdk::detail::code_of_errno(errno),
-                  "unmounting " + last + ": " + std::strerror(errno));
+    if (number == EINVAL && force) continue;
+    throw Failure(sdk::detail::code_of_errno(number),
+                  "unmounting " + last + ": " + std::strerror(number));
   }
 }
 

@@ -75,6 +75,23 @@ const Word* find(const std::array<Word, Size>& words, std::string_view name) {
 void read_words(const std::string& text, MountPlan& plan) {
   std::istringstream words(text);
   for (std::string word; std::getline(words, word, ',');) {
+    // A comma in a CIFS password is written twice.
+    for (std::string more; word.starts_with("pass") && words.peek() == ',';) {
+      words.get();
+      more.clear();
+      const bool ended = !std::getline(words, more, ',');
+      word += ",," + more;
+      if (ended) break;
+    }
+    if (plan.remote() && (word.starts_with("addr=") || word.starts_with("ip="))) {
+      plan.server = word.substr(word.find('=') + 1);
+      continue;
+    }
+    if (plan.remote() && word.starts_with("cred")) {
+      throw Failure(
+          SKEP_E_INVALID,
+          "\"options.o\": the kernel reads no file of credentials; give username and password");
+    }
     if (word == "remount") {
       throw Failure(
           SKEP_E_INVALID,
@@ -100,6 +117,26 @@ std::string text_of(const sdk::TextMap& options, const std::string& name) {
   return found == options.end() ? std::string() : found->second;
 }
 
+// The host of "//host/share" or "host:/path"; empty for ":/path".
+std::string server_in(const std::string& device) {
+  if (device.starts_with("//")) return device.substr(2, device.find('/', 2) - 2);
+  const size_t end = device.find(":/");
+  return end == device.npos ? "" : device.substr(0, end);
+}
+
+void name_server(MountPlan& plan) {
+  // The device appears in error messages.
+  if (server_in(plan.device).find('@') != std::string::npos) {
+    throw Failure(SKEP_E_INVALID, "\"options.device\" must not hold a login; give it in \"o\"");
+  }
+  if (plan.server.empty()) plan.server = server_in(plan.device);
+  if (plan.server.starts_with('[') && plan.server.ends_with(']')) {
+    plan.server = plan.server.substr(1, plan.server.size() - 2);
+  }
+  if (plan.server.empty())
+    throw Failure(SKEP_E_INVALID, "\"options.o\" must name the server: addr=HOST");
+}
+
 MountPlan plan_of(const sdk::TextMap& options) {
   MountPlan plan;
   plan.type = text_of(options, "type");
@@ -111,6 +148,7 @@ MountPlan plan_of(const sdk::TextMap& options) {
     }
   }
   read_words(text_of(options, "o"), plan);
+  if (plan.remote()) name_server(plan);
   if (plan.type == "bind") {
     plan.type = "none";
     plan.flags |= MS_BIND;
@@ -122,7 +160,8 @@ MountPlan plan_of(const sdk::TextMap& options) {
     throw Failure(SKEP_E_INVALID, "\"options.device\" must be an absolute path for a bind mount");
   }
   if (plan.bind() && !plan.data.empty()) {
-    throw Failure(SKEP_E_INVALID, "\"options.o\": a bind has no option \"" + plan.data + "\"");
+    const std::string name = plan.data.substr(0, plan.data.find_first_of("=,"));  // no password
+    throw Failure(SKEP_E_INVALID, "\"options.o\": a bind has no option \"" + name + "\"");
   }
   if (plan.data.size() > kDataBytesMax) {
     throw Failure(SKEP_E_INVALID, "\"options.o\" is longer than the kernel takes");
@@ -152,7 +191,7 @@ bool MountPlan::bind() const {
 }
 
 bool MountPlan::remote() const {
-  return type == "nfs" || type == "nfs4" || type == "cifs";
+  return type == "nfs" || type == "nfs4" || type == "cifs" || type == "smb3";
 }
 
 std::optional<int64_t> bytes_of(const std::string& text) {

@@ -22,10 +22,11 @@ struct MountPlan {
   std::string device;
   unsigned long flags = 0;        // MS_*
   unsigned long propagation = 0;  // MS_SHARED etc.; 0 for none
-  std::string data;
+  std::string data;               // without the server's address; may hold a password
+  std::string server;             // a remote mount's host name or address
 
   bool bind() const;
-  bool remote() const;  // its data names a server that must be looked up
+  bool remote() const;  // NFS or CIFS
 };
 
 struct Shape {

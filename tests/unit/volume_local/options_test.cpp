@@ -63,7 +63,7 @@ TEST_CASE("a bind needs an absolute path and takes no file system options") {
   CHECK(refusal({{"type", "none"}, {"device", "srv"}, {"o", "bind"}}) ==
         "\"options.device\" must be an absolute path for a bind mount");
   CHECK(refusal({{"type", "none"}, {"device", "/srv"}, {"o", "bind,uid=4"}}) ==
-        "\"options.o\": a bind has no option \"uid=4\"");
+        "\"options.o\": a bind has no option \"uid\"");
 }
 
 TEST_CASE("an unknown, missing or invalid option is named") {
@@ -79,6 +79,30 @@ TEST_CASE("an unknown, missing or invalid option is named") {
         "\"options.size\" must be a size of at least one byte, as \"10g\"");
   CHECK(refusal({{"size", "1k"}}, 1000) ==
         "\"options.size\" and \"capacity_bytes\" give different sizes");
+}
+
+TEST_CASE("a remote mount's server is its addr, or else the host in its device") {
+  const auto plan = [](const char* type, const char* device, const char* words) {
+    return *shape_of({{"type", type}, {"device", device}, {"o", words}}, {}).mount;
+  };
+  CHECK(plan("nfs", ":/srv", "addr=nas,ro,vers=4").server == "nas");
+  CHECK(plan("nfs", ":/srv", "addr=nas,ro,vers=4").data == "vers=4");
+  CHECK(plan("nfs4", "[fd00::1]:/srv", "").server == "fd00::1");
+  CHECK(plan("cifs", "//nas/share", "").server == "nas");
+  CHECK(plan("cifs", "//nas/share", "ip=10.0.0.1").server == "10.0.0.1");
+  CHECK(plan("cifs", "//nas/share", "password=a,,ro,,,,b,uid=1").data ==
+        "password=a,,ro,,,,b,uid=1");
+  CHECK(refusal({{"type", "nfs"}, {"device", ":/srv"}}) ==
+        "\"options.o\" must name the server: addr=HOST");
+}
+
+TEST_CASE("no refusal repeats a password") {
+  for (const std::string& text :
+       {refusal({{"type", "cifs"}, {"device", "//me:hunter2@nas/share"}}),
+        refusal({{"type", "cifs"}, {"device", "//nas/share"}, {"o", "bind,password=hunter2"}})}) {
+    CHECK(text != "taken");
+    CHECK(text.find("hunter2") == std::string::npos);
+  }
 }
 
 TEST_CASE("size units are powers of 1024") {
