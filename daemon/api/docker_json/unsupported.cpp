@@ -2,6 +2,11 @@
 //
 // A listed key with a non-empty value is rejected by name, so that a mount or port is never dropped
 // silently. Remove a row when its feature is implemented.
+//
+// What is left for a service is of three kinds. Linux has no use for it: credential specs and
+// their runtime configs. It belongs to Docker's managed plugins, which skep's drivers replace:
+// plugin tasks, secret drivers and cluster volumes. Or it comes with containers that have no
+// service (issue 25): attachment tasks. SCTP ports and mounts of images are rare, and not planned.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
