@@ -128,6 +128,8 @@ Status MountFields::take_other(const std::string& key, const std::string& value,
     const Result<int64_t> bytes = model::parse_size(value);
     if (!bytes) return invalid_value(key, value);
     tmpfs_["SizeBytes"] = *bytes;
+  } else if (key == "tmpfs-opt") {
+    tmpfs_["Options"].push_back(Json::array({value}));
   } else if (key == "tmpfs-mode") {
     uint32_t mode = 0;
     const auto [end, error] =

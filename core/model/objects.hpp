@@ -299,8 +299,9 @@ struct BindOptions {
 };
 
 struct TmpfsOptions {
-  int64_t size_bytes = 0;  // 0: no limit
-  uint32_t mode = 0;       // of its root; 0: 1777
+  int64_t size_bytes = 0;              // 0: no limit
+  uint32_t mode = 0;                   // of its root; 0: 1777
+  std::vector<std::string> options{};  // "exec" or "noexec"; the last counts; none: noexec
   bool operator==(const TmpfsOptions&) const = default;
 };
 

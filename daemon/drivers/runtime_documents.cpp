@@ -56,13 +56,10 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
 
 // The members of create that a driver must name in its capability "members".
 constexpr std::string_view kLaterMembers[] = {
-    "selinux",
-    "resources.swap_bytes",
-    "resources.swappiness",
-    "mounts.subpath",
-    "mounts.propagation",
-    "mounts.non_recursive",
-    "mounts.create_source",
+    "mounts.exec",           "selinux",
+    "resources.swap_bytes",  "resources.swappiness",
+    "mounts.subpath",        "mounts.propagation",
+    "mounts.non_recursive",  "mounts.create_source",
     "mounts.writable_below",
 };
 
@@ -79,6 +76,7 @@ json mount_json(const ContainerMount& mount) {
   put(document, "non_recursive", mount.bind.non_recursive);
   put(document, "create_source", mount.bind.create_mountpoint);
   put(document, "writable_below", mount.read_only && mount.bind.read_only_non_recursive);
+  put(document, "exec", !mount.tmpfs.options.empty() && mount.tmpfs.options.back() == "exec");
   put(document, "size_bytes", mount.tmpfs.size_bytes);
   put(document, "mode", mount.tmpfs.mode);
   return document;

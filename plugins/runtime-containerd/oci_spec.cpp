@@ -256,7 +256,7 @@ json user_mount(const json& mount) {
             {"options", std::move(options)}};
   }
   if (type == "tmpfs") {
-    json options = {"noexec", "nosuid", "nodev", mode};
+    json options = {mount.value("exec", false) ? "exec" : "noexec", "nosuid", "nodev", mode};
     if (const int64_t bytes = mount.value("size_bytes", int64_t{0}); bytes > 0) {
       options.push_back("size=" + std::to_string(bytes));
     }

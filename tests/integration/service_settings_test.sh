@@ -38,7 +38,12 @@ for subpath in out a/up none; do create "bad-${subpath#*/}" --mount "src=parts,d
 create gpus --replicas 2 --generic-resource gpu=2 --generic-resource licence=1
 at 1 service create "${flags[@]}" --name swap --limit-memory 64m --memory-swap 16m --memory-swappiness 7 \
   busybox:1.28.3 sleep 600 >/dev/null
+at 1 service create "${flags[@]}" --name memory --mount type=tmpfs,dst=/yes,tmpfs-opt=exec --mount type=tmpfs,dst=/no \
+  busybox:1.28.3 sleep 600 >/dev/null
+expect_match 'only options are exec and noexec' at 1 service create --mount type=tmpfs,dst=/x,tmpfs-opt=suid busybox
 
+expect_match '"Options":\[\["exec"\]\]' docker service inspect -f '{{json .Spec}}' memory
+expect '' inside memory 'cp /bin/busybox /yes/true && cp /bin/busybox /no/true && /yes/true && ! /no/true 2>/dev/null'
 expect /sbin/docker-init inside binds 'tr "\0" "\n" </proc/1/cmdline | head -1'
 expect sleep docker inspect -f '{{.Path}}' "$(container binds)"
 on 1 sh -c 'mount -t tmpfs none /run/shared/later && touch /run/shared/later/new'

@@ -232,6 +232,7 @@ void fields(auto& visit, Is<model::BindOptions> auto& value) {
 
 void fields(auto& visit, Is<model::TmpfsOptions> auto& value) {
   SKEP_FIELD(size_bytes);
+  SKEP_FIELD(options);
   SKEP_FIELD(mode);
 }
 

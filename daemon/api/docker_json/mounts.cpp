@@ -104,11 +104,28 @@ struct Table<model::VolumeOptions> {
 
 template <>
 struct Table<model::TmpfsOptions> {
+  // Each option is a list of a name and perhaps a value. Docker knows only these two.
+  static Status parse_options(const Json& json, model::TmpfsOptions& out, const Path& path) {
+    std::vector<std::vector<std::string>> options;
+    SKEP_TRY(Codec<decltype(options)>::parse(json, options, path));
+    for (const std::vector<std::string>& option : options) {
+      if (option.size() != 1 || (option[0] != "exec" && option[0] != "noexec")) {
+        return wrong_value(path, "the only options are exec and noexec");
+      }
+      out.options.push_back(option[0]);
+    }
+    return {};
+  }
+  static void print_options(const model::TmpfsOptions& tmpfs, Writer& out) {
+    out.list(tmpfs.options, [&](const std::string& name) { out.print(std::vector(1, name)); });
+  }
+
   static std::span<const Field<model::TmpfsOptions>> fields() {
     using T = model::TmpfsOptions;
     static const Field<T> rows[] = {
         field<T, &T::size_bytes>("SizeBytes", Show::if_not_empty),
         field<T, &T::mode>("Mode", Show::if_not_empty),
+        {"Options", Show::if_not_empty, &parse_options, &print_options},
     };
     return rows;
   }
