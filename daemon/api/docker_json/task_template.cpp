@@ -163,16 +163,18 @@ void print_preferences(const model::Placement& placement, Writer& out) {
 
 std::span<const Field<model::TaskSpec>> task_resource_rows() {
   using T = model::TaskSpec;
-  static const Field<T> rows[] = {field<T, &T::limits>("Limits", Show::if_not_null),
-                                  field<T, &T::reservations>("Reservations", Show::if_not_null),
-                                  // clang-format off
-      field<T, [](auto& t) -> auto& { return t.container.swap_bytes; }>("SwapBytes", Show::if_not_null),
+  // clang-format off
+  static const Field<T> rows[] = {
+      field<T, &T::limits>("Limits", Show::if_not_null),
+      field<T, &T::reservations>("Reservations", Show::if_not_null),
+      field<T, [](auto& t) -> auto& { return t.container.swap_bytes; }>(
+          "SwapBytes", Show::if_not_null),
       field<T, [](auto& t) -> auto& { return t.container.swappiness; }>(
           "MemorySwappiness", Show::if_not_null),
+  };
+  return rows;
+}
 // clang-format on
-};  // namespace
-return rows;
-}  // namespace skep::docker_json
 
 // The rules are checked on the node, by the runtime.
 Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, const Path& path) {
