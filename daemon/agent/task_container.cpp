@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_container.hpp"
 
-#include "core/model/networks.hpp"
 #include "core/model/generic_resources.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"

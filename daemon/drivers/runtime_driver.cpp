@@ -56,6 +56,7 @@ std::string image_key(const std::string& reference) {
 
 bool read_log_drivers(const json& capabilities) {
   return capabilities.value("log_drivers", false);
+}
 int64_t read_pid(const json& document) {
   return document.at("pid").get<int64_t>();
 }

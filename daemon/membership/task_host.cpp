@@ -11,8 +11,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/log_drivers.hpp"
 #include "core/model/generic_resources.hpp"
+#include "core/model/log_drivers.hpp"
 #include "core/model/mounts.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"

@@ -25,7 +25,6 @@ enum class Refuse : uint8_t {
   several_subnets,  // a list of more than one
 };
 
-
 struct Unsupported {
   std::string_view noun;
   std::string_view path;
