@@ -56,11 +56,21 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
 
 // The members of create that a driver must name in its capability "members".
 constexpr std::string_view kLaterMembers[] = {
-    "mounts.exec",           "selinux",
-    "resources.swap_bytes",  "resources.swappiness",
-    "mounts.subpath",        "mounts.propagation",
-    "mounts.non_recursive",  "mounts.create_source",
+    "mounts.exec",
+    "selinux",
+    "resources.swap_bytes",
+    "resources.swappiness",
+    "mounts.subpath",
+    "mounts.propagation",
+    "mounts.non_recursive",
+    "mounts.create_source",
     "mounts.writable_below",
+    "log.discard",
+    "log.compress",
+    "log.buffer_bytes",
+    "log.tag",
+    "log.attrs",
+    "log.forward",
 };
 
 json mount_json(const ContainerMount& mount) {
@@ -202,6 +212,7 @@ std::vector<std::string> optional_members(const json& create) {
     }
   };
   note("", create);
+  note("log.", create.value("log", json::object()));
   note("resources.", create.value("resources", json::object()));
   for (const json& mount : create.value("mounts", json::array())) note("mounts.", mount);
   return used;

@@ -54,9 +54,6 @@ std::string image_key(const std::string& reference) {
   return reference.substr(reference.size() - std::min<size_t>(reference.size(), SKEP_ID_MAX));
 }
 
-bool read_log_drivers(const json& capabilities) {
-  return capabilities.value("log_drivers", false);
-}
 int64_t read_pid(const json& document) {
   return document.at("pid").get<int64_t>();
 }
@@ -105,15 +102,6 @@ asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest
       if (std::ranges::count(honoured, name) > 0) continue;
       co_return fail(ErrorKind::unimplemented,
                      "the runtime driver doesn't support the setting " + name);
-    }
-  }
-  if (request.log_extras != LogExtras()) {
-    const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
-    SKEP_CO_TRY_ASSIGN(const bool logs, co_await ask(*plugin_, capabilities, std::string(), "{}",
-                                                     CallOptions(), &read_log_drivers));
-    if (!logs) {
-      co_return fail(ErrorKind::unimplemented,
-                     "the runtime driver supports only json-file, with max-size and max-file");
     }
   }
   const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),

@@ -66,6 +66,7 @@ endfunction()
 list_members(kRecordMembers runtime.json definitions spec)
 list_members(kMountMembers runtime.json definitions spec properties mounts items)
 list_members(kResourceMembers runtime.json definitions spec properties resources)
+list_members(kLogMembers runtime.json definitions spec properties log)
 list_members(kExecMembers runtime-exec.json operations create request)
 file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
 

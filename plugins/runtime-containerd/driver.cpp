@@ -90,8 +90,9 @@ class ContainerdDriver final : public sdk::Driver {
     std::vector<std::string> members(kRecordMembers.begin(), kRecordMembers.end());
     for (const char* name : kMountMembers) members.push_back(std::string("mounts.") + name);
     for (const char* name : kResourceMembers) members.push_back(std::string("resources.") + name);
-    return {{"exec", true}, {"images", true},      {"tty", true},         {"stats", true},
-            {"init", true}, {"confinement", true}, {"log_drivers", true}, {"members", members}};
+    for (const char* name : kLogMembers) members.push_back(std::string("log.") + name);
+    return {{"exec", true}, {"images", true},      {"tty", true},       {"stats", true},
+            {"init", true}, {"confinement", true}, {"members", members}};
   }
   json configure(const json& request);
   json probe(const json&);

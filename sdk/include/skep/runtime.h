@@ -10,7 +10,7 @@
  *
  * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL,
  * "confinement"?: BOOL (honours "no_new_privileges" and "seccomp_profile" of create)}, each false
- * where it is absent. Likewise "log_drivers"?: BOOL (honours the optional members of create's "log").
+ * where it is absent.
  * "members"?: [NAME..]: the request of create has more members than are listed below. Each is
  * described in the schema, and is sent only to a driver that names it here.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -44,9 +44,7 @@ typedef struct skep_runtime_1 {
    *    bind's: if the source is an empty folder, it first gets what the image has at the target, with its owner
    *    and mode; see below), "volume"?: NAME (whose path
    *    the source is; only kept), "size_bytes"?: N, "mode"?: N (a tmpfs's; default: none, 01777)}],
-   *  "labels"?: {K: V}, "log": {"dir": DIR, "max_bytes": N, "max_files": N, "discard"?: BOOL,
-   *    "compress"?: BOOL, "buffer_bytes"?: N, "tag"?, "attrs"?: {K: V}, "forward"?: {..} (a log server; see
-   *    the schema)}}
+   *  "labels"?: {K: V}, "log": {"dir": DIR, "max_bytes": N, "max_files": N}}
    *  -> {"handle": ANY, "image_id": "sha256:..", "warning"?: TEXT (limits that the node can't enforce)}.
    * 60 s, or 15 minutes if a mount has "populate". Cancellation or a near deadline stops the copying and fails
    * the call (SKEP_E_CANCELLED, SKEP_E_DEADLINE). After any interruption, including a crash, the next create for
