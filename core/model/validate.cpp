@@ -246,10 +246,10 @@ Status validate_container(const ContainerSpec& container) {
   return validate_file_references(container);
 }
 
-Status validate_log_driver(const std::string& field, const LogDriver& driver) {
+Status validate_log_driver(const LogDriver& driver) {
   const Result<LogSettings> settings = log_settings(driver);
-  if (!settings) return fail(ErrorKind::invalid, field + "." + settings.error().message);
-  return {};
+  if (settings) return {};
+  return fail(ErrorKind::invalid, "TaskTemplate.LogDriver." + settings.error().message);
 }
 
 Status validate_task(const TaskSpec& task) {
@@ -259,7 +259,7 @@ Status validate_task(const TaskSpec& task) {
   SKEP_TRY(validate_task_resources(task));
   SKEP_TRY(validate_swap(task));
   SKEP_TRY(validate_attachments(task.networks));
-  if (task.log_driver) SKEP_TRY(validate_log_driver("TaskTemplate.LogDriver", *task.log_driver));
+  if (task.log_driver) SKEP_TRY(validate_log_driver(*task.log_driver));
   if (task.restart) SKEP_TRY(validate_restart(*task.restart));
   if (!task.placement) return {};
   const Result<std::vector<Constraint>> constraints =
@@ -417,8 +417,7 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
     return refuse("CAConfig.NodeCertExpiry", "must be at least one hour");
   }
   if (spec.snapshot_interval == 0) return refuse("Raft.SnapshotInterval", "must not be 0");
-  return validate_log_driver("TaskDefaults.LogDriver",
-                             {spec.default_log_driver, spec.default_log_options});
+  return {};
 }
 
 Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {

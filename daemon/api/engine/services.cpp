@@ -56,6 +56,10 @@ void settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
     logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
     const bool is_nodes_own = model::is_basic(*logs) && logs->options.empty();
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
+    if (logs && !model::log_settings(*logs)) {  // skep 0.5 stored any name
+      warnings.push_back("the cluster's log driver " + logs->name + " is unknown, and isn't used");
+      logs.reset();
+    }
   }
   for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
 }
