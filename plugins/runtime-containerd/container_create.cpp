@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include <chrono>
-#include <fstream>
 #include <system_error>
 #include <thread>
 
@@ -23,6 +22,7 @@
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
 #include "runtime-containerd/populate.hpp"
+#include "runtime-containerd/replace_file.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
@@ -91,12 +91,7 @@ void write_log_settings(const std::string& path, const json& settings) {
   constexpr size_t kBytesMax = (128 << 10) - 1;  // what skep-log reads
   const std::string text = settings.dump();
   if (text.size() > kBytesMax) throw Failure(SKEP_E_INVALID, "log: the attributes are too long");
-  const std::string draft = path + ".new";
-  if (!(std::ofstream(draft) << text << std::flush)) {
-    throw Failure(SKEP_E_INTERNAL, "can't write " + draft);
-  }
-  fs::permissions(draft, fs::perms::owner_read | fs::perms::owner_write);
-  fs::rename(draft, path);
+  if (!replace_private_file(path, text)) throw Failure(SKEP_E_INTERNAL, "can't write " + path);
 }
 
 // Mounts the node's `program` into the container, and puts `words` in front of the command. The

@@ -16,6 +16,7 @@
 #include <nlohmann/json.hpp>
 
 #include "runtime-containerd/log_forward/forward.hpp"
+#include "runtime-containerd/replace_file.hpp"
 
 namespace skep::forward {
 namespace {
@@ -165,9 +166,8 @@ class Forwarder {
              trouble_ + (loss_.empty() ? "" : "; " + loss_);
     }
     if (text == reported_) return;
-    const bool written = text.empty() ? std::remove("problem") == 0
-                                      : (std::ofstream("problem.new") << text << std::flush) &&
-                                            std::rename("problem.new", "problem") == 0;
+    const bool written =
+        text.empty() ? std::remove("problem") == 0 : replace_private_file("problem", text);
     if (written) reported_ = text;
   }
 

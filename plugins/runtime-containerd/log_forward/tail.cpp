@@ -24,7 +24,7 @@ bool Tail::is_at(int number) const {
 // None during a rotation. skep-log wakes us after it.
 Descriptor Tail::open_next() {
   const auto open_at = [this](int number) {
-    return Descriptor(open(path(number).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+    return Descriptor(open(path(number).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   };
   struct stat about {};
   if (file_ && fstat(file_.get(), &about) == 0 && about.st_nlink > 0) {
@@ -58,6 +58,7 @@ bool Tail::read_more() {
     if (!next || fstat(next.get(), &about) != 0) return false;
     file_ = std::move(next);
     inode_ = about.st_ino;
+    bytes_.clear();  // no record goes on in the next file
   }
 }
 

@@ -50,7 +50,7 @@ int sink_open(struct sink* sink) {
 int sink_open_beside(const struct sink* sink, const char* name, int flags) {
   char path[path_max];
   snprintf(path, sizeof path, "%s/%.64s", sink->directory, name);
-  return open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0640);
+  return open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0640);
 }
 
 static void compress_newest(const struct sink* sink) {
