@@ -12,6 +12,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
+#include "core/model/address.hpp"
 
 namespace skep::cli {
 namespace {
@@ -30,22 +31,40 @@ struct NetworkCreateOptions {
   Words labels, driver_options, ipam_options, subnets, ip_ranges, gateways, aux_addresses;
 };
 
-// Ranges and gateways go with the subnets in the order in which they were given.
+// The entry whose subnet has this address or range. Otherwise the first, for the daemon to refuse.
+Json& entry_with(Json& config, const std::string& text) {
+  const auto address = model::Ipv4::parse(text.substr(0, text.find('/')));
+  for (Json& entry : config) {
+    const auto subnet = model::Cidr::parse(text_at(entry, "/Subnet"));
+    if (address && subnet && subnet->contains(*address)) return entry;
+  }
+  return config[0];
+}
+
+Status add_to_subnets(Json& config, const char* member, const Words& values) {
+  for (const std::string& value : values) {
+    Json& entry = entry_with(config, value);
+    if (entry.contains(member)) {
+      return fail(ErrorKind::invalid, "no --subnet is left for " + value +
+                                          "; each takes one --ip-range and one --gateway");
+    }
+    entry[member] = value;
+  }
+  return {};
+}
+
 Result<Json> ipam_request(const NetworkCreateOptions& options) {
-  const size_t subnets = options.subnets.size();
-  if (options.ip_ranges.size() > subnets || options.gateways.size() > subnets ||
-      (subnets == 0 && !options.aux_addresses.empty())) {
+  if (options.subnets.empty() &&
+      !(options.ip_ranges.empty() && options.gateways.empty() && options.aux_addresses.empty())) {
     return fail(ErrorKind::invalid,
                 "every --ip-range, --gateway and --aux-address needs a --subnet");
   }
   Json config = Json::array();
-  for (size_t i = 0; i < subnets; ++i) {
-    config[i]["Subnet"] = options.subnets[i];
-    if (i < options.ip_ranges.size()) config[i]["IPRange"] = options.ip_ranges[i];
-    if (i < options.gateways.size()) config[i]["Gateway"] = options.gateways[i];
-  }
-  if (!options.aux_addresses.empty()) {
-    add_pairs(config[0]["AuxiliaryAddresses"], options.aux_addresses);
+  for (const std::string& subnet : options.subnets) config[config.size()]["Subnet"] = subnet;
+  SKEP_TRY(add_to_subnets(config, "IPRange", options.ip_ranges));
+  SKEP_TRY(add_to_subnets(config, "Gateway", options.gateways));
+  for (const std::string& pair : options.aux_addresses) {
+    add_pairs(entry_with(config, pair.substr(pair.find('=') + 1))["AuxiliaryAddresses"], {pair});
   }
   Json ipam = {{"Driver", options.ipam_driver.value_or("default")}, {"Config", config}};
   add_pairs(ipam["Options"], options.ipam_options);
@@ -94,8 +113,8 @@ void add_network_create(const Command& group, const Session& session) {
   command.flag("--ipv6", options.ipv6, "Assign IPv6 addresses");
   command.flag("--config-only", options.config_only, "Only hold settings for other networks");
   command.text("--config-from", options.config_from, "string", "Network to take settings from");
-  command.hide_options({"--aux-address", "--ipam-driver", "--ipam-opt", "--internal", "--ipv4",
-                        "--ipv6", "--config-only", "--config-from"});
+  command.hide_options(
+      {"--ipam-driver", "--ipam-opt", "--ipv4", "--ipv6", "--config-only", "--config-from"});
   command.run([&](const Words& names) { return create(options, names[0], session); });
 }
 

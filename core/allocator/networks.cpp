@@ -24,7 +24,9 @@ struct UsedRange {
 std::vector<UsedRange> used_ranges(const store::View& view) {
   std::vector<UsedRange> used;
   view.each_network([&](const store::Row<model::Network>& network) {
-    if (network->subnet) used.push_back({network->subnet, "network " + network->spec.name});
+    for (const model::Subnet& one : model::subnets_of(*network)) {
+      if (one.subnet) used.push_back({one.subnet, "network " + network->spec.name});
+    }
   });
   view.each_node([&](const store::Row<model::Node>& node) {
     const std::string& name = node->description.hostname;
@@ -76,8 +78,8 @@ Result<Cidr> choose_subnet(const store::View& view, const model::Cluster& cluste
               "no subnet left in the cluster's address pools; remove a network or give a subnet");
 }
 
-Status subnet_is_free(const store::View& view, Cidr subnet) {
-  for (const UsedRange& one : used_ranges(view)) {
+Status subnet_is_free(const std::vector<UsedRange>& used, Cidr subnet) {
+  for (const UsedRange& one : used) {
     if (!one.range.overlaps(subnet)) continue;
     return fail(ErrorKind::invalid,
                 "subnet " + subnet.str() + " overlaps " + one.user + " (" + one.range.str() + ")");
@@ -93,12 +95,43 @@ uint32_t next_vxlan_id(const store::View& view, uint32_t last) {
   return *free.next_after(last);
 }
 
+Status allocate_vxlan_id(const store::View& view, model::Cluster& cluster,
+                         model::Network& network) {
+  SKEP_TRY_ASSIGN(network.vxlan_id, model::asked_vxlan_id(network.spec));
+  if (network.vxlan_id == 0) {
+    if (!network.ingress)
+      network.vxlan_id = cluster.last_vxlan_id = next_vxlan_id(view, cluster.last_vxlan_id);
+    return {};
+  }
+  if (network.ingress) return fail(ErrorKind::invalid, "the ingress network has no VXLAN id");
+  std::string user;
+  view.each_network([&](const store::Row<model::Network>& row) {
+    if (row->vxlan_id == network.vxlan_id) user = row->spec.name;
+  });
+  if (user.empty()) return {};
+  return fail(ErrorKind::invalid,
+              "VXLAN id " + std::to_string(network.vxlan_id) + " is in use by network " + user);
+}
+
+void add_hosts(const model::Subnet& one, NumberPool& hosts) {
+  const Cidr range = one.ip_range ? one.ip_range : one.subnet;
+  hosts.add(range.first().bits, range.last().bits);
+  for (const model::Ipv4 reserved : {one.subnet.first(), one.subnet.last(), one.gateway})
+    hosts.remove(reserved.bits);
+  for (const auto& [name, text] : one.auxiliary) {
+    if (const auto address = model::Ipv4::parse(text)) hosts.remove(address->bits);
+  }
+}
+
 }  // namespace
 
 Status allocate_network(store::Draft& draft, model::Network& network) {
   model::Cluster cluster = *draft.cluster();
   if (network.spec.subnet) {
-    SKEP_TRY(subnet_is_free(draft, network.spec.subnet));
+    const std::vector<UsedRange> used = used_ranges(draft);
+    SKEP_TRY(subnet_is_free(used, network.spec.subnet));
+    for (const model::Subnet& one : network.spec.more_subnets)
+      SKEP_TRY(subnet_is_free(used, one.subnet));
     network.subnet = network.spec.subnet;
   } else {
     SKEP_TRY_ASSIGN(network.subnet, choose_subnet(draft, cluster));
@@ -106,11 +139,15 @@ Status allocate_network(store::Draft& draft, model::Network& network) {
   }
   network.gateway = network.spec.gateway;
   if (!network.gateway) network.gateway = {network.subnet.address.bits + 1};
-  if (host_addresses(network).empty()) {
+  for (const model::Subnet& one : model::subnets_of(network)) {
+    NumberPool hosts;
+    add_hosts(one, hosts);
+    if (!hosts.empty()) continue;
     return fail(ErrorKind::invalid,
-                "IP range " + network.spec.ip_range.str() + " has no address for a task");
+                (one.ip_range ? "IP range " + one.ip_range.str() : "subnet " + one.subnet.str()) +
+                    " has no address for a task");
   }
-  network.vxlan_id = cluster.last_vxlan_id = next_vxlan_id(draft, cluster.last_vxlan_id);
+  SKEP_TRY(allocate_vxlan_id(draft, cluster, network));
   draft.put(std::move(cluster));
   return {};
 }
@@ -126,14 +163,36 @@ void allocate_ingress(store::Draft& draft, model::Network& ingress) {
 }
 
 NumberPool host_addresses(const model::Network& network) {
-  const Cidr range = network.spec.ip_range ? network.spec.ip_range : network.subnet;
   NumberPool hosts;
-  hosts.add(range.first().bits, range.last().bits);
-  for (const model::Ipv4 reserved :
-       {network.subnet.first(), network.subnet.last(), network.gateway}) {
-    hosts.remove(reserved.bits);
-  }
+  for (const model::Subnet& one : model::subnets_of(network)) add_hosts(one, hosts);
   return hosts;
+}
+
+Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv4 last) {
+  SKEP_ASSERT(!free.empty(), "the caller has checked for a free address");
+  const auto next_in = [&](Cidr subnet) {
+    if (subnet.contains(last)) {
+      const model::Ipv4 next{*free.next_after(last.bits)};
+      if (next > last && subnet.contains(next)) return Cidr{next, subnet.prefix};
+    }
+    const model::Ipv4 lowest{*free.next_after(subnet.first().bits)};
+    return subnet.contains(lowest) ? Cidr{lowest, subnet.prefix} : Cidr{};
+  };
+  Cidr host = next_in(network.subnet);
+  for (const model::Subnet& one : network.spec.more_subnets) {
+    if (!host) host = next_in(one.subnet);
+  }
+  SKEP_ASSERT(static_cast<bool>(host), "every free address is in a subnet of its network");
+  return host;
+}
+
+store::Row<model::Network> ingress_network(const store::View& view) {
+  store::Row<model::Network> found;
+  view.walk_networks({}, [&](const store::Row<model::Network>& network) {
+    if (network->ingress) found = network;
+    return !found;
+  });
+  return found;
 }
 
 }  // namespace skep::allocator

@@ -19,7 +19,8 @@ inline constexpr uint32_t kVxlanIdMin = 4097;  // above the VLAN ids, as with Do
 inline constexpr uint32_t kVxlanIdMax = (1 << 24) - 1;
 
 // Fills in `network` from its valid spec and advances the cluster's cursors; the caller puts the
-// row. Errors leave the draft unchanged: invalid (the requested subnet is in use), exhausted.
+// row. Errors leave the draft unchanged: invalid (a requested subnet or VXLAN id is in use),
+// exhausted.
 Status allocate_network(store::Draft& draft, model::Network& network);
 
 // The same for the ingress network of a new cluster. It can't fail: no node configures this subnet,
@@ -28,5 +29,13 @@ void allocate_ingress(store::Draft& draft, model::Network& ingress);
 
 // All of the network's addresses that tasks and virtual IPs may use.
 NumberPool host_addresses(const model::Network& network);
+
+// The next address to allocate, with its subnet's prefix length. It comes from the first subnet that
+// has a free one, and within it follows `last`. Requires: `free` is a part of host_addresses(), and
+// not empty.
+model::Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv4 last);
+
+// Null if it was removed.
+store::Row<model::Network> ingress_network(const store::View& view);
 
 }  // namespace skep::allocator

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <tuple>
 
+#include "core/allocator/networks.hpp"
 #include "core/allocator/number_pool.hpp"
 #include "core/model/networks.hpp"
 
@@ -135,6 +136,11 @@ Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
       return port_taken(draft, owner->first, owner->second);
   }
   if (ports.empty()) return ports;
+  if (!ingress_network(draft)) {
+    return fail(ErrorKind::invalid,
+                "a port can't be published without an ingress network; use host mode, or "
+                "`network create --ingress --driver overlay ingress`");
+  }
   add_owner(owners, host_ports, id);
   add_host_owners(draft, id, owners);
   for (const PortConfig& port : ports) {

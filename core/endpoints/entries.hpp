@@ -31,6 +31,8 @@ struct NodeEntry {
 // A network's row, without the members that change.
 struct NetworkEntry : model::Network {
   uint16_t tunnel_port = 0;  // UDP
+  // It takes the place of a removed ingress network, and is never shown.
+  bool stands_in() const { return spec.driver.empty(); }
   bool operator==(const NetworkEntry&) const = default;
 };
 

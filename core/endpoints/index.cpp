@@ -88,6 +88,15 @@ bool same_for_templates(const store::Row<model::Node>& a, const store::Row<model
          a->description.platform == b->description.platform;
 }
 
+// 192.0.2.0/24. Drivers expect a subnet, but no node configures that of `ingress`.
+constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
+
+bool adds_or_removes_ingress(const store::RowChange& change) {
+  const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
+  if (!network || (network->before && network->after)) return false;
+  return (network->after ? network->after : network->before)->ingress;
+}
+
 template <class T>
 auto changed_id(const store::Replaced<T>& row) {
   return row.after ? row.after->id : row.before->id;
@@ -117,10 +126,8 @@ void Index::set_entries(const model::Task& task, Entries entries) {
 
 Index::Index(const store::View& view) : view_(view) {
   const auto add = [this](const auto& row) { replace(row->id.bits, entries_of(*row)); };
-  view.each_network([&](const store::Row<model::Network>& network) {
-    if (network->ingress) ingress_ = network->id;
-    add(network);
-  });
+  find_ingress();
+  view.each_network(add);
   view.each_node(add);
   view.each_task([this](const store::Row<model::Task>& task) { note_task(*task); });
   refresh_silent_tasks();
@@ -131,6 +138,12 @@ Index::Index(const store::View& view) : view_(view) {
 
 std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) {
   const auto visit = [this](const store::Row<model::Task>& task) { note_task(*task); };
+  if (std::ranges::any_of(changes, adds_or_removes_ingress)) {
+    find_ingress();
+    view_.each_task(visit);
+    view_.each_service(
+        [this](const store::Row<model::Service>& row) { due_services_.insert(row->id); });
+  }
   for (const store::RowChange& change : changes) {
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
       visit(task->after ? task->after : task->before);
@@ -151,7 +164,6 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
       }
       view_.each_task_of_node(changed_id(*node), visit);
     } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
-      if (network->after && network->after->ingress) ingress_ = network->after->id;
       refresh(changed_id(*network));
     }
   }
@@ -163,6 +175,24 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
     differences.push_back(std::move(change));
   }
   return differences;
+}
+
+// Nodes serve host-mode ports through this topic too, so one exists without an ingress network.
+void Index::find_ingress() {
+  const Topic before = std::exchange(ingress_, {});
+  view_.each_network([this](const store::Row<model::Network>& network) {
+    if (network->ingress) ingress_ = network->id;
+  });
+  if (ingress_ && std::exchange(stands_in_, false)) replace(before.bits, {});
+  if (ingress_ || !view_.cluster()) return;
+  stands_in_ = true;
+  ingress_ = Topic{view_.cluster()->id.bits};
+  const model::Network stand_in{.id = ingress_,
+                                .spec = {.name = "ingress", .driver = ""},
+                                .ingress = true,
+                                .subnet = kUnusedSubnet,
+                                .gateway = {kUnusedSubnet.address.bits + 1}};
+  replace(ingress_.bits, entries_of(stand_in));
 }
 
 void Index::note_task(const model::Task& task) {

@@ -40,6 +40,7 @@ class Index {
   template <class Id>
   void refresh(Id id);
   void set_entries(const model::Task& task, Entries entries);
+  void find_ingress();
   // Call for each task whose entries may have changed, then call refresh_silent_tasks().
   void note_task(const model::Task& task);
   void refresh_silent_tasks();
@@ -47,6 +48,7 @@ class Index {
 
   const store::View& view_;
   Topic ingress_;
+  bool stands_in_ = false;  // ingress_ has no row
   std::map<Topic, std::map<model::IdBits, Entry>> topics_;
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
   // Tasks that serve on a node that is down, during their grace. They have entries only while no

@@ -8,6 +8,7 @@
 #include <charconv>
 #include <set>
 
+#include "core/model/attachments.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -20,6 +21,7 @@ constexpr uint8_t kSubnetPrefixMax = 30;  // a gateway and one task
 constexpr uint32_t kMtuMin = 576;         // what every IPv4 host must accept
 constexpr uint32_t kMtuMax = 65485;       // the largest packet minus VXLAN's 50 bytes
 constexpr size_t kDomainLengthMax = 253;
+constexpr uint32_t kVxlanIdBits = 24;
 
 Status validate_range(const std::string& field, Cidr range) {
   if (range.address != range.first()) {
@@ -42,6 +44,48 @@ Status validate_mtu(const std::string& text) {
     return {};
   return fail(ErrorKind::invalid, "Options: " + std::string(kMtuOption) + " is '" + text +
                                       "'; expected a number from 576 to 65485");
+}
+
+bool is_host_of(Cidr subnet, Ipv4 address) {
+  return address > subnet.first() && address < subnet.last();
+}
+
+Ipv4 gateway_of(const Subnet& subnet) {
+  return subnet.gateway ? subnet.gateway : Ipv4{subnet.subnet.address.bits + 1};
+}
+
+Status validate_auxiliary(const Subnet& spec) {
+  for (const auto& [name, text] : spec.auxiliary) {
+    if (is_host_of(spec.subnet, Ipv4::parse(text).value_or(Ipv4()))) continue;
+    return fail(ErrorKind::invalid, "IPAM.Config.AuxiliaryAddresses: '" + text.substr(0, 200) +
+                                        "' is not a host of the subnet " + spec.subnet.str());
+  }
+  return {};
+}
+
+Status validate_subnet(const Subnet& spec) {
+  const Cidr subnet = spec.subnet;
+  if (subnet == Cidr{}) {
+    return fail(ErrorKind::invalid,
+                "IPAM.Config: an IP range, a gateway, an auxiliary address or a second entry needs "
+                "a subnet");
+  }
+  SKEP_TRY(validate_range("IPAM.Config.Subnet", subnet));
+  if (subnet.prefix > kSubnetPrefixMax) {
+    return fail(ErrorKind::invalid,
+                "IPAM.Config.Subnet: " + subnet.str() + " is smaller than a /30");
+  }
+  if (spec.gateway && !is_host_of(subnet, spec.gateway)) {
+    return fail(ErrorKind::invalid, "IPAM.Config.Gateway: " + spec.gateway.str() +
+                                        " is not a host of the subnet " + subnet.str());
+  }
+  SKEP_TRY(validate_auxiliary(spec));
+  if (spec.ip_range == Cidr{}) return {};
+  if (!subnet.overlaps(spec.ip_range) || spec.ip_range.prefix < subnet.prefix) {
+    return fail(ErrorKind::invalid, "IPAM.Config.IPRange: " + spec.ip_range.str() +
+                                        " is not inside the subnet " + subnet.str());
+  }
+  return validate_range("IPAM.Config.IPRange", spec.ip_range);
 }
 
 bool is_alias(std::string_view text) {
@@ -72,29 +116,43 @@ Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size) {
   return *pool;
 }
 
+std::vector<Subnet> subnets_of(const Network& network) {
+  const NetworkSpec& spec = network.spec;
+  std::vector<Subnet> all = spec.more_subnets;
+  for (Subnet& one : all) one.gateway = gateway_of(one);
+  all.insert(all.begin(), Subnet{network.subnet, spec.ip_range, network.gateway, spec.auxiliary});
+  return all;
+}
+
+Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec) {
+  const auto option = spec.options.find(std::string(kVxlanIdOption));
+  if (option == spec.options.end()) return uint32_t{0};
+  const std::string& text = option->second;
+  uint32_t id = 0;
+  const char* const end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, id).ptr == end && id != 0 && id >> kVxlanIdBits == 0)
+    return id;
+  return fail(ErrorKind::invalid, "Options: " + option->first + " is '" + text.substr(0, 200) +
+                                      "'; expected one number from 1 to 16777215");
+}
+
 Status validate_addressing(const NetworkSpec& spec) {
   const auto mtu = spec.options.find(std::string(kMtuOption));
   if (mtu != spec.options.end()) SKEP_TRY(validate_mtu(mtu->second));
-  const Cidr subnet = spec.subnet;
-  if (subnet == Cidr{}) {
-    if (!spec.ip_range && !spec.gateway) return {};
-    return fail(ErrorKind::invalid, "IPAM.Config: an IP range or a gateway needs a subnet");
+  std::vector<Subnet> all = spec.more_subnets;
+  all.insert(all.begin(), Subnet{spec.subnet, spec.ip_range, spec.gateway, spec.auxiliary});
+  if (all.size() == 1 && all.front() == Subnet{}) return {};
+  if (all.size() > kSubnetsMax)
+    return fail(ErrorKind::invalid, "IPAM.Config: more than 32 subnets");
+  for (size_t at = 0; at < all.size(); ++at) {
+    SKEP_TRY(validate_subnet(all[at]));
+    for (size_t before = 0; before < at; ++before) {
+      if (!all[before].subnet.overlaps(all[at].subnet)) continue;
+      return fail(ErrorKind::invalid, "IPAM.Config: the subnets " + all[before].subnet.str() +
+                                          " and " + all[at].subnet.str() + " overlap");
+    }
   }
-  SKEP_TRY(validate_range("IPAM.Config.Subnet", subnet));
-  if (subnet.prefix > kSubnetPrefixMax) {
-    return fail(ErrorKind::invalid,
-                "IPAM.Config.Subnet: " + subnet.str() + " is smaller than a /30");
-  }
-  if (spec.gateway && (spec.gateway <= subnet.first() || spec.gateway >= subnet.last())) {
-    return fail(ErrorKind::invalid, "IPAM.Config.Gateway: " + spec.gateway.str() +
-                                        " is not a host of the subnet " + subnet.str());
-  }
-  if (spec.ip_range == Cidr{}) return {};
-  if (!subnet.overlaps(spec.ip_range) || spec.ip_range.prefix < subnet.prefix) {
-    return fail(ErrorKind::invalid, "IPAM.Config.IPRange: " + spec.ip_range.str() +
-                                        " is not inside the subnet " + subnet.str());
-  }
-  return validate_range("IPAM.Config.IPRange", spec.ip_range);
+  return {};
 }
 
 Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
@@ -112,7 +170,7 @@ Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
       if (!is_alias(alias)) return wrong("alias '" + alias.substr(0, 200) + "' is not a DNS name");
     }
   }
-  return {};
+  return validate_attachment_options(networks);
 }
 
 Status validate_endpoint(const EndpointSpec& endpoint) {

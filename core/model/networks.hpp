@@ -16,6 +16,9 @@ inline constexpr size_t kHostPortsMax = 256;    // per service: each is in every
 inline constexpr size_t kAttachmentsMax = 256;  // per service: each is an interface in every task
 inline constexpr size_t kAliasesMax = 256;      // per attachment: each is sent to the nodes
 inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
+// Docker shows an overlay's VXLAN id in this option, and a user may choose it there.
+inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
+inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
 // The networks of a node that a service can name. They have no rows, and these names are their ids.
 inline constexpr const char* kHostNetwork = "host";
@@ -24,9 +27,15 @@ inline constexpr const char* kBridgeNetwork = "bridge";
 // Parses an address pool and checks that it can hold subnets with prefix length `subnet_size`.
 Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);
 
-// Checks the subnet, the IP range, the gateway and the MTU.
+// The network's subnets in the order of their use, each with its gateway.
+std::vector<Subnet> subnets_of(const Network& network);
+// The VXLAN id that the options ask for; 0 if none. Errors: invalid.
+Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec);
+
+// Checks each subnet with its IP range, gateway and auxiliary addresses, that no two overlap, and
+// the MTU.
 Status validate_addressing(const NetworkSpec& spec);
-// Checks the number of networks and their aliases.
+// Checks the number of networks, their aliases and their options.
 Status validate_attachments(const std::vector<NetworkAttachment>& networks);
 // Checks each port on its own, against the other ports and against the mode.
 Status validate_endpoint(const EndpointSpec& endpoint);

@@ -430,7 +430,12 @@ struct LogDriver {
 struct NetworkAttachment {
   // The network's id, "host" or "bridge". A request may also use a name or an id prefix.
   std::string target;
-  std::vector<std::string> aliases;  // extra names for the service on this network
+  std::vector<std::string> aliases;                 // extra names for the service on this network
+  std::map<std::string, std::string> options = {};  // of the interface; see attachments.hpp
+  // Copied from the network when the spec is stored, and never shown. With them the spec alone says
+  // which nodes can run a task, and whether it is confined.
+  bool internal = false;
+  bool several_subnets = false;
   bool operator==(const NetworkAttachment&) const = default;
 };
 
@@ -687,21 +692,33 @@ std::string task_name(const Task& task);
 
 // --- network
 
-// The user's settings for a network. Immutable.
+// One subnet of a network. The members mean the same as in NetworkSpec.
+struct Subnet {
+  Cidr subnet;
+  Cidr ip_range = {};
+  Ipv4 gateway = {};
+  Labels auxiliary = {};
+  bool operator==(const Subnet&) const = default;
+};
+
+// The user's settings for a network. Immutable. subnets_of() lists its subnets.
 struct NetworkSpec {
   std::string name;
   std::string driver = "overlay";
   Labels labels;
   std::map<std::string, std::string> options;  // for the driver
   bool attachable = false;
-  Cidr subnet;    // none: the next free one in the cluster's pools
-  Cidr ip_range;  // the part of the subnet that addresses come from; none: all of it
-  Ipv4 gateway;   // none: the subnet's first host
+  Cidr subnet;            // none: the next free one in the cluster's pools
+  Cidr ip_range;          // the part of the subnet that addresses come from; none: all of it
+  Ipv4 gateway;           // none: the subnet's first host
+  Labels auxiliary = {};  // addresses in the subnet that are never allocated, by name
+  std::vector<Subnet> more_subnets = {};  // each is used when those before it are full
+  bool internal = false;                  // it gives its tasks no way out
   bool operator==(const NetworkSpec&) const = default;
 };
 
-// A cluster-wide network. `ingress` is created with the cluster and represents the published ports;
-// no task has an interface or an address in it.
+// A cluster-wide network. At most one is `ingress`, which represents the published ports; no task
+// has an interface or an address in it. A new cluster has one.
 struct Network {
   NetworkId id;
   Meta meta;

@@ -79,6 +79,19 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) {
        return s.task.reservations && !s.task.reservations->generic.empty();
      }},
+    {"an internal network", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return std::ranges::any_of(s.task.networks, &NetworkAttachment::internal);
+     }},
+    {"a network with several subnets", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return std::ranges::any_of(s.task.networks, &NetworkAttachment::several_subnets);
+     }},
+    {"an option of a network attachment", FeatureLevel::stacks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return std::ranges::any_of(s.task.networks,
+                                  [](const auto& network) { return !network.options.empty(); });
+     }},
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return is_global(s.mode); }},

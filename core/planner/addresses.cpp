@@ -202,10 +202,11 @@ bool Addresses::available(model::NetworkId network, Claim claim) {
 
 NetworkAddress Addresses::take(const store::View& view, model::NetworkId network) {
   Pool& pool = *pool_of(network);
-  pool.last = {*pool.free.next_after(pool.last.bits)};
+  const model::Cidr host = allocator::next_host(*view.network(network), pool.free, pool.last);
+  pool.last = host.address;
   pool.free.remove(pool.last.bits);
   moved_.insert(network);
-  return {network, {pool.last, view.network(network)->subnet.prefix}};
+  return {network, host};
 }
 
 Addresses::Pool* Addresses::pool_of(model::NetworkId network) {

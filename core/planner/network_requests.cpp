@@ -5,6 +5,7 @@
 #include "core/allocator/networks.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
+#include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
@@ -55,13 +56,51 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   return used;
 }
 
+Status may_be_ingress(const store::View& view, const model::NetworkSpec& spec) {
+  if (const store::Row<model::Network> present = allocator::ingress_network(view)) {
+    return fail(ErrorKind::conflict,
+                "an ingress network already exists; remove " + present->spec.name + " first");
+  }
+  if (spec.attachable || spec.internal) {
+    return fail(ErrorKind::invalid, "the ingress network can't be attachable or internal");
+  }
+  // An older node knows the ingress network by its name.
+  std::string old;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const model::FeatureLevel level = node->description.feature_level;
+    if (level >= model::FeatureLevel::base && level < model::FeatureLevel::stacks)
+      old = described(*node);
+  });
+  if (old.empty() || spec.name == "ingress") return {};
+  return fail(ErrorKind::precondition,
+              "the ingress network must be named ingress until " + old + " runs skep 0.6 or newer");
+}
+
 }  // namespace
 
+Status network_is_readable(const store::View& view, const model::NetworkSpec& spec) {
+  const auto needs = [&](std::string_view what) {
+    return needs_level(view, model::FeatureLevel::stacks, what);
+  };
+  if (spec.internal) return needs("an internal network");
+  if (!spec.more_subnets.empty()) return needs("a network with several subnets");
+  if (!spec.auxiliary.empty()) return needs("an auxiliary address");
+  if (spec.options.contains(std::string(model::kVxlanIdOption))) return needs("a chosen VXLAN id");
+  return {};
+}
+
+Status ingress_is_replaceable(const store::View& view) {
+  return needs_level(view, model::FeatureLevel::stacks, "replacing the ingress network");
+}
+
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
-                                        model::IdSource& ids) {
+                                        model::IdSource& ids, NetworkRole role) {
   SKEP_TRY(model::validate_network_spec(spec));
+  SKEP_TRY(network_is_readable(draft, spec));
+  const bool ingress = role == NetworkRole::ingress;
+  if (ingress) SKEP_TRY(may_be_ingress(draft, spec));
   if (const std::string name = store::lower_case(spec.name);
-      is_node_local(name) || name == "ingress") {
+      is_node_local(name) || (name == "ingress" && !ingress)) {
     return fail(ErrorKind::denied, name + " is a pre-defined network and cannot be created");
   }
   if (spec.driver != "overlay") {
@@ -73,8 +112,9 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
   model::Network network;
   network.id = model::NetworkId{ids.next()};
   network.spec = std::move(spec);
+  network.ingress = ingress;
   if (store::encoded_bytes(store::upsert(network)) > kNetworkRowBytesMax) {
-    return fail(ErrorKind::too_large, "a network's labels and options are over 64 KiB");
+    return fail(ErrorKind::too_large, "a network's labels, options and addresses are over 64 KiB");
   }
   SKEP_TRY(allocator::allocate_network(draft, network));
   draft.put(network);
@@ -84,12 +124,11 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
 Status remove_network(store::Draft& draft, model::NetworkId id) {
   const store::Row<model::Network> network = draft.network(id);
   if (!network) return no_network(id.str());
-  if (network->ingress) {
-    return fail(ErrorKind::denied, "ingress is a pre-defined network and cannot be removed");
-  }
+  if (network->ingress) SKEP_TRY(ingress_is_replaceable(draft));
   store::Row<model::Service> user;
   draft.walk_services({}, [&](const store::Row<model::Service>& service) {
-    if (uses_network(draft, *service, id)) user = service;
+    if (network->ingress ? !service->ports.empty() : uses_network(draft, *service, id))
+      user = service;
     return !user;
   });
   if (user) {
@@ -114,6 +153,8 @@ Status resolve_networks(const store::View& view, model::TaskSpec& task) {
       return fail(ErrorKind::invalid, "network " + network->spec.name + " is given twice");
     }
     attachment.target = network->id.str();
+    attachment.internal = network->spec.internal;
+    attachment.several_subnets = !network->spec.more_subnets.empty();
   }
   return {};
 }

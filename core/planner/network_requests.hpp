@@ -13,17 +13,28 @@
 
 namespace skep::planner {
 
+enum class NetworkRole : uint8_t { overlay, ingress };
+
+// Whether all managers understand everything that the spec sets, and a cluster without its first
+// ingress network. Errors: those of needs_level().
+Status network_is_readable(const store::View& view, const model::NetworkSpec& spec);
+Status ingress_is_replaceable(const store::View& view);
+
 // Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
-// predefined name), conflict (the name is taken), not_found (the driver), exhausted (the pools).
+// predefined name), conflict (the name is taken; a second ingress network), not_found (the driver),
+// exhausted (the pools), precondition (a node is too old).
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
-                                        model::IdSource& ids);
+                                        model::IdSource& ids,
+                                        NetworkRole role = NetworkRole::overlay);
 
 // Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
-// gone. Errors: not_found, denied (ingress), conflict (a service or a wanted task uses it).
+// gone. Errors: not_found, conflict (a service or a wanted task uses it; a service publishes a port
+// through it), and those of ingress_is_replaceable().
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
-// Replaces each network's name or id prefix in `task` with the id. Errors: not_found, denied (the
-// network none), invalid (ingress, an ambiguous prefix, a network given twice).
+// Replaces each network's name or id prefix in `task` with the id, and copies what its nodes must
+// know of the network. Errors: not_found, denied (the network none), invalid (ingress, an ambiguous
+// prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 
 }  // namespace skep::planner

@@ -154,6 +154,8 @@ Decision decide(std::string_view query, Transport transport, const NameTable& na
   const std::optional<std::string> host = reverse ? names.name_of(client, *reverse) : std::nullopt;
   const bool absent = addresses.empty() && !host;
   if (absent && !names.knows(client, name)) {
+    // A query would carry data out. The client's own servers are asked from its own namespace.
+    if (client.confined && client.upstreams.empty()) return reply_with(reply, LDNS_RCODE_SERVFAIL);
     return {Decision::Action::forward, reply_with(reply, LDNS_RCODE_SERVFAIL).reply};
   }
 

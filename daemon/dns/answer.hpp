@@ -3,7 +3,8 @@
 // A name that the client sees is answered here for every type. Types other than A get an empty
 // answer, never NXDOMAIN: musl and nginx would take that to mean that the A record is gone too.
 // A name of the cluster that has no address at the moment gets NXDOMAIN: a server outside must not
-// answer for it. All other names are forwarded. The input is hostile; tests/fuzz/dns_fuzz.cpp feeds it.
+// answer for it. All other names are forwarded, but for a confined client never to the machine's
+// servers. The input is hostile; tests/fuzz/dns_fuzz.cpp feeds it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,6 +4,7 @@
 #include "daemon/drivers/network_driver.hpp"
 
 #include <nlohmann/json.hpp>
+#include <set>
 #include <utility>
 
 #include "daemon/drivers/numbered_call.hpp"
@@ -83,6 +84,23 @@ bool read_is_global(const json& document) {
   return document.value("scope", "local") == "global";
 }
 
+std::set<std::string> read_true_members(const json& document) {
+  std::set<std::string> names;
+  for (const auto& member : document.items()) {
+    if (member.value().is_boolean() && member.value().get<bool>()) names.insert(member.key());
+  }
+  return names;
+}
+
+// A driver ignores members that it doesn't know, so it is asked first.
+asio::awaitable<Status> need_capability(Plugin& plugin, std::string capability, std::string what) {
+  auto asking = ask(plugin, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}",
+                    usual(), &read_true_members);
+  SKEP_CO_TRY_ASSIGN(const std::set<std::string> has, co_await std::move(asking));
+  if (has.contains(capability)) co_return Status();
+  co_return fail(ErrorKind::unimplemented, "this node's network driver doesn't support " + what);
+}
+
 json peer_document(const Peer& peer) {
   return {{"endpoint", peer.endpoint},
           {"address", peer.address},
@@ -121,8 +139,14 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
   if (const std::optional<Tunnel>& tunnel = request.tunnel) {
     document["tunnel"] = {{"id", tunnel->id}, {"port", tunnel->port}, {"local", tunnel->local}};
   }
-  return ask(*plugin_, NETWORK_CALL(create), request.network, to_text(document), usual(),
-             &created_network);
+  for (const NetworkSubnet& one : request.more_subnets) {
+    document["more_subnets"].push_back({{"subnet", one.subnet}, {"gateway", one.gateway}});
+  }
+  if (!request.more_subnets.empty()) {
+    SKEP_CO_TRY(co_await need_capability(*plugin_, "several_subnets", "several subnets"));
+  }
+  co_return co_await ask(*plugin_, NETWORK_CALL(create), request.network, to_text(document),
+                         usual(), &created_network);
 }
 
 asio::awaitable<Status> NetworkDriver::remove(std::string network) {
@@ -150,8 +174,12 @@ asio::awaitable<Result<std::string>> NetworkDriver::join(JoinRequest request) {
   document["interface"] = request.interface;
   if (!request.default_route) document["default_route"] = false;
   if (request.isolated) document["isolated"] = true;
-  return ask(*plugin_, NETWORK_CALL(join), request.endpoint, to_text(document), usual(),
-             &read_interface);
+  if (request.confined) {
+    document["confined"] = true;
+    SKEP_CO_TRY(co_await need_capability(*plugin_, "confinement", "internal networks"));
+  }
+  co_return co_await ask(*plugin_, NETWORK_CALL(join), request.endpoint, to_text(document), usual(),
+                         &read_interface);
 }
 
 asio::awaitable<Status> NetworkDriver::leave(std::string network, std::string endpoint,

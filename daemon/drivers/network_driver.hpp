@@ -29,6 +29,11 @@ struct Tunnel {
   std::string local;  // this node's IP
 };
 
+struct NetworkSubnet {
+  std::string subnet;   // CIDR
+  std::string gateway;  // IP
+};
+
 struct NetworkRequest {
   std::string network;  // id
   std::string name;
@@ -38,6 +43,7 @@ struct NetworkRequest {
   std::map<std::string, std::string> options;  // the user's driver options
   bool ingress = false;
   std::optional<Tunnel> tunnel;
+  std::vector<NetworkSubnet> more_subnets = {};
 };
 
 struct CreatedNetwork {
@@ -69,7 +75,11 @@ struct JoinRequest {
   std::string interface = "eth0";  // wanted name
   bool default_route = true;
   bool isolated = false;
+  bool confined = false;  // requires a MAC that begins with kConfinedMacPrefix
 };
+
+// Balancers and firewall rules know a confined endpoint by it (skep/network.h).
+inline constexpr const char* kConfinedMacPrefix = "02:43";
 
 // An endpoint on another node.
 struct Peer {
@@ -120,6 +130,8 @@ class NetworkDriver {
   // Whether its networks span the cluster (capability "scope").
   virtual Reply<bool> is_global();
 
+  // create and join fail with `unimplemented` if the request needs a capability that the driver
+  // lacks.
   virtual Reply<CreatedNetwork> create(NetworkRequest request);
   virtual Reply<void> remove(std::string network);
   virtual Reply<CreatedEndpoint> endpoint_create(EndpointRequest request);

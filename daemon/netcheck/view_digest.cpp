@@ -39,6 +39,7 @@ std::map<endpoints::Topic, endpoints::Table> topics_of(const store::View& store)
   std::map<endpoints::Topic, endpoints::Table> tables;
   tables[endpoints::kDirectory].apply(index.full(endpoints::kDirectory));
   store.each_network([&](const auto& row) { tables[row->id].apply(index.full(row->id)); });
+  if (!tables.contains(index.ingress())) tables[index.ingress()].apply(index.full(index.ingress()));
   return tables;
 }
 

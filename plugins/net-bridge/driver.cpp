@@ -26,6 +26,7 @@
 #include <set>
 
 #include "address_pool.hpp"
+#include "confinement.hpp"
 #include "firewall.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
@@ -171,7 +172,7 @@ class BridgeDriver : public sdk::Driver {
 
   const void* interface(std::string_view id) noexcept override;
 
-  json capabilities(const json&) { return {{"scope", "local"}}; }
+  json capabilities(const json&) { return {{"scope", "local"}, {"confinement", true}}; }
   json configure(const json& request);
   json probe(const json&);
   json restore(const json& request);
@@ -206,6 +207,7 @@ class BridgeDriver : public sdk::Driver {
     Config config;
     Netlink netlink;
     Firewall firewall;
+    Confinement confinement;
   };
 
   Node& node();
@@ -220,6 +222,7 @@ class BridgeDriver : public sdk::Driver {
   void remove_bridge(const LinkInfo& bridge);  // under shape_
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
+  void remove_port(const std::string& name);
 
   std::unique_ptr<Node> node_;  // set once, by configure
   std::atomic<bool> draining_ = false;
@@ -349,11 +352,17 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
+// The filter goes last, so the port is never without it.
+void BridgeDriver::remove_port(const std::string& name) {
+  node().netlink.remove_link(name);
+  node().confinement.remove(name);
+}
+
 // Also removes the ports that forgotten endpoints left on it.
 void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
   Netlink& netlink = node().netlink;
   for (const LinkInfo& port : netlink.ports(bridge.index)) {
-    if (port.ours) netlink.remove_link(port.name);
+    if (port.ours) remove_port(port.name);
   }
   netlink.remove_link(bridge.name);
 }
@@ -432,6 +441,7 @@ json BridgeDriver::join(const json& request) {
   check_interface_name(interface, "interface");
   const bool default_route = flag_of(request, "default_route", /*fallback=*/true);
   const bool isolated = flag_of(request, "isolated", /*fallback=*/false);
+  const bool confined = flag_of(request, "confined", /*fallback=*/false);
   const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
   const NetworkEntry network = networks_.require_network(network_id);
   const std::string path = text_of(request, "netns");
@@ -442,7 +452,12 @@ json BridgeDriver::join(const json& request) {
   pair.interface = {interface, network.mtu, endpoint.mac,
                     to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix)};
   if (default_route) pair.interface.gateway = to_text(network.gateway);
-  net::connect_pair(node().netlink, pair);
+  if (confined && !endpoint.mac.starts_with(kConfinedMacPrefix)) {
+    throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
+  }
+  net::connect_pair(node().netlink, pair, [&] {
+    if (confined) node().confinement.apply(pair, mac_of(network.gateway));
+  });
   joined_.remember(pair);
   json reply = json::object();
   reply["interface"] = interface;
@@ -452,7 +467,7 @@ json BridgeDriver::join(const json& request) {
 json BridgeDriver::leave(const json& request) {
   const std::string endpoint = id_of(request, "endpoint");
   joined_.forget(endpoint);
-  node().netlink.remove_link(port_name(endpoint));
+  remove_port(port_name(endpoint));
   return json::object();
 }
 
@@ -466,7 +481,9 @@ json BridgeDriver::check(const json& request) {
     const std::vector<net::VethPair> pairs = joined_.select(pair_of(network, endpoint));
     const net::LinkSnapshot links(node().netlink);
     links.compare(bridge_spec(network), "bridge " + network.device, found);
-    for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
+    for (const net::VethPair& pair : pairs) {
+      if (net::compare_pair(links, pair, found)) node().confinement.compare(pair, found);
+    }
   });
   if (!Forwarding::enabled()) {
     drift.push_back(std::string("/proc/sys/net/") + kForwardingSwitch + " is 0");
@@ -561,7 +578,7 @@ json BridgeDriver::restore_done(const json& request) {
     for (const LinkInfo& port : node().netlink.ports(bridge->index)) {
       if (port.ours && !ports.contains(port.name)) {
         log(SKEP_LOG_INFO, "link " + port.name + " belongs to no endpoint and is removed");
-        node().netlink.remove_link(port.name);
+        remove_port(port.name);
       }
     }
   }

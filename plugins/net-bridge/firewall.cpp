@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "confinement.hpp"
 #include "sdk/net/netlink.hpp"
 
 namespace skep::net_bridge {
@@ -17,11 +18,30 @@ std::string masquerade_chain(const std::vector<Firewall::Rule>& rules) {
   return chain + "}\n";
 }
 
+// The source MAC is at bit 48 of the frame.
+std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
+  std::string lines;
+  for (const Firewall::Rule& rule : rules) {
+    lines += "iifname \"" + rule.bridge + "\" @ll,48,16 " + std::to_string(kConfinedMacBits) +
+             " jump replies_only\n";
+  }
+  return lines;
+}
+
+// Not in prerouting: with bridge-nf-call-iptables, that hook also sees the replies of lb-ebpf, whose
+// requests connection tracking never saw.
+std::string input_chains(const std::vector<Firewall::Rule>& rules) {
+  return "chain replies_only {\n ct direction reply return\n drop\n}\n"
+         "chain input {\n type filter hook input priority 0\n" +
+         confined_senders(rules) + "}\n";
+}
+
 // `policy` decides on traffic that has nothing to do with containers.
 std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
   std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
-  // Nearly all packets end at the first rule, and masquerading has had them tracked anyway.
-  chain += ";\n ct state established,related accept\n";
+  chain += ";\n" + confined_senders(rules);
+  // Nearly all packets end at this rule, and masquerading has had them tracked anyway.
+  chain += "ct state established,related accept\n";
   // A port that lb-ipvs or the administrator has published.
   chain += "ct status dnat accept\n";
   // Containers on another bridge count as external too.
@@ -57,7 +77,8 @@ void Firewall::apply(const std::vector<Rule>& rules) {
     nftables_.run(removal);
   } else {
     const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
-    nftables_.run(removal + table_ + " {\n" + masquerade_chain(rules) + forward + "}\n");
+    nftables_.run(removal + table_ + " {\n" + masquerade_chain(rules) + input_chains(rules) +
+                  forward + "}\n");
     forwarding_.enable();
   }
   applied_ = dump();

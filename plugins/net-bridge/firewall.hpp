@@ -1,6 +1,7 @@
 // Outbound, packets from our subnets are masqueraded to the node's address unless they leave by their own bridge.
 // Inbound, the bridges are closed except for replies and published ports. If forwarding was off before the driver
-// started, the node forwards no other traffic either (forwarding.hpp).
+// started, the node forwards no other traffic either (forwarding.hpp). A confined endpoint may only reply,
+// both to the node and through it (confinement.hpp).
 //
 // Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
 // of networks changes; nothing else in the rule set is touched. Existing flows are unaffected,

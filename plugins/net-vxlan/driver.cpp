@@ -21,7 +21,9 @@ using sdk::Failure;
 
 class VxlanDriver final : public sdk::NetworkDriver {
  public:
-  sdk::NetworkCapabilities capabilities() override { return {"global"}; }
+  sdk::NetworkCapabilities capabilities() override {
+    return {.scope = "global", .several_subnets = true};
+  }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {
     if (!config.document().empty()) {
@@ -91,7 +93,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
       }
     }
     endpoints_[made.endpoint] = made;
-    return {handle_of(made), made.address, made.mac, sdk::Ipv4Subnet::text_of(network.gateway)};
+    return {handle_of(made), made.address, made.mac,
+            sdk::Ipv4Subnet::text_of(network.subnet_with(made.address).gateway)};
   }
 
   void endpoint_remove(const std::string& network, const std::string& id) override {
@@ -107,8 +110,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     net::VethPair pair = Sandbox::pair_of(network.settings, request.endpoint);
     pair.netns = request.netns;
     pair.interface = {request.interface, network.settings.mtu, joining.mac, joining.address};
-    if (request.default_route)
-      pair.interface.gateway = sdk::Ipv4Subnet::text_of(network.settings.gateway);
+    const uint32_t gateway = network.settings.subnet_with(joining.address).gateway;
+    if (request.default_route) pair.interface.gateway = sdk::Ipv4Subnet::text_of(gateway);
+    for (const SubnetSettings& one : network.settings.subnets()) {
+      if (one.gateway != gateway) pair.interface.more_subnets.push_back(one.subnet.text());
+    }
     network.sandbox->join(pair);
     joined_.remember(pair);
     return request.interface;

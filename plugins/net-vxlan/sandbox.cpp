@@ -18,8 +18,11 @@ std::string port_name(const std::string& endpoint) {
 }
 
 net::LinkSpec bridge_spec(const NetworkSettings& network) {
-  return {kBridgeName, network.mtu, mac_of(network.gateway),
-          network.subnet.text_of_host(network.gateway)};
+  net::LinkSpec spec{kBridgeName, network.mtu, mac_of(network.gateway),
+                     network.subnet.text_of_host(network.gateway)};
+  for (const SubnetSettings& one : network.more_subnets)
+    spec.more_addresses.push_back(one.subnet.text_of_host(one.gateway));
+  return spec;
 }
 
 net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name) {

@@ -5,6 +5,7 @@
 // The namespace keeps the node from routing into the overlay, and its firewall out of it. Nothing is
 // learned or flooded: every MAC has a static entry, and the VXLAN answers ARP for remote peers. The
 // bridge has the gateway's address and the virtual IPs, so the kernel answers ping for them.
+// All subnets of a network share the bridge: a task has a direct route to each, and nothing is routed.
 //
 // Throws sdk::Failure. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0

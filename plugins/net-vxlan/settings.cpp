@@ -44,6 +44,22 @@ std::string mac_text(const uint8_t* bytes) {
 
 }  // namespace
 
+std::vector<SubnetSettings> NetworkSettings::subnets() const {
+  std::vector<SubnetSettings> all = more_subnets;
+  all.insert(all.begin(), SubnetSettings{subnet, gateway});
+  return all;
+}
+
+SubnetSettings NetworkSettings::subnet_with(const std::string& address) const {
+  const std::optional<uint32_t> number =
+      Ipv4Subnet::number_of(address.substr(0, address.find('/')));
+  for (const SubnetSettings& one : subnets()) {
+    if (number && one.subnet.is_host(*number)) return one;
+  }
+  throw Failure(SKEP_E_INVALID, "\"address\" must be a host's address in " + subnet.text() +
+                                    (more_subnets.empty() ? "" : " or another of its subnets"));
+}
+
 std::string mac_of(uint32_t address) {
   const auto byte = [&](int shift) { return static_cast<uint8_t>(address >> shift); };
   const uint8_t bytes[] = {0x02, 0x42, byte(24), byte(16), byte(8), byte(0)};
@@ -67,25 +83,36 @@ NetworkSettings network_settings(const sdk::CreateNetwork& request) {
     throw Failure(SKEP_E_INVALID,
                   "\"tunnel.id\" must be 0 for the ingress network, and only for it");
   }
-  return {request.network, subnet, gateway, *request.tunnel, asked_mtu(request)};
+  NetworkSettings settings{request.network, subnet, gateway, *request.tunnel, asked_mtu(request)};
+  for (const sdk::NetworkSubnet& one : request.more_subnets) {
+    const Ipv4Subnet more = Ipv4Subnet::read(one.subnet, "more_subnets.subnet");
+    settings.more_subnets.push_back({more, host_of(more, one.gateway, "more_subnets.gateway")});
+  }
+  return settings;
 }
 
 sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
                                       const sdk::CreateEndpoint& request) {
-  const uint32_t address = host_of(network.subnet, request.address, "address");
-  if (address == network.gateway) throw Failure(SKEP_E_EXISTS, "\"address\" is the gateway's");
-  return {request.network, request.endpoint, network.subnet.text_of_host(address),
+  const SubnetSettings home = network.subnet_with(request.address);
+  const uint32_t address = host_of(home.subnet, request.address, "address");
+  if (address == home.gateway) throw Failure(SKEP_E_EXISTS, "\"address\" is the gateway's");
+  return {request.network, request.endpoint, home.subnet.text_of_host(address),
           request.mac.empty() ? mac_of(address) : checked_mac(request.mac)};
 }
 
 sdk::json handle_of(const NetworkSettings& network) {
-  return {{"version", kHandleVersion},
-          {"subnet", network.subnet.text()},
-          {"gateway", Ipv4Subnet::text_of(network.gateway)},
-          {"mtu", network.mtu},
-          {"tunnel", network.tunnel.id},
-          {"port", network.tunnel.port},
-          {"local", network.tunnel.local}};
+  sdk::json handle = {{"version", kHandleVersion},
+                      {"subnet", network.subnet.text()},
+                      {"gateway", Ipv4Subnet::text_of(network.gateway)},
+                      {"mtu", network.mtu},
+                      {"tunnel", network.tunnel.id},
+                      {"port", network.tunnel.port},
+                      {"local", network.tunnel.local}};
+  for (const SubnetSettings& one : network.more_subnets) {
+    handle["more_subnets"].push_back(
+        {{"subnet", one.subnet.text()}, {"gateway", Ipv4Subnet::text_of(one.gateway)}});
+  }
+  return handle;
 }
 
 sdk::json handle_of(const sdk::ListedEndpoint& endpoint) {
@@ -105,12 +132,16 @@ bool is_endpoint_handle(const sdk::json& handle) {
 NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object) {
   const sdk::Members handle(object.handle);
   const sdk::Tunnel tunnel{handle.integer("tunnel"), handle.integer("port"), handle.text("local")};
+  const auto read_subnet = [](const sdk::Members& one) {
+    return sdk::NetworkSubnet{one.text("subnet"), one.text("gateway")};
+  };
   return network_settings({.network = object.id,
                            .subnet = handle.text("subnet"),
                            .gateway = handle.text("gateway"),
                            .mtu = handle.integer("mtu"),
                            .ingress = tunnel.id == 0,
-                           .tunnel = tunnel});
+                           .tunnel = tunnel,
+                           .more_subnets = handle.objects("more_subnets", read_subnet)});
 }
 
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object) {

@@ -11,13 +11,23 @@ namespace skep::net_vxlan {
 // Outer IPv4, UDP and VXLAN headers, and the inner Ethernet header.
 inline constexpr uint32_t kTunnelOverheadBytes = 50;
 
+struct SubnetSettings {
+  sdk::Ipv4Subnet subnet;
+  uint32_t gateway = 0;
+};
+
 struct NetworkSettings {
   std::string id;
   sdk::Ipv4Subnet subnet;
   uint32_t gateway = 0;
   sdk::Tunnel tunnel;
   uint32_t mtu = 0;  // 0 in a request: what the node's link allows
+  std::vector<SubnetSettings> more_subnets = {};
 
+  // All subnets, the first one included.
+  std::vector<SubnetSettings> subnets() const;
+  // The subnet of which `address` (with or without a prefix) is a host. INVALID if there is none.
+  SubnetSettings subnet_with(const std::string& address) const;
   bool is_ingress() const { return tunnel.id == 0; }
   // The name of its VXLAN.
   std::string device() const { return sdk::interface_name("skx", id); }

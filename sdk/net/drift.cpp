@@ -26,10 +26,10 @@ Address subnet_of(const std::string& cidr) {
   return subnet;
 }
 
-// The same route that the kernel adds with a new address.
-void add_subnet_route(nl_sock* socket, int link, const std::string& cidr) {
+// The same route that the kernel adds with a new address. Packets to `cidr` come from `own`.
+void add_subnet_route(nl_sock* socket, int link, const std::string& cidr, const std::string& own) {
   const Route route(checked(rtnl_route_alloc()));
-  const Address source = parse(cidr.substr(0, cidr.find('/')), AF_INET);
+  const Address source = parse(own.substr(0, own.find('/')), AF_INET);
   require(rtnl_route_set_dst(route.get(), subnet_of(cidr).get()), "the route of ", cidr);
   require(rtnl_route_set_pref_src(route.get(), source.get()), "the route of ", cidr);
   rtnl_route_set_protocol(route.get(), RTPROT_KERNEL);
@@ -39,6 +39,12 @@ void add_subnet_route(nl_sock* socket, int link, const std::string& cidr) {
   rtnl_route_add_nexthop(route.get(), hop);  // takes over `hop`
   const int error = rtnl_route_add(socket, route.get(), NLM_F_CREATE);
   if (-error != NLE_EXIST) require(error, "the route of ", cidr);
+}
+
+std::vector<std::string> addresses_of(const LinkSpec& spec) {
+  std::vector<std::string> all = spec.more_addresses;
+  if (!spec.address.empty()) all.insert(all.begin(), spec.address);
+  return all;
 }
 
 bool has_wrong_mac(const LinkInfo& link, const LinkSpec& spec) {
@@ -113,9 +119,14 @@ int correct_link(Netlink& netlink, const LinkSpec& spec) {
   for (const auto& [attribute, on] : spec.switches)
     netlink.set_port_switch(link.index, attribute, on);
   if (!link.up) netlink.set_up(link.index);
-  if (!spec.address.empty()) {
-    netlink.add_address(link.index, spec.address);
-    netlink.request([&](nl_sock* socket) { add_subnet_route(socket, link.index, spec.address); });
+  for (const std::string& address : addresses_of(spec)) {
+    netlink.add_address(link.index, address);
+    netlink.request(
+        [&](nl_sock* socket) { add_subnet_route(socket, link.index, address, address); });
+  }
+  for (const std::string& subnet : spec.more_subnets) {
+    netlink.request(
+        [&](nl_sock* socket) { add_subnet_route(socket, link.index, subnet, spec.address); });
   }
   if (!spec.gateway.empty()) netlink.add_default_route(link.index, spec.gateway);
   return link.index;
@@ -213,15 +224,18 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
     if (switches_on_.contains({link.index, attribute}) != on)
       report("has " + switch_name(attribute) + (on ? " off" : " on"));
   }
-  if (spec.address.empty()) return true;
-  const std::string subnet = text_of(subnet_of(spec.address).get());
-  if (!addresses_.contains({link.index, spec.address})) {
-    report("lacks the address " + spec.address);
-  } else if (!subnets_.contains({link.index, subnet})) {
-    report("lacks the route to " + subnet);
-  } else if (!spec.gateway.empty() && !gateways_.contains({link.index, spec.gateway})) {
-    report("lacks the default route via " + spec.gateway);
+  // Each of these takes the later ones with it, so only the first is reported.
+  const size_t reported = drift.size();
+  const auto need = [&](const auto& present, const std::string& what, const std::string& value) {
+    if (drift.size() == reported && !present.contains({link.index, value}))
+      report("lacks the " + what + " " + value);
+  };
+  for (const std::string& address : addresses_of(spec)) {
+    need(addresses_, "address", address);
+    need(subnets_, "route to", text_of(subnet_of(address).get()));
   }
+  for (const std::string& subnet : spec.more_subnets) need(subnets_, "route to", subnet);
+  if (!spec.gateway.empty()) need(gateways_, "default route via", spec.gateway);
   return true;
 }
 

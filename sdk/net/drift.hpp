@@ -26,10 +26,12 @@ struct LinkSpec {
   std::string name;
   uint32_t mtu = 0;
   std::string mac = {};
-  std::string address = {};           // with prefix; includes the route to its subnet
-  std::string gateway = {};           // of the default route
-  std::string bridge = {};            // that it is a port of
-  std::map<int, bool> switches = {};  // of the port, by IFLA_BRPORT_*
+  std::string address = {};                      // with prefix; includes the route to its subnet
+  std::string gateway = {};                      // of the default route
+  std::string bridge = {};                       // that it is a port of
+  std::map<int, bool> switches = {};             // of the port, by IFLA_BRPORT_*
+  std::vector<std::string> more_addresses = {};  // like `address`
+  std::vector<std::string> more_subnets = {};    // on the link, reached from `address`
 };
 
 // Makes an existing link match and returns its index. UNAVAILABLE if the link or its bridge is

@@ -163,7 +163,7 @@ ports_and_networks() {
   bad 1 409 'ingress network already exists' POST /networks/create "$(overlay other '' ',"Ingress":true')"
   bad 1 400 'ingress' POST /services/create "$(service other httpd ',"Networks":[{"Target":"ingress"}]')"
   bad 1 400 'host network' POST /services/create "$(service other httpd ',"Networks":[{"Target":"host"},{"Target":"front"}]')"
-  bad 1 403 'ingress' DELETE /networks/ingress
+  bad 1 409 'ingress is in use by service shop' DELETE /networks/ingress
   call 1 DELETE /services/shop
   expect '' call 1 DELETE /networks/front
 }

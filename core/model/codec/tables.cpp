@@ -336,6 +336,9 @@ void fields(auto& visit, Is<model::LogDriver> auto& value) {
 void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
   SKEP_FIELD(target);
   SKEP_FIELD(aliases);
+  SKEP_FIELD(options);
+  SKEP_FIELD(internal);
+  SKEP_FIELD(several_subnets);
 }
 
 void fields(auto& visit, Is<model::TaskSpec> auto& value) {
@@ -472,6 +475,13 @@ void fields(auto& visit, Is<model::Task> auto& value) {
 
 // --- network
 
+void fields(auto& visit, Is<model::Subnet> auto& value) {
+  SKEP_FIELD(subnet);
+  SKEP_FIELD(ip_range);
+  SKEP_FIELD(gateway);
+  SKEP_FIELD(auxiliary);
+}
+
 void fields(auto& visit, Is<model::NetworkSpec> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(driver);
@@ -481,6 +491,9 @@ void fields(auto& visit, Is<model::NetworkSpec> auto& value) {
   SKEP_FIELD(subnet);
   SKEP_FIELD(ip_range);
   SKEP_FIELD(gateway);
+  SKEP_FIELD(auxiliary);
+  SKEP_FIELD(more_subnets);
+  SKEP_FIELD(internal);
 }
 
 void fields(auto& visit, Is<model::Network> auto& value) {

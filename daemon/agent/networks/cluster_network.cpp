@@ -33,7 +33,7 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
       woken_(context_.loop),
       served_(context_.loop) {}
 
-// No other network may have this name.
+// Here the ingress network has this name, whatever the user calls it. No other network may have it.
 bool ClusterNetwork::is_ingress() const {
   return stored_.name == drivers::kIngressScope;
 }
@@ -57,7 +57,7 @@ void ClusterNetwork::take(const endpoints::Change& change) {
   const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(change.topic.bits);
   if (entry && !entry_) {
     entry_ = *entry;
-    stored_.name = entry->spec.name;
+    stored_.name = entry->ingress ? drivers::kIngressScope : entry->spec.name;
   }
   feed_ = Feed::open;
   const bool was_empty = table_.empty();

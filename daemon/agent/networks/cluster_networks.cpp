@@ -144,7 +144,7 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   const bool was_ingress = networks_.at(id).is_ingress();
   networks_.erase(id);
   if (ingress_ == id) ingress_ = {};
-  // A previous cluster's ingress network used the same balancer scope as the current one.
+  // An earlier ingress network used the same balancer scope as the current one.
   if (was_ingress && ingress_) networks_.at(ingress_).resend();
   removed_.notify();
 }
@@ -218,7 +218,9 @@ asio::awaitable<void> ClusterNetworks::watch_ports() {
 
 std::vector<model::Network> ClusterNetworks::list() const {
   std::vector<model::Network> all;
-  for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) all.push_back(*entry);
+  for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) {
+    if (!entry->stands_in()) all.push_back(*entry);
+  }
   return all;
 }
 

@@ -50,7 +50,12 @@ boost::asio::awaitable<Status> LocalNetwork::ensure() {
 boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
                                                                     drivers::JoinRequest join) {
   SKEP_CO_TRY(co_await ensure());
-  const StoredEndpoint any_address{endpoint.network, endpoint.endpoint};
+  StoredEndpoint any_address{endpoint.network, endpoint.endpoint};
+  if (join.confined) {
+    // The id is a hash in hex, so its first digits are as good as random ones.
+    any_address.mac = drivers::kConfinedMacPrefix;
+    for (size_t at = 0; at < 8; at += 2) any_address.mac += ":" + endpoint.endpoint.substr(at, 2);
+  }
   Result<StoredEndpoint> made = co_await create_endpoint(driver_, any_address);
   if (!made && made.error().kind == ErrorKind::not_found) {
     // The network disappeared (the driver was replaced). Recreate it, once.

@@ -144,6 +144,16 @@ Status find_address(const std::string& path, const std::string& interface,
   return fail(ErrorKind::not_found, "no interface " + interface + " with an address in " + path);
 }
 
+Status write_net_sysctl(const std::string& name, const std::string& value) {
+  const int file = open(("/proc/sys/net/" + name).c_str(), O_WRONLY | O_CLOEXEC);
+  Status outcome;
+  if (file < 0 || write(file, value.data(), value.size()) < 0) {
+    outcome = fail(ErrorKind::invalid, system_error("can't set the sysctl", "net/" + name).message);
+  }
+  if (file >= 0) close(file);
+  return outcome;
+}
+
 Status run_inside(const std::string& path, const std::function<Status()>& work) {
   if (!is_namespace(path)) return fail(ErrorKind::not_found, path + " is not a network namespace");
   Status outcome;
@@ -217,6 +227,18 @@ boost::asio::awaitable<Result<bool>> NetworkNamespaces::is_sending(std::string n
   };
   SKEP_CO_TRY(co_await work_.run(std::move(work)));
   co_return *sending;
+}
+
+boost::asio::awaitable<Status> NetworkNamespaces::set_sysctls(
+    std::string name, std::map<std::string, std::string> values) {
+  if (values.empty()) co_return Status();
+  std::function<Status()> work = [file = path(name), values = std::move(values)] {
+    return run_inside(file, [&]() -> Status {
+      for (const auto& one : values) SKEP_TRY(write_net_sysctl(one.first, one.second));
+      return {};
+    });
+  };
+  co_return co_await work_.run(std::move(work));
 }
 
 std::vector<std::string> NetworkNamespaces::list() const {

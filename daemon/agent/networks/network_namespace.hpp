@@ -11,6 +11,7 @@
 #pragma once
 
 #include <boost/asio/awaitable.hpp>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -49,6 +50,9 @@ class NetworkNamespaces {
       std::set<model::Port> ports);
   // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
+  // Writes values to paths below /proc/sys/net. Errors: invalid if the kernel refuses one; as above.
+  boost::asio::awaitable<Status> set_sysctls(std::string name,
+                                             std::map<std::string, std::string> values);
   // The names of all namespaces, including files that are no longer mounted (after a reboot).
   std::vector<std::string> list() const;
 

@@ -64,7 +64,8 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
   for (const AssignedTask& task : tasks) {
     const model::TaskId id = task.task.id;
     if (model::joins(*task.spec, model::kHostNetwork)) continue;  // nothing to adopt
-    Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), "eth0");
+    const std::string interface = model::task_interfaces(task.spec->networks).front().name;
+    Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), interface);
     if (!has && has.error().kind == ErrorKind::not_found) continue;
     const StoredEndpoint planned = reserve(task).front();
     kept.push_back(planned.endpoint);
@@ -112,13 +113,18 @@ TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& tas
   const auto stack = task.service_labels.find(endpoints::kStackLabel);
   if (stack != task.service_labels.end()) client.stack = stack->second;
   if (task.spec->container.dns) client.upstreams = task.spec->container.dns->nameservers;
+  client.confined = model::is_confined(*task.spec);
   for (const StoredEndpoint& endpoint : endpoints) {
     const std::optional<model::NetworkId> overlay = overlay_of(endpoint);
     if (!overlay || !cluster_.plane().configured()) continue;
     client.zones.push_back(endpoint.network);
     cluster_.network(*overlay).hold(id);
   }
-  return tasks_[id] = {std::move(endpoints), std::move(client), task.spec};
+  std::vector<model::TaskInterface> interfaces = model::task_interfaces(task.spec->networks);
+  // An address that the spec doesn't explain still gets an interface.
+  while (interfaces.size() < endpoints.size())
+    interfaces.push_back({"eth" + std::to_string(interfaces.size())});
+  return tasks_[id] = {std::move(endpoints), std::move(client), task.spec, std::move(interfaces)};
 }
 
 asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
@@ -131,9 +137,10 @@ asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
 // Tasks on different overlays must not reach each other through the bridge, unless they
 // ask for that network.
 drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
-  return {
-      .netns = task.client.netns,
-      .isolated = task.endpoints.size() > 1 && !model::joins(*task.spec, model::kBridgeNetwork)};
+  return {.netns = task.client.netns,
+          .interface = task.interfaces.front().name,
+          .isolated = task.endpoints.size() > 1 && !model::joins(*task.spec, model::kBridgeNetwork),
+          .confined = task.client.confined};
 }
 
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
@@ -197,9 +204,11 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
     const drivers::JoinRequest join{.network = endpoint.network,
                                     .endpoint = endpoint.endpoint,
                                     .netns = task.client.netns,
-                                    .interface = "eth" + std::to_string(number),
+                                    .interface = task.interfaces[number].name,
                                     .default_route = false};
     SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
+    SKEP_CO_TRY(
+        co_await namespaces_.set_sysctls(task.client.task, task.interfaces[number].sysctls));
     const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
                                              interface,        endpoint.address,  endpoint.mac};
     SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));

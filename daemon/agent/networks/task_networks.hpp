@@ -7,6 +7,9 @@
 // A task on the host network has one endpoint too, but no driver knows it, and its namespace is the
 // node's.
 //
+// A task on internal networks only has its eth0 too, so that a port can be published at any time.
+// That endpoint is confined: it passes replies and nothing else.
+//
 // Attached tasks are reattached after skepd or a driver restarts. This leaves correct kernel state
 // unchanged, and registers the tasks with the drivers and the resolver. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -17,6 +20,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/attachments.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/networks/cluster_networks.hpp"
 #include "daemon/agent/networks/network_namespace.hpp"
@@ -102,6 +106,7 @@ class TaskNetworks final : public Networks {
     Endpoints endpoints;
     dns::Client client;
     std::shared_ptr<const model::TaskSpec> spec;
+    std::vector<model::TaskInterface> interfaces;  // one for each endpoint
     bool attached = false;  // all interfaces were added, by this skepd or an earlier one
 
     bool on_host() const;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "core/model/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {
@@ -114,13 +115,18 @@ void add_own_targets(const ServiceEntry& service, const std::vector<model::PortC
 }  // namespace
 
 drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, model::Ipv4 local) {
+  std::vector<drivers::NetworkSubnet> more;
+  for (const model::Subnet& one : model::subnets_of(network)) {
+    if (one.subnet != network.subnet) more.push_back({one.subnet.str(), one.gateway.str()});
+  }
   return {.network = network.id.str(),
           .name = network.spec.name,
           .subnet = network.subnet.str(),
           .gateway = network.gateway.str(),
           .options = network.spec.options,
           .ingress = network.ingress,
-          .tunnel = drivers::Tunnel{network.vxlan_id, network.tunnel_port, local.str()}};
+          .tunnel = drivers::Tunnel{network.vxlan_id, network.tunnel_port, local.str()},
+          .more_subnets = std::move(more)};
 }
 
 std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self) {

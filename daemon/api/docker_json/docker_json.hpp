@@ -171,9 +171,8 @@ struct NetworkView {
   std::string driver;
   bool attachable = false;
   bool ingress = false;
-  std::string subnet;
-  std::string ip_range;
-  std::string gateway;
+  bool internal = false;
+  std::vector<model::Subnet> subnets;
   std::map<std::string, Endpoint> containers;  // by container id
   model::Labels options;
   model::Labels labels;

@@ -58,8 +58,7 @@ std::span<const Field<model::NetworkAttachment>> Table<model::NetworkAttachment>
   static const Field<T> rows[] = {
       field<T, &T::target>("Target"),
       field<T, &T::aliases>("Aliases", Show::if_not_empty),
-      // Only an empty value gets here. This row makes it round-trip.
-      {"DriverOpts", Show::if_not_empty, [](const Json&, T&, const Path&) { return Status(); }},
+      field<T, &T::options>("DriverOpts", Show::if_not_empty),
   };
   return rows;
 }

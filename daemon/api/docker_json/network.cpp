@@ -1,11 +1,12 @@
 // A network as Docker lists it, and the request that creates one.
 //
-// The key is "Id" here, and the container map keeps whole endpoints. A network has one subnet, so
-// the one element of IPAM.Config is read into the network itself.
+// The key is "Id" here, and the container map keeps whole endpoints. The first element of IPAM.Config
+// is read into the spec itself.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
 
+#include "core/model/networks.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -25,39 +26,52 @@ struct Table<NetworkView::Endpoint> {
   }
 };
 
+template <>
+struct Table<model::Subnet> {
+  static std::span<const Field<model::Subnet>> fields() {
+    using T = model::Subnet;
+    static const Field<T> rows[] = {
+        field<T, &T::subnet>("Subnet"),
+        field<T, &T::ip_range>("IPRange", Show::if_not_empty),
+        field<T, &T::gateway>("Gateway"),
+        field<T, &T::auxiliary>("AuxiliaryAddresses", Show::if_not_empty),
+    };
+    return rows;
+  }
+};
+
 namespace {
 
-// The option in which Docker shows an overlay's VXLAN id.
-constexpr const char* kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 // Docker's drivers of node-local networks. No driver means bridge.
 constexpr std::array kLocalNetworkDrivers = {"", "bridge", "host", "ipvlan", "macvlan", "null"};
 
-// T is NetworkView or model::NetworkSpec.
-template <class T>
-std::span<const Field<T>> subnet_rows() {
-  static const Field<T> rows[] = {
-      field<T, &T::subnet>("Subnet"),
-      field<T, &T::ip_range>("IPRange", Show::if_not_empty),
-      field<T, &T::gateway>("Gateway"),
-  };
-  return rows;
-}
-
 void print_ipam(const NetworkView& network, Writer& out) {
-  out.raw(R"({"Driver":"default","Options":null,"Config":[)");
-  if (!network.subnet.empty()) print_fields(network, subnet_rows<NetworkView>(), out);
-  out.raw("]}");
+  out.raw(R"({"Driver":"default","Options":null,"Config":)");
+  out.print(network.subnets);
+  out.raw("}");
 }
 
-template <class T>
-Status parse_ipam(const Json& json, T& network, const Path& path) {
-  if (!json.is_object()) return wrong_type(path, "an object", json);
-  const Json* config = find_member(json, "Config");
+Status parse_subnets(const Json& ipam, std::vector<model::Subnet>& subnets, const Path& path) {
+  if (!ipam.is_object()) return wrong_type(path, "an object", ipam);
+  const Json* config = find_member(ipam, "Config");
   if (!config) return {};
-  const Path inner{&path, "Config"};
-  if (!config->is_array()) return wrong_type(inner, "a list", *config);
-  if (config->empty()) return {};
-  return parse_fields(config->front(), network, Path{&inner, "[0]"}, subnet_rows<T>());
+  return Codec<std::vector<model::Subnet>>::parse(*config, subnets, Path{&path, "Config"});
+}
+
+Status parse_shown_ipam(const Json& json, NetworkView& network, const Path& path) {
+  return parse_subnets(json, network.subnets, path);
+}
+
+Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) {
+  std::vector<model::Subnet> subnets;
+  SKEP_TRY(parse_subnets(json, subnets, path));
+  if (subnets.empty()) return {};
+  spec.subnet = subnets.front().subnet;
+  spec.ip_range = subnets.front().ip_range;
+  spec.gateway = subnets.front().gateway;
+  spec.auxiliary = subnets.front().auxiliary;
+  spec.more_subnets.assign(subnets.begin() + 1, subnets.end());
+  return {};
 }
 
 tl::unexpected<Error> no_local_networks() {
@@ -79,7 +93,8 @@ std::span<const Field<model::NetworkSpec>> network_spec_rows() {
       field<T, &T::name>("Name"),
       field<T, &T::driver>("Driver"),
       {"Scope", Show::always, &parse_scope},
-      {"IPAM", Show::always, &parse_ipam<T>},
+      {"IPAM", Show::always, &parse_ipam},
+      field<T, &T::internal>("Internal"),
       field<T, &T::attachable>("Attachable"),
       field<T, &T::options>("Options"),
       field<T, &T::labels>("Labels"),
@@ -99,8 +114,8 @@ std::span<const Field<NetworkView>> Table<NetworkView>::fields() {
       field<T, &T::driver>("Driver"),
       shown<T>("EnableIPv4", [](const T&, Writer& out) { out.print(true); }),
       shown<T>("EnableIPv6", [](const T&, Writer& out) { out.print(false); }),
-      {"IPAM", Show::always, &parse_ipam<T>, &print_ipam},
-      shown<T>("Internal", [](const T&, Writer& out) { out.print(false); }),
+      {"IPAM", Show::always, &parse_shown_ipam, &print_ipam},
+      field<T, &T::internal>("Internal"),
       field<T, &T::attachable>("Attachable"),
       field<T, &T::ingress>("Ingress"),
       shown<T>("ConfigFrom", [](const T&, Writer& out) { out.raw(R"({"Network":""})"); }),
@@ -121,11 +136,11 @@ NetworkView cluster_network_view(const model::Network& network) {
   view.driver = network.spec.driver;
   view.attachable = network.spec.attachable;
   view.ingress = network.ingress;
-  if (network.subnet) view.subnet = network.subnet.str();
-  if (network.spec.ip_range) view.ip_range = network.spec.ip_range.str();
-  view.gateway = network.gateway.str();
+  view.internal = network.spec.internal;
+  if (network.subnet) view.subnets = model::subnets_of(network);
   view.options = network.spec.options;
-  if (network.vxlan_id != 0) view.options[kVxlanIdOption] = std::to_string(network.vxlan_id);
+  if (network.vxlan_id != 0)
+    view.options[std::string(model::kVxlanIdOption)] = std::to_string(network.vxlan_id);
   view.labels = network.spec.labels;
   return view;
 }
@@ -133,7 +148,6 @@ NetworkView cluster_network_view(const model::Network& network) {
 Result<NetworkCreate> parse_network_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY(refuse_unsupported("Network", json));
-  SKEP_TRY(refuse_unsupported_in_list("Subnet", json, "IPAM.Config"));
   NetworkCreate request;
   request.spec.driver.clear();
   SKEP_TRY(parse_fields(json, request.spec, Path{}, network_spec_rows()));
@@ -142,10 +156,6 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   }
   if (std::ranges::count(kLocalNetworkDrivers, request.spec.driver) != 0) {
     return no_local_networks();
-  }
-  if (request.spec.options.contains(kVxlanIdOption)) {
-    return fail(ErrorKind::unimplemented,
-                std::string("not implemented yet: Options.") + kVxlanIdOption);
   }
   return request;
 }

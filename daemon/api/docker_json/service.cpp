@@ -227,8 +227,6 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
   SKEP_TRY(refuse_unsupported("ServiceSpec", json));
   SKEP_TRY(refuse_unsupported_mounts(json));
   SKEP_TRY(refuse_unsupported_in_list("Port", json, "EndpointSpec.Ports"));
-  SKEP_TRY(refuse_unsupported_in_list("NetworkAttachment", json, "TaskTemplate.Networks"));
-  SKEP_TRY(refuse_unsupported_in_list("NetworkAttachment", json, "Networks"));
   SKEP_TRY(
       refuse_unsupported_in_list("ConfigReference", json, "TaskTemplate.ContainerSpec.Configs"));
   model::ServiceSpec spec;

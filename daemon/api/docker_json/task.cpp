@@ -41,18 +41,21 @@ void print_network_members(const model::Network& network, Writer& out) {
     out.member("Name", view.name);
     out.member("Labels", view.labels);
     driver("DriverConfiguration", network.spec.options);
+    out.member("Internal", view.internal, Show::if_not_empty);
     out.member("Attachable", view.attachable);
     out.member("Scope", view.scope);
   });
   driver("DriverState", view.options);
   out.member("IPAMOptions", [&] {
-    out.raw(R"({"Driver":{"Name":"default"},"Configs":[)");
-    out.object([&] {
-      out.member("Subnet", view.subnet);
-      out.member("Gateway", view.gateway);
-      out.member("Range", view.ip_range, Show::if_not_empty);
+    out.raw(R"({"Driver":{"Name":"default"},"Configs":)");
+    out.list(view.subnets, [&](const model::Subnet& one) {
+      out.object([&] {
+        out.member("Subnet", one.subnet);
+        out.member("Gateway", one.gateway);
+        out.member("Range", one.ip_range, Show::if_not_empty);
+      });
     });
-    out.raw("]}");
+    out.raw("}");
   });
 }
 

@@ -17,12 +17,11 @@ namespace skep::docker_json {
 namespace {
 
 enum class Refuse : uint8_t {
-  when_set,         // anything but null, false, 0, "", [], {}
-  when_present,     // anything but null: an empty object means something
-  sctp,             // a port of that protocol
-  when_false,       // a switch that is on by default
-  unless_default,   // anything but the word "default"
-  several_subnets,  // a list of more than one
+  when_set,        // anything but null, false, 0, "", [], {}
+  when_present,    // anything but null: an empty object means something
+  sctp,            // a port of that protocol
+  when_false,      // a switch that is on by default
+  unless_default,  // anything but the word "default"
 };
 
 struct Unsupported {
@@ -38,15 +37,11 @@ constexpr std::array kUnsupported = {
     Unsupported{"Mount", "ClusterOptions"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},
     Unsupported{"Network", "EnableIPv6"},
-    Unsupported{"Network", "Internal"},
     Unsupported{"Network", "ConfigOnly"},
     Unsupported{"Network", "ConfigFrom"},
     Unsupported{"Network", "Options.encrypted", Refuse::when_present},
     Unsupported{"Network", "IPAM.Driver", Refuse::unless_default},
     Unsupported{"Network", "IPAM.Options"},
-    Unsupported{"Network", "IPAM.Config", Refuse::several_subnets},
-    Unsupported{"Subnet", "AuxiliaryAddresses"},
-    Unsupported{"NetworkAttachment", "DriverOpts"},
     Unsupported{"Port", "Protocol", Refuse::sctp},
     Unsupported{"ServiceSpec", "TaskTemplate.ContainerSpec.Privileges.CredentialSpec"},
     Unsupported{"ServiceSpec", "TaskTemplate.PluginSpec"},
@@ -75,8 +70,6 @@ bool refused(const Json& value, Refuse refuse) {
       return value == false;
     case Refuse::unless_default:
       return !is_empty_value(value) && value != "default";
-    case Refuse::several_subnets:
-      return value.is_array() && value.size() > 1;
   }
   return true;
 }
@@ -86,7 +79,6 @@ std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";
   if (refuse == Refuse::unless_default) return " other than default";
-  if (refuse == Refuse::several_subnets) return ": several subnets";
   return "";
 }
 

@@ -27,8 +27,10 @@ NetworkView network_view(const agent::Networks::Local& network) {
   view.created_at = network.created_at;
   view.scope = "local";
   view.driver = network.driver;
-  view.subnet = network.subnet;
-  view.gateway = network.gateway;
+  if (const std::optional<model::Cidr> subnet = model::Cidr::parse(network.subnet)) {
+    const model::Ipv4 gateway = model::Ipv4::parse(network.gateway).value_or(model::Ipv4());
+    view.subnets.push_back({.subnet = *subnet, .gateway = gateway});
+  }
   return view;
 }
 
@@ -182,11 +184,7 @@ asio::awaitable<Result<Response>> create_network(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
   SKEP_CO_TRY(need_store(context));
-  if (asked.ingress) {
-    co_return fail(ErrorKind::conflict,
-                   "the ingress network already exists and cannot be replaced");
-  }
-  manager::CreateNetwork create{std::move(asked.spec)};
+  manager::CreateNetwork create{std::move(asked.spec), asked.ingress};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(docker_json::created_network_to_json(id), 201);
 }

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/model/attachments.hpp"
+#include "core/model/networks.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/dns/name_table.hpp"
@@ -189,6 +191,7 @@ class Tracer {
       say("Service {} is on no overlay network, so its name doesn't resolve.", name);
       return Outcome::fails;
     }
+    if (confined()) return no_way_out();
     say("The cluster has no name {}; name servers outside of it are asked.", to_.host);
     return Outcome::leaves;
   }
@@ -213,7 +216,8 @@ class Tracer {
     }
     const Network* elsewhere = nullptr;
     for (const Network* network : directory().all<Network>()) {
-      if (network->ingress || !network->subnet.contains(address)) continue;
+      const auto has = [&](const model::Subnet& one) { return one.subnet.contains(address); };
+      if (network->ingress || std::ranges::none_of(model::subnets_of(*network), has)) continue;
       if (is_on(network->id)) return on_overlay(*network, address);
       elsewhere = network;
     }
@@ -221,9 +225,17 @@ class Tracer {
       if (node->address == address) return to_node(node->id);
     }
     if (elsewhere) return no_common_network(*elsewhere);
+    if (confined()) return no_way_out();
     leave_task();
     say("{} is on no overlay network, so the routes of {} decide.", address.str(), hostname(here_));
     return Outcome::leaves;
+  }
+
+  bool confined() const { return task_ && model::is_confined(store_.spec_of(*task_)->task); }
+
+  Outcome no_way_out() {
+    say("The client is on internal networks only, and reaches nothing outside of them.");
+    return Outcome::fails;
   }
 
   void leave_task() {
@@ -254,6 +266,7 @@ class Tracer {
   }
 
   Outcome to_node(model::NodeId node) {
+    if (confined()) return no_way_out();
     leave_task();
     if (node != here_) say("It goes to {} over the nodes' own network.", hostname(node));
     if (!enter(node)) return Outcome::fails;
@@ -300,7 +313,7 @@ class Tracer {
       say("A process of {} holds that port and gets the connection instead.", hostname(here_));
       return Outcome::fails;
     }
-    trace_.networks.insert({ingress.spec.name, "bridge"});
+    trace_.networks.insert({"ingress", "bridge"});
     return balance(ingress, service);
   }
 

@@ -38,8 +38,9 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
     view.each_task_of_node(node_,
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
   }
-  const bool tasks_changed = item.full() || !dirty_.empty();
-  needs_stale_ = needs_stale_ || tasks_changed;
+  const bool new_ingress = std::exchange(ingress_, endpoints.ingress()) != endpoints.ingress();
+  const bool changed = item.full() || !dirty_.empty() || new_ingress;
+  needs_stale_ = needs_stale_ || changed;
   size_t bytes = 0;
   while (!dirty_.empty() && bytes < kItemBytes) {
     const model::TaskId id = *dirty_.begin();
@@ -57,11 +58,11 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
   if (dirty_.empty() && pages_.empty()) {
     if (std::exchange(needs_stale_, false)) {
       choose_files(item);
-      choose_topics(endpoints.ingress(), item);
+      choose_topics(item);
     }
     for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
   }
-  if (!tasks_changed && !more_ && pages_.empty()) return std::nullopt;
+  if (!changed && !more_ && pages_.empty()) return std::nullopt;
   while (!needs_stale_ && !unsent_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
   for (; !pages_.empty() && bytes < kItemBytes; pages_.pop_front()) {
     item.add_topic_pages(*pages_.front());
@@ -97,8 +98,8 @@ size_t AssignmentFeed::add_file(rpc::AssignmentsItem& item) {
   return out->ByteSizeLong();
 }
 
-void AssignmentFeed::choose_topics(endpoints::Topic ingress, rpc::AssignmentsItem& item) {
-  std::map<endpoints::Topic, uint64_t> wanted = {{endpoints::kDirectory, 0}, {ingress, 0}};
+void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
+  std::map<endpoints::Topic, uint64_t> wanted = {{endpoints::kDirectory, 0}, {ingress_, 0}};
   for (const auto& [id, sent] : sent_) {
     for (const model::NetworkAddress& address : sent.addresses) wanted[address.network] = 0;
   }

@@ -44,7 +44,7 @@ class AssignmentFeed {
   void forget_unused_specs();
   void choose_files(rpc::AssignmentsItem& item);
   size_t add_file(rpc::AssignmentsItem& item);
-  void choose_topics(endpoints::Topic ingress, rpc::AssignmentsItem& item);
+  void choose_topics(rpc::AssignmentsItem& item);
 
   struct Sent {
     model::TaskState desired;
@@ -65,7 +65,8 @@ class AssignmentFeed {
   std::set<std::string> sent_files_;
   Files unsent_files_;
   std::set<model::TaskId> dirty_;
-  bool needs_stale_ = true;  // sent_ has changed since files and topics were chosen
+  endpoints::Topic ingress_;
+  bool needs_stale_ = true;  // sent_ or ingress_ has changed since files and topics were chosen
   std::map<endpoints::Topic, uint64_t> topics_;  // each with the generation that was read
   std::deque<EndpointFeed::Page> pages_;         // read, and not sent yet
 };

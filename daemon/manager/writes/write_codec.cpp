@@ -56,6 +56,7 @@ struct Encoder {
   }
   void operator()(const CreateNetwork& from) {
     codec::encode(from.spec, to->mutable_create_network()->mutable_spec());
+    to->mutable_create_network()->set_ingress(from.ingress);
   }
   void operator()(const RemoveNetwork& from) {
     to->mutable_remove_network()->set_network(codec::encode_id(from.network));
@@ -185,7 +186,7 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
     }
     case rpc::ForwardRequest::kCreateNetwork: {
       SKEP_TRY_ASSIGN(model::NetworkSpec spec, codec::decode(from.create_network().spec()));
-      return CreateNetwork{std::move(spec)};
+      return CreateNetwork{std::move(spec), from.create_network().ingress()};
     }
     case rpc::ForwardRequest::kRemoveNetwork: {
       SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NetworkId>(

@@ -81,7 +81,9 @@ struct Performer {
     return nothing(planner::remove_service(draft, write.service));
   }
   Result<std::string> operator()(const CreateNetwork& write) {
-    SKEP_TRY_ASSIGN(const model::NetworkId made, planner::create_network(draft, write.spec, ids));
+    const auto role = write.ingress ? planner::NetworkRole::ingress : planner::NetworkRole::overlay;
+    SKEP_TRY_ASSIGN(const model::NetworkId made,
+                    planner::create_network(draft, write.spec, ids, role));
     return made.str();
   }
   Result<std::string> operator()(const RemoveNetwork& write) {
@@ -166,6 +168,10 @@ Status readable_by_all(const Write& write, const store::View& view) {
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
     return planner::spec_is_readable(view, update->spec);
+  }
+  if (const auto* create = std::get_if<CreateNetwork>(&write)) {
+    if (create->ingress) SKEP_TRY(planner::ingress_is_replaceable(view));
+    return planner::network_is_readable(view, create->spec);
   }
   if (std::holds_alternative<CreateFile<model::Secret>>(write)) {
     return planner::kind_is_readable(view, model::kSecrets);

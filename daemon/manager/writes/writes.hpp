@@ -58,6 +58,7 @@ struct RemoveService {
 };
 struct CreateNetwork {
   model::NetworkSpec spec;
+  bool ingress = false;
 };
 struct RemoveNetwork {
   model::NetworkId network;

@@ -27,7 +27,7 @@ SKEP_MAP(addresses, HASH, __be32, __u8);
 SKEP_MAP(bare_links, HASH, __u32, __u8);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
-enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242 };
+enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242, confined_mac = 0x0243 };
 /* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
@@ -245,6 +245,13 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   return to_client(skb, node, &packet, target.node);
 }
 
+/* Whether the sender may only reply (skep/network.h). The node's firewall decides on its packets. */
+static __always_inline bool is_confined(struct __sk_buff* skb) {
+  __be16 prefix = 0;
+  return bpf_skb_load_bytes(skb, ETH_ALEN, &prefix, sizeof prefix) ||
+         prefix == bpf_htons(confined_mac);
+}
+
 /* Ingress of the bridge: packets that containers send to their gateway. */
 SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
@@ -253,7 +260,7 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   if (!parse(skb, &packet)) return pass;
   struct target asked = {.tunnel_id = reply_tunnel_id};
   if (!translate_reply(skb, &packet, flow_reply, &asked.node))
-    return from_local_client(skb, node, &packet);
+    return is_confined(skb) ? pass : from_local_client(skb, node, &packet);
   if (asked.node == node->node) return to_client(skb, node, &packet, node->node);
   return to_node(skb, node, &packet, &asked);
 }

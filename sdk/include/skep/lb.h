@@ -43,7 +43,9 @@ typedef struct skep_lb_1 {
   /* {"scope", "endpoint": ID, "netns"?: PATH, "cgroup"?: PATH, "ifindex"?: N (host side), "addresses": [CIDR..],
    * "mac"?: MAC, "interface"?: NAME (in netns)} -> {}. From now on this endpoint's connections to the scope's
    * virtual IPs are balanced. The node itself is an endpoint of "ingress": without netns, with the interface and
-   * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s. */
+   * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s.
+   * On that bridge, frames from a MAC that begins with 02:43 come from a confined endpoint (skep/network.h). A
+   * balancer that takes packets before the node's firewall sees them must take only its replies. */
   skep_call endpoint_attach;
   /* {"scope", "endpoint"} -> {}. Succeeds if the endpoint is unknown or its namespace is gone.
    * 10 s. */

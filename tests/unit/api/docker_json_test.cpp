@@ -99,8 +99,6 @@ TEST_CASE("a wrong type names its path") {
 TEST_CASE("unimplemented Docker features are rejected by name") {
   const std::vector<std::pair<const char*, const char*>> cases = {
       {R"({"TaskTemplate":{"ContainerSpec":{"Configs":[{"Runtime":{}}]}}})", "Runtime"},
-      {R"({"TaskTemplate":{"Networks":[{"DriverOpts":{"k":"v"}}]}})", "DriverOpts"},
-      {R"({"Networks":[{"DriverOpts":{"k":"v"}}]})", "DriverOpts"},
       {R"({"EndpointSpec":{"Ports":[{"Protocol":"sctp"}]}})", "Protocol sctp"},
   };
   for (const auto& [text, field] : cases) {
@@ -284,8 +282,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   network.id = std::string(64, 'd');
   network.name = "bridge";
   network.scope = "local";
-  network.subnet = "172.17.0.0/16";
-  network.gateway = "172.17.0.1";
+  network.subnets.push_back({.subnet = {{0xac110000}, 16}, .gateway = {0xac110001}});
   network.containers["c"] = {"web.1.x", "e", "02:42", "172.17.0.2/16"};
   CHECK(parse_value<NetworkView>(network_to_json(network)).value() == network);
 }

@@ -100,9 +100,10 @@ std::string network_names(const Response& answer) {
 TEST_CASE("a network is created and shown as requested") {
   ClusterWorld world;
   const Json sent = Json::parse(R"({"Name":"n","Driver":"overlay","Scope":"swarm","Attachable":true,
-      "Internal":false,"EnableIPv4":true,"Labels":{"a":""},"Options":{"k":"v"},
+      "Internal":true,"EnableIPv6":false,"EnableIPv4":true,"Labels":{"a":""},"Options":{"k":"v"},
       "IPAM":{"Driver":"default","Options":null,
-        "Config":[{"Subnet":"10.0.1.0/24","IPRange":"10.0.1.128/25","Gateway":"10.0.1.1"}]}})");
+        "Config":[{"Subnet":"10.0.1.0/24","IPRange":"10.0.1.128/25","Gateway":"10.0.1.1"},
+          {"Subnet":"10.0.2.0/24","Gateway":"10.0.2.7","AuxiliaryAddresses":{"a":"10.0.2.9"}}]}})");
   model::Network network = overlay('9', "");
   world.cluster.next_network = network.id;
   CHECK(told(world.ask("POST", "/networks/create", sent.dump())) ==
@@ -122,19 +123,14 @@ TEST_CASE("invalid or unimplemented network settings are rejected by name") {
       {R"("Scope":"local")", 501, "local networks"},
       {R"("EnableIPv6":true)", 501, "EnableIPv6"},
       {R"("EnableIPv4":false)", 501, "EnableIPv4 false"},
-      {R"("Internal":true)", 501, "Internal"},
       {R"("ConfigOnly":true)", 501, "ConfigOnly"},
       {R"("Options":{"encrypted":""})", 501, "encrypted"},
-      {R"("Options":{"com.docker.network.driver.overlay.vxlanid_list":"7"})", 501, "vxlanid"},
       {R"("IPAM":{"Driver":"dhcp"})", 501, "IPAM.Driver"},
-      {R"("IPAM":{"Config":[{},{}]})", 501, "several subnets"},
       {R"("IPAM":{"Config":[{"Subnet":"fd00::/64"}]})", 501, "IPv6"},
-      {R"("IPAM":{"Config":[{"AuxiliaryAddresses":{"a":"10.0.0.9"}}]})", 501, "Auxiliary"},
       {R"("IPAM":{"Config":[{"Subnet":"10.0.0.0/33"}]})", 400, "not a valid subnet"},
       {R"("IPAM":{"Config":[{"Gateway":"0.0.0.0"}]})", 400, "not a valid address"},
       {R"("IPAM":{"Config":7})", 400, "IPAM.Config: expected a list"},
       {R"("Scope":"moon")", 400, "moon"},
-      {R"("Ingress":true)", 409, "ingress network already exists"},
   }));
   const Response answer =
       world.ask("POST", "/networks/create", R"({"Name":"n","Driver":"overlay",)" + members + "}");

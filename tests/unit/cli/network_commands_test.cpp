@@ -17,6 +17,13 @@ TEST_CASE("creating a network sends its options and prints its id") {
         R"(POST /networks/create {"Name":"n","Driver":"overlay","IPAM":{"Driver":"default",)"
         R"("Config":[{"Subnet":"10.1.0.0/24","Gateway":"10.1.0.9"}],"Options":{}},)"
         R"("Options":{"k":""},"Labels":{"a":"1"},"Attachable":true})");
+  run_skep(daemon,
+           "network create --subnet 10.1.0.0/24 --subnet 10.2.0.0/24 --gateway 10.2.0.9 "
+           "--aux-address a=10.2.0.7 n");
+  CHECK(daemon.asked().back().find(
+            R"([{"Subnet":"10.1.0.0/24"},{"Subnet":"10.2.0.0/24",)"
+            R"("Gateway":"10.2.0.9","AuxiliaryAddresses":{"a":"10.2.0.7"}}])") !=
+        std::string::npos);
   CHECK(run_skep(daemon, "network create --gateway 10.1.0.9 n").starts_with("every --ip-range"));
   CHECK(run_skep(daemon, "network connect n c").find("`docker network connect`") !=
         std::string::npos);

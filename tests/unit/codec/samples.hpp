@@ -133,7 +133,7 @@ inline model::ServiceSpec service_spec() {
   s.task.force_update = 3;
   s.task.maps_docker_paths = true;
   s.task.host_ports = {kPort};
-  s.task.networks = {{kAddress.network.str(), {"www"}}};
+  s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true, true}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";
   s.mode = model::ReplicatedJob{2, 5};
@@ -196,8 +196,12 @@ inline model::Task task() {
 
 inline model::Network network() {
   const model::Cidr subnet{{0x0a000100}, 24};
-  const model::NetworkSpec spec{"backend", "other", {{"a", "b"}},       {{"c", "d"}},
-                                true,      subnet,  {{0x0a000180}, 25}, {0x0a000101}};
+  model::NetworkSpec spec{"backend", "other", {{"a", "b"}},       {{"c", "d"}},
+                          true,      subnet,  {{0x0a000180}, 25}, {0x0a000101}};
+  spec.auxiliary = {{"printer", "10.0.1.9"}};
+  spec.more_subnets.push_back(
+      {{{0x0a000200}, 24}, {{0x0a000280}, 25}, {0x0a000201}, {{"router", "10.0.2.9"}}});
+  spec.internal = true;
   return {{{15, 16}}, kMeta, spec, true, subnet, spec.gateway, 4097, {0x0a000185}};
 }
 

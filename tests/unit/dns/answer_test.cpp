@@ -47,6 +47,16 @@ TEST_CASE_METHOD(TwoNetworks, "names and addresses of other networks are treated
   CHECK(ask(name).code == LDNS_RCODE_SERVFAIL);
 }
 
+// Moby's CVE-2024-29018.
+TEST_CASE_METHOD(TwoNetworks, "a confined task's queries go to no server but its own") {
+  client.confined = true;
+  CHECK_FALSE(forwards("secret.example.org"));
+  CHECK(ask("secret.example.org").code == LDNS_RCODE_SERVFAIL);
+  CHECK(ask("web").answers == Texts{"10.0.1.2"});
+  client.upstreams = {"10.0.1.53"};
+  CHECK(forwards("secret.example.org"));
+}
+
 TEST_CASE_METHOD(TwoNetworks, "other types of a known name get an empty answer, not NXDOMAIN") {
   const Reply reply = ask("web", GENERATE(LDNS_RR_TYPE_AAAA, LDNS_RR_TYPE_MX, LDNS_RR_TYPE_PTR));
   CHECK(reply.code == LDNS_RCODE_NOERROR);

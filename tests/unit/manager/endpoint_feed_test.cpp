@@ -92,6 +92,25 @@ TEST_CASE_METHOD(FedNode, "a node lists all networks but gets endpoints only for
   CHECK_FALSE(tables.contains(net.id));
 }
 
+TEST_CASE_METHOD(FedNode, "a node follows the ingress network when it is replaced") {
+  deliver();
+  apply({store::erase(store::Kind::network, ingress.id)});
+  deliver();
+  CHECK_FALSE(session.follows(ingress.id));
+  CHECK(session.follows(feed.ingress()));
+  CHECK(tables.at(endpoints::kDirectory)
+            .find<endpoints::NetworkEntry>(feed.ingress().bits)
+            ->stands_in());
+  check_against_rows();
+  ingress.id = {{1, 9}};
+  apply({store::upsert(ingress)});
+  web.ports = {{.target = 80, .published = 8080}};
+  apply({store::upsert(web)});
+  deliver();
+  CHECK(tables.at(ingress.id).all<endpoints::ServiceEntry>().size() == 1);
+  check_against_rows();
+}
+
 TEST_CASE_METHOD(FedNode, "peers learn a task's host name with its template expanded") {
   model::ServiceSpec spec = *rows.spec_of(web);
   spec.labels = {{"zone", "a"}};

@@ -117,7 +117,7 @@ TEST_CASE("every write round-trips through the wire format") {
       JoinGroup{id, "10.0.0.9:2377", RaftId{3}, model::FeatureLevel{5}},
       LeaveGroup{id},
       RollbackService{service_id, 44},
-      CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}},
+      CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}, true},
       RemoveNetwork{{{11, 12}}},
       CreateFile<model::Secret>{config},
       UpdateFile<model::Secret>{{{13, 14}}, 45, config},

@@ -122,6 +122,26 @@ TEST_CASE("addresses come from the IP range in order, and a new leader continues
   CHECK(world.tasks(web)[0]->addresses.at(0).address.str() == "10.9.0.130/24");
 }
 
+TEST_CASE("subnets are used in their order, and auxiliary addresses never") {
+  NetworkWorld world(1);
+  model::NetworkSpec network{.name = "a", .subnet = cidr("10.9.1.0/29")};
+  network.auxiliary = {{"x", "10.9.1.3"}, {"y", "10.9.1.5"}};
+  network.more_subnets.push_back({cidr("10.9.0.0/24"), cidr("10.9.0.8/31")});
+  REQUIRE(world.add_network(network));
+  const model::ServiceId web = world.create(world.attached("web", 5, {"a"}));
+  CHECK(world.store().service(web)->virtual_ips.at(0).address.str() == "10.9.1.2/29");
+  std::map<uint64_t, std::string> by_slot;
+  for (const auto& task : world.tasks(web)) {
+    by_slot[task->slot.number] =
+        task->addresses.empty() ? task->status.error : task->addresses[0].address.str();
+  }
+  CHECK(by_slot == std::map<uint64_t, std::string>{{1, "10.9.1.4/29"},
+                                                   {2, "10.9.1.6/29"},
+                                                   {3, "10.9.0.8/24"},
+                                                   {4, "10.9.0.9/24"},
+                                                   {5, "no address left in network a (5 of 5)"}});
+}
+
 TEST_CASE("a task waits on a full network until a node has released an address") {
   NetworkWorld world(2);
   REQUIRE(world.set_availability(0, model::NodeAvailability::pause));

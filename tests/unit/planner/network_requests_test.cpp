@@ -2,7 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
+#include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
@@ -77,6 +79,10 @@ TEST_CASE("a bad network is refused and changes nothing") {
   world.edit(world.node(0),
              [](model::Node& node) { node.description.routes = {cidr("192.168.1.0/24")}; });
   REQUIRE(world.add_network("a"));
+  REQUIRE(world.add_network({.name = "two",
+                             .options = {{std::string(model::kVxlanIdOption), "7"}},
+                             .subnet = cidr("10.6.0.0/24"),
+                             .more_subnets = {{cidr("10.7.1.0/24")}}}));
   const uint64_t entries = world.entries();
   const model::Cidr subnet = cidr("10.9.0.0/24");
   const std::vector<std::pair<model::NetworkSpec, std::string>> cases = {
@@ -97,13 +103,26 @@ TEST_CASE("a bad network is refused and changes nothing") {
       {{.name = "b", .subnet = subnet, .ip_range = cidr("10.9.0.0/23")}, "not inside"},
       {{.name = "b", .subnet = subnet, .ip_range = cidr("10.9.0.0/31")}, "has no address"},
       {{.name = "b", .subnet = subnet, .gateway = subnet.last()}, "not a host"},
+      {{.name = "b", .auxiliary = {{"x", "10.9.0.5"}}}, "needs a subnet"},
+      {{.name = "b", .subnet = subnet, .auxiliary = {{"x", "10.8.0.5"}}}, "not a host"},
+      {{.name = "b", .subnet = cidr("10.9.0.0/30"), .auxiliary = {{"x", "10.9.0.2"}}},
+       "has no address"},
+      {{.name = "b", .more_subnets = {{subnet}}}, "needs a subnet"},
+      {{.name = "b", .subnet = subnet, .more_subnets = {{cidr("10.9.0.128/25")}}},
+       "and 10.9.0.128/25 overlap"},
+      {{.name = "b", .subnet = subnet, .more_subnets = {{cidr("10.0.1.0/24")}}},
+       "overlaps network a"},
+      {{.name = "b", .subnet = cidr("10.7.0.0/16")}, "overlaps network two (10.7.1.0/24)"},
+      {{.name = "b", .options = {{std::string(model::kVxlanIdOption), "7,8"}}},
+       "expected one number"},
+      {{.name = "b", .options = {{std::string(model::kVxlanIdOption), "7"}}},
+       "in use by network two"},
   };
   for (const auto& [spec, expected] : cases) {
     const std::string said = outcome(world.add_network(spec));
     CAPTURE(said, expected);
     CHECK(said.find(expected) != std::string::npos);
   }
-  CHECK(outcome(world.remove(world.store().network_by_name("ingress")->id)).starts_with("403"));
   CHECK(outcome(world.remove(model::NetworkId{{1, 1}})).starts_with("404"));
   CHECK(world.entries() == entries);
 }
@@ -148,6 +167,77 @@ TEST_CASE("a network can be removed and created again while its last tasks are s
     REQUIRE(world.remove(web));
     REQUIRE(world.remove(network));
   }
+}
+
+TEST_CASE("ingress is removed while no port is published, and no port is published without it") {
+  NetworkWorld world(2);
+  const auto add_ingress = [&](const model::NetworkSpec& spec) {
+    return outcome(world.ask([&](store::Draft& draft) {
+      return planner::create_network(draft, spec, world.ids(), planner::NetworkRole::ingress);
+    }));
+  };
+  const model::NetworkId first = world.store().network_by_name("ingress")->id;
+  const model::ServiceId web = world.create(publishing("web", {port(8080)}));
+  CHECK(outcome(world.remove(first)) == "409 network ingress is in use by service web");
+  CHECK(add_ingress({"mesh"}).starts_with("409 an ingress network already exists"));
+  REQUIRE(world.update(web, publishing("web", {})));
+  REQUIRE(world.remove(first));
+  CHECK(outcome(world.roll_back(web)).starts_with("400 a port can't be published without"));
+  CHECK(outcome(world.add_service(publishing("b", {port(81)}))).starts_with("400 a port can't"));
+  CHECK(add_ingress({.name = "mesh", .internal = true}).starts_with("400"));
+  world.edit(world.node(1), [](model::Node& node) {
+    node.description.feature_level = model::FeatureLevel::node_loss_grace;
+  });
+  CHECK(add_ingress({"mesh"}).find("must be named ingress until node") != std::string::npos);
+  REQUIRE(add_ingress({"ingress"}) == "ok");
+  CHECK(world.store().network_by_name("ingress")->vxlan_id == 0);
+  CHECK(world.add_service(publishing("b", {port(81)})));
+}
+
+TEST_CASE("only a task on internal networks alone is confined, and old nodes get neither kind") {
+  NetworkWorld world(1);
+  REQUIRE(world.add_network({.name = "in", .internal = true}));
+  REQUIRE(world.add_network("out"));
+  const auto stored = [&](const std::string& name, const std::vector<std::string>& networks) {
+    const model::ServiceId id = world.create(world.attached(name, 1, networks));
+    return *world.store().spec_of(*world.store().service(id));
+  };
+  const model::ServiceSpec both = stored("both", {"in", "out"});
+  CHECK_FALSE(model::is_confined(both.task));
+  CHECK(model::required_level(both).nodes == model::FeatureLevel::stacks);
+  CHECK(model::is_confined(stored("db", {"in"}).task));
+  CHECK_FALSE(model::is_confined(stored("none", {}).task));
+  CHECK(model::required_level(stored("web", {"out"})).nodes == model::FeatureLevel::base);
+}
+
+TEST_CASE("an attachment names its interface and sets its sysctls, and has no other options") {
+  const auto with = [](const std::string& key, const std::string& value) {
+    return model::NetworkAttachment{.target = "a", .options = {{key, value}}};
+  };
+  const auto named = [&](const std::string& name) {
+    return with(model::kInterfaceNameOption, name);
+  };
+  const auto sysctls = [&](const std::string& list) {
+    return with(model::kInterfaceSysctlsOption, list);
+  };
+  const auto interfaces = model::task_interfaces(
+      {sysctls("net.ipv4.conf.IFNAME.log_martians=1,net.ipv4.neigh.ifname.locktime=5"),
+       named("eth0")});
+  REQUIRE(interfaces.size() == 3);
+  CHECK(interfaces[0].name == "eth1");
+  CHECK(interfaces[1].sysctls ==
+        model::Labels{{"ipv4/conf/eth2/log_martians", "1"}, {"ipv4/neigh/eth2/locktime", "5"}});
+  CHECK(interfaces[2].name == "eth0");
+  for (const model::NetworkAttachment& bad :
+       {with("k", "v"), named("lo"), named("all"), named("a/b"), named("sixteen_letters_"),
+        sysctls(""), sysctls("net.ipv4.conf.eth0.forwarding=1"),
+        sysctls("net.ipv4.conf.IFNAME.forwarding"), sysctls("net.ipv4.conf.IFNAME.a/b=1")}) {
+    CHECK(outcome(model::validate_attachments({bad}))
+              .starts_with("400 TaskTemplate.Networks.Driver"));
+  }
+  CHECK_FALSE(model::validate_attachments({named("db"), named("db")}));
+  CHECK(outcome(model::validate_attachments({sysctls("net.ipv6.conf.IFNAME.disable_ipv6=0")}))
+            .starts_with("501"));
 }
 
 TEST_CASE("a port has one owner for each protocol, and the cluster's own ports are refused") {

@@ -245,6 +245,17 @@ TEST_CASE("the daemon's network requests match the schemas") {
   CHECK(seen.contains("skep.base/1 capabilities"));
 }
 
+TEST_CASE("a network driver is not asked for what it has no capability for") {
+  Recording driver;
+  NetworkDriver network(driver.plugin());
+  const skep::drivers::NetworkRequest two{
+      .network = "n1", .name = "n", .more_subnets = {{"10.2.0.0/24", "10.2.0.1"}}};
+  CHECK(driver.outcome(network.create(two)).error().message.ends_with("support several subnets"));
+  const skep::drivers::JoinRequest join{
+      .network = "n1", .endpoint = "e1", .netns = "/n", .confined = true};
+  CHECK(driver.outcome(network.join(join)).error().message.ends_with("support internal networks"));
+}
+
 TEST_CASE("the daemon's balancer requests match the schemas") {
   Recording driver;
   skep::drivers::BalancerDriver balancer(driver.plugin());

@@ -26,6 +26,8 @@ namespace skep::sdk {
 
 struct NetworkCapabilities {
   std::string scope = "local";
+  bool several_subnets = false;  // it honours CreateNetwork::more_subnets
+  bool confinement = false;      // it honours JoinEndpoint::confined
 };
 
 // The tunnel that carries a global network between nodes.
@@ -61,6 +63,13 @@ struct Fabric {
   std::string netns = {};  // empty: the node's
 };
 
+struct NetworkSubnet {
+  std::string subnet = {};
+  std::string gateway = {};
+
+  bool operator==(const NetworkSubnet&) const = default;
+};
+
 struct CreateNetwork {
   std::string network = {};
   std::string name = {};
@@ -70,6 +79,7 @@ struct CreateNetwork {
   TextMap options = {};
   bool ingress = false;
   std::optional<Tunnel> tunnel = std::nullopt;
+  std::vector<NetworkSubnet> more_subnets = {};
 
   bool operator==(const CreateNetwork&) const = default;
 };
@@ -103,6 +113,7 @@ struct JoinEndpoint {
   std::string interface = {};
   bool default_route = true;
   bool isolated = false;
+  bool confined = false;
 };
 
 struct LeaveEndpoint {
@@ -269,7 +280,17 @@ class NetworkDriver : public BaseDriver {
     return {vip.id("service"), ipv4(vip, "address")};
   }
 
-  json capabilities_document() override { return {{"scope", capabilities().scope}}; }
+  static NetworkSubnet read_subnet(const Members& one) {
+    return {one.text("subnet"), ipv4(one, "gateway")};
+  }
+
+  json capabilities_document() override {
+    const NetworkCapabilities has = capabilities();
+    json document = {{"scope", has.scope}};
+    if (has.several_subnets) document["several_subnets"] = true;
+    if (has.confinement) document["confinement"] = true;
+    return document;
+  }
   void restore_object(const Members& object) override {
     restore({object.id("id"), object.any("handle")});
   }
@@ -287,6 +308,7 @@ class NetworkDriver : public BaseDriver {
       request.tunnel = {tunnel.integer_within("id", 0, 0xffffff),
                         tunnel.integer_within("port", 1, 65535), ipv4(tunnel, "local")};
     }
+    request.more_subnets = members.objects("more_subnets", read_subnet);
     const CreatedNetwork created = create(request);
     return {{"handle", created.handle},
             {"subnet", created.subnet},
@@ -329,7 +351,8 @@ class NetworkDriver : public BaseDriver {
                                   members.text("netns"),
                                   members.text("interface"),
                                   members.boolean("default_route", true),
-                                  members.boolean("isolated", false)};
+                                  members.boolean("isolated", false),
+ members.boolean("confined", false)};
     if (!request.netns.starts_with('/')) {
       throw Failure(SKEP_E_INVALID, "\"netns\" must be an absolute path");
     }

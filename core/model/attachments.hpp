@@ -1,0 +1,39 @@
+// What a task's network attachments mean for its interfaces: names, kernel settings, confinement.
+//
+// Docker gives two options of an attachment a meaning on an overlay, and so does skep:
+//
+//   com.docker.network.endpoint.ifname    the interface's name
+//   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
+//
+// Docker ignores all others. They are refused here.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::model {
+
+inline constexpr const char* kInterfaceNameOption = "com.docker.network.endpoint.ifname";
+inline constexpr const char* kInterfaceSysctlsOption = "com.docker.network.endpoint.sysctls";
+
+// A task's interface on one network.
+struct TaskInterface {
+  std::string name;
+  // Values by their path below /proc/sys/net.
+  std::map<std::string, std::string> sysctls = {};
+  bool operator==(const TaskInterface&) const = default;
+};
+
+// Errors: invalid; unimplemented for a sysctl that turns IPv6 on.
+Status validate_attachment_options(const std::vector<NetworkAttachment>& networks);
+
+// The interface on the node's bridge, then one for each overlay of the valid `networks`. An interface
+// without a chosen name gets the first of eth0, eth1, ... that is free.
+std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>& networks);
+
+// Whether a task is on internal networks only. It may then answer through the node's bridge, but
+// begin nothing there.
+bool is_confined(const TaskSpec& task);
+
+}  // namespace skep::model

@@ -1,0 +1,257 @@
+"""Tests the settings of overlay networks on two real nodes, with the stock docker client.
+
+`db` is on the internal network `back` only. `app` is on `back` and `front`. `plain` has no overlay. All three have a
+replica on node 2, where the ways out are tried. Each way is also tried from `app`, to show that the test would see a leak.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import json
+import select
+import socket
+import struct
+import subprocess
+import time
+
+from playground import NODES, PREFIX, engine, folder, playground, wait_until
+from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, differs, dns_query, expect, get, inside, lookup,
+                     namespace_of, remove_everything, skep, socket_in, virtual_ip, wait_for_nodes, wrong_port)
+
+STACK = f"""
+services:
+  db:
+    image: httpd:2.4.34
+    stop_signal: KILL
+    networks: [back]
+    ports: ["8080:80"]
+    deploy: {{replicas: 2, placement: {{max_replicas_per_node: 1}}}}
+  app:
+    image: httpd:2.4.34
+    stop_signal: KILL
+    networks:
+      back:
+      front:
+        driver_opts:
+          com.docker.network.endpoint.ifname: front0
+          com.docker.network.endpoint.sysctls: net.ipv4.conf.IFNAME.log_martians=1
+    deploy: {{replicas: 2, placement: {{max_replicas_per_node: 1}}}}
+  plain:
+    image: httpd:2.4.34
+    stop_signal: KILL
+    ports: [{{target: 80, published: 8090, mode: host}}]
+    networks: [bridge]
+    deploy: {{placement: {{constraints: [node.hostname=={PREFIX}2]}}}}
+networks:
+  back:
+    name: back
+    internal: true
+    ipam: {{driver: default, config: [{{subnet: 10.9.2.0/30}}, {{subnet: 10.9.1.0/29}}, {{subnet: 10.9.0.0/24}}]}}
+  front:
+    name: front
+    attachable: true
+    labels: {{tier: web}}
+    driver_opts: {{com.docker.network.driver.mtu: 1300}}
+  bridge: {{external: true, name: bridge}}
+"""
+STEPS = []
+step = STEPS.append
+
+
+def docker(command, fails=False, text="y\n"):
+    done = subprocess.run(["docker", *command.split()], input=text, text=True, capture_output=True, timeout=60)
+    expect(f"docker {command} fails, with {done.stdout}{done.stderr}", done.returncode != 0, fails)
+    return done.stdout + done.stderr
+
+
+def on_node_2(service):
+    return next(one for one in converged(service) if one.node == 2)
+
+
+def run_in(namespace, *words):
+    return subprocess.run(["nsenter", f"--net={namespace}", *words], check=True, text=True, capture_output=True).stdout
+
+
+def link(namespace, name):
+    """The MAC as bytes, and the address."""
+    (shown,) = json.loads(run_in(namespace, "ip", "-j", "address", "show", name))
+    return bytes.fromhex(shown["address"].replace(":", "")), shown["addr_info"][0]["local"]
+
+
+def send_frame(namespace, interface, macs, source, destination, port):
+    """Sends a UDP datagram without the task's routes, as root with NET_RAW can."""
+    header = struct.pack("!2B3H2BH", 0x45, 0, 32, 0, 0, 64, 17, 0) + socket.inet_aton(source) + socket.inet_aton(destination)
+    checksum = -sum(struct.unpack("!10H", header)) % 0xffff
+    packet = header[:10] + struct.pack("!H", checksum) + header[12:] + struct.pack("!4H", 4000, port, 12, 0) + b"leak"
+    with inside(namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+        raw.sendto(macs + b"\x08\x00" + packet, (interface, 0))
+
+
+def ways_out(task):
+    """The names of the ways on which a datagram from this task arrives."""
+    plain = on_node_2("s_plain")
+    bridge, gateway = link(namespace_of(2), "skep0")
+    own, address = link(task.namespace, "eth0")
+    neighbour, neighbours_address = link(plain.namespace, "eth0")
+    ways = {"outside": (OUTSIDE, bridge + own, address, OUTSIDE_ADDRESS),
+            "node": (namespace_of(2), bridge + own, address, gateway),
+            "neighbour": (plain.namespace, neighbour + own, address, neighbours_address),
+            "broadcast": (plain.namespace, b"\xff" * 6 + own, address, "255.255.255.255"),
+            "forged MAC": (OUTSIDE, bridge + b"\x02\x42\x00\x00\x00\x01", address, OUTSIDE_ADDRESS),
+            "forged address": (OUTSIDE, bridge + own, neighbours_address, OUTSIDE_ADDRESS)}
+    with contextlib.ExitStack() as stack:
+        listeners = {}
+        for name, (namespace, macs, source, destination) in ways.items():
+            listener = stack.enter_context(socket_in(namespace, socket.SOCK_DGRAM))
+            listener.bind(("0.0.0.0", 0))
+            listeners[listener] = name
+            send_frame(task.namespace, "eth0", macs, source, destination, listener.getsockname()[1])
+        client = stack.enter_context(socket_in(task.namespace))
+        client.setblocking(False)
+        client.connect_ex((address_of(2), 8090))
+        # No event says that a packet was dropped. One that passes arrives within microseconds.
+        time.sleep(0.2)
+        readable, connected, _ = select.select(listeners, [client], [], 0)
+        return {listeners[one] for one in readable} | ({"published port"} if connected else set())
+
+
+def wait_for_answer(client, address, servers):
+    wanted = {one.hostname for one in servers}
+    wait_until(5, f"{address}, from {client.addresses}", lambda: {get(address, 80, namespace=client.namespace)} - wanted)
+
+
+def wait_for_net_check(text):
+    wait_until(10, text, lambda: text not in (shown := skep("net check", check=False)) and shown)
+
+
+def expect_confinement():
+    expect("the ways out of db", ways_out(on_node_2("s_db")), set())
+    expect("db's published port", wrong_port(8080, converged("s_db")), "")
+
+
+@step
+def the_stack_starts():
+    for node in NODES:
+        with open(f"{folder(node)}/resolv.conf", "w") as file:
+            file.write(f"nameserver {OUTSIDE_ADDRESS}\n")
+    docker("stack deploy --detach --resolve-image never -c - s", text=STACK)
+    wait_until(10, "the port", lambda: wrong_port(8080, converged("s_db")))
+    shown = engine().get("/networks/back")
+    expect("back", (shown["Internal"], [one["Gateway"] for one in shown["IPAM"]["Config"]]),
+           (True, ["10.9.2.1", "10.9.1.1", "10.9.0.1"]))
+    files = "/proc/sys/net/ipv4/conf/front0/log_martians /sys/class/net/front0/mtu"
+    expect("front0", on_node_2("s_app").shell(f"cat {files}").split(), ["1", "1300"])
+
+
+@step
+def all_subnets_reach_each_other_and_the_virtual_ips():
+    """docker/for-linux 548"""
+    docker("service create -dq --no-resolve-image --name late --network back httpd:2.4.34")
+    services = {name: converged(name) for name in ("s_db", "s_app", "late")}
+    tasks = sum(services.values(), [])
+    used = [one.addresses["back"] for one in tasks] + [virtual_ip(name, "back") for name in services]
+    expect("addresses in each subnet", [sum(one.startswith(f"10.9.{n}.") for one in used) for n in (2, 1, 0)], [1, 5, 2])
+    for client in tasks:
+        for server in tasks:
+            wait_for_answer(client, server.addresses["back"], [server])
+        for name, servers in services.items():
+            vip = virtual_ip(name, "back")
+            wait_for_answer(client, vip, servers)
+            expect(name, lookup(client, name), {vip})
+
+
+@step
+def a_confined_task_has_no_way_out():
+    """Also with a published port (moby 34273)."""
+    expect("the ways out of app", ways_out(on_node_2("s_app")),
+           {"outside", "node", "neighbour", "broadcast", "forged MAC", "forged address", "published port"})
+    for bridged in (0, 1):
+        run_in(namespace_of(2), "sysctl", "-e", f"net.bridge.bridge-nf-call-iptables={bridged}")
+        expect_confinement()
+
+
+@step
+def a_peer_does_not_forward_for_it():
+    db, app = on_node_2("s_db"), on_node_2("s_app")
+    macs = link(app.namespace, "eth1")[0] + link(db.namespace, "eth1")[0]
+    expect("app's settings", app.shell("cd /proc/sys/net/ipv4/conf/eth1; cat forwarding rp_filter").split(), ["0", "1"])
+    with socket_in(OUTSIDE, socket.SOCK_DGRAM) as listener:
+        listener.bind(("0.0.0.0", 0))
+        send_frame(db.namespace, "eth1", macs, link(db.namespace, "eth0")[1], OUTSIDE_ADDRESS, listener.getsockname()[1])
+        expect("what arrives outside", select.select([listener], [], [], 0.2)[0], [])
+
+
+def first_forwarded_query():
+    """db asks first, and has its answer before app asks."""
+    with socket_in(OUTSIDE, socket.SOCK_DGRAM) as server, socket_in(on_node_2("s_app").namespace, socket.SOCK_DGRAM) as app:
+        server.bind((OUTSIDE_ADDRESS, 53))
+        expect("db's answer", lookup(on_node_2("s_db"), "db.example"), set())
+        app.sendto(dns_query("app.example"), ("127.0.0.11", 53))
+        query, resolver = server.recvfrom(512)
+        server.sendto(query[:2] + b"\x81\x83" + query[4:], resolver)
+        return query[12:]
+
+
+@step
+def its_queries_stay_inside():
+    """moby's CVE-2024-29018"""
+    expect("the first query outside", first_forwarded_query(), dns_query("app.example")[12:])
+
+
+@step
+def that_holds_after_a_restart_and_damage():
+    playground("kill", 2)
+    expect_confinement()
+    playground("start", 2)
+    wait_for_nodes()
+    wait_for_net_check("No differences")
+    its_queries_stay_inside()
+    db = on_node_2("s_db")
+    (table,) = [line for line in run_in(namespace_of(2), "nft", "list", "tables").splitlines() if "netdev skep_skv" in line
+                and link(db.namespace, "eth0")[1] + " " in run_in(namespace_of(2), "nft", "list", *line.split())]
+    run_in(namespace_of(2), "nft", "delete", *table.split())
+    run_in(db.namespace, "ip", "route", "del", "10.9.2.0/30")
+    wait_for_net_check(table)
+    wait_for_net_check("route to 10.9.2.0/30")
+    wait_until(10, "the repair", lambda: ways_out(db) or "10.9.2.0/30" not in run_in(db.namespace, "ip", "route"))
+    expect_confinement()
+
+
+@step
+def ingress_is_replaced_without_a_restart():
+    db, plain = converged("s_db"), on_node_2("s_plain")
+
+    def wait_for_host_port():
+        wait_for_net_check("No differences")
+        wait_until(5, "the host-mode port", lambda: differs(get(address_of(2), 8090), plain.hostname))
+
+    expect("refusal", "in use by service s_db" in docker("network rm ingress", fails=True), True)
+    docker("service update -dq --no-resolve-image --publish-rm 80 s_db")
+    docker("network rm ingress")
+    wait_until(5, "the worker's list", lambda: "ingress" in (shown := skep("network ls", node=2)) and shown)
+    wait_for_host_port()
+    publish = "service update -dq --no-resolve-image --publish-add 8080:80 s_db"
+    expect("refusal", "without an ingress network" in docker(publish, fails=True), True)
+    docker("service create -dq --no-resolve-image --name edge -p mode=host,published=8091,target=80 httpd:2.4.34")
+    (edge,) = converged("edge")
+    expect("a new host-mode port", get(address_of(edge.node), 8091), edge.hostname)
+    docker("network create --ingress -d overlay --subnet 10.8.0.0/16 --opt com.docker.network.driver.mtu=1200 mesh")
+    docker(publish)
+    wait_until(10, "the port", lambda: wrong_port(8080, db))
+    wait_for_host_port()
+    for node in NODES:
+        tunnels = json.loads(run_in(namespace_of(node), *"ip -j link show type vxlan".split()))
+        expect("the tunnel's MTU", [one["mtu"] for one in tunnels if one], [1200])
+
+
+@step
+def nothing_is_left():
+    docker("service rm s_db")
+    docker("network rm mesh")
+    docker("network create --ingress -d overlay ingress")
+    remove_everything()
+
+
+for run in STEPS:
+    begun = time.monotonic()
+    run()
+    print(f"ok, {time.monotonic() - begun:.1f} s: {run.__name__.replace('_', ' ')}", flush=True)
