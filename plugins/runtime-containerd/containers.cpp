@@ -426,10 +426,12 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const auto image_id = record.labels().find(kImageIdLabel);
   // Without the words of the programs that run first (container_create.cpp), as in Docker.
   json argv = main.value("args", json::array());
-  const auto drop = [&argv](const char* word) {
-    if (!argv.empty() && argv.front() == word) argv.erase(argv.begin());
+  const auto drop = [&argv](const char* word, std::ptrdiff_t count) {
+    if (std::ssize(argv) > count && argv.front() == word)
+      argv.erase(argv.begin(), argv.begin() + count);
   };
-  for (const char* word : {"/sbin/skep-stdin", "/sbin/docker-init", "--"}) drop(word);
+  drop("/sbin/skep-stdin", 1);
+  drop("/sbin/docker-init", 2);
   json out = {{"id", record.id()},
               {"spec", request},
               {"image", record.image()},

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -108,6 +109,12 @@ int with_patience(Call call) {
     _exit(call() == 0 ? 0 : errno);
   }
   const Descriptor process(static_cast<int>(syscall(SYS_pidfd_open, child, 0U)));
+  if (!process) {
+    const int number = errno;
+    kill(child, SIGKILL);
+    waitpid(child, nullptr, 0);
+    return number;
+  }
   const auto ends_within = [&](int limit_ms) {
     pollfd end{process.get(), POLLIN, 0};
     int ready = 0;
@@ -137,21 +144,35 @@ int mount_device(const MountPlan& plan, const std::string& path) {
   return call() == 0 ? 0 : errno;
 }
 
-}  // namespace
-
-std::vector<std::string> mounts_below(const std::string& folder) {
+// The places and types of the mounts at or below `folder`, oldest first.
+std::vector<std::pair<std::string, std::string>> typed_mounts(const std::string& folder) {
   std::ifstream table("/proc/self/mountinfo");
-  std::vector<std::string> found;
+  std::vector<std::pair<std::string, std::string>> found;
   for (std::string line; std::getline(table, line);) {
     std::istringstream fields(line);
-    std::string id, parent, device, root, point;
+    std::string id, parent, device, root, point, type;
     if (!(fields >> id >> parent >> device >> root >> point)) continue;
     point = unescaped(point);
-    if (point == folder || point.starts_with(folder + "/")) found.push_back(point);
+    if (point != folder && !point.starts_with(folder + "/")) continue;
+    std::istringstream(line.substr(line.find(" - ") + 3)) >> type;
+    found.emplace_back(point, type);
   }
   if (table.bad() || !table.eof()) {
     throw Failure(SKEP_E_INTERNAL, "the kernel's list of mounts can't be read");
   }
+  return found;
+}
+
+bool has_server(const std::string& path) {
+  return std::ranges::any_of(
+      typed_mounts(path), [](const auto& one) { return MountPlan{.type = one.second}.remote(); });
+}
+
+}  // namespace
+
+std::vector<std::string> mounts_below(const std::string& folder) {
+  std::vector<std::string> found;
+  for (const auto& [point, type] : typed_mounts(folder)) found.push_back(point);
   return found;
 }
 
@@ -195,8 +216,10 @@ void unmount_below(const std::string& path, bool force) {
   }
   for (; !mounts.empty(); mounts.pop_back()) {
     const std::string& last = mounts.back();
-    const int number = with_patience(
-        [&] { return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0)); });
+    const auto call = [&] {
+      return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0));
+    };
+    const int number = has_server(last) ? with_patience(call) : call() == 0 ? 0 : errno;
     // The kernel removes a mount first, and then waits to take leave of its server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
     // EINVAL: a forced unmount has already detached this one too.

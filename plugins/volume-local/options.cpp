@@ -87,11 +87,6 @@ void read_words(const std::string& text, MountPlan& plan) {
       plan.server = word.substr(word.find('=') + 1);
       continue;
     }
-    if (plan.remote() && word.starts_with("cred")) {
-      throw Failure(
-          SKEP_E_INVALID,
-          "\"options.o\": the kernel reads no file of credentials; give username and password");
-    }
     if (word == "remount") {
       throw Failure(
           SKEP_E_INVALID,
@@ -128,6 +123,13 @@ void name_server(MountPlan& plan) {
   // The device appears in error messages.
   if (server_in(plan.device).find('@') != std::string::npos) {
     throw Failure(SKEP_E_INVALID, "\"options.device\" must not hold a login; give it in \"o\"");
+  }
+  const std::string words = "," + plan.data;
+  if (words.find(",cred") != words.npos && words.find(",user") == words.npos &&
+      words.find(",guest") == words.npos) {
+    throw Failure(
+        SKEP_E_INVALID,
+        "\"options.o\": the kernel reads no file of credentials; give username and password");
   }
   if (plan.server.empty()) plan.server = server_in(plan.device);
   if (plan.server.starts_with('[') && plan.server.ends_with(']')) {
