@@ -14,6 +14,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <optional>
@@ -34,6 +35,20 @@ inline constexpr int kBeatsPerLease = 3;
 inline constexpr int kChecksPerBeat = 10;
 // The extension when most nodes are silent. With the lease it makes Docker's usual 13 s.
 inline constexpr int kBeatsOfSuspicion = 10;
+
+// A node gives up on a leader that doesn't answer a heartbeat within one period, or within this.
+inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
+// It then takes at most this long to dial a manager that knows the next leader.
+inline constexpr std::chrono::milliseconds kSearchMax{1'500};
+// The allowance for the handshakes with that manager and with the leader.
+inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
+
+// The least that a new leader grants each node. A node may have had an answer from the old leader
+// just now: it waits for its next heartbeat, then for the answer, and then searches.
+constexpr std::chrono::nanoseconds first_lease(std::chrono::nanoseconds beat) {
+  return beat + std::max<std::chrono::nanoseconds>(beat, kBeatDeadlineMin) + kSearchMax +
+         kHandshakeAllowance;
+}
 
 // The result of one check. Both lists are in id order.
 struct Expiry {

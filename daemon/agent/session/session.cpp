@@ -1,17 +1,21 @@
 // The dial loop, and the four coroutines that share a connection.
 //
-// `run` lives as long as the session, and a Link as long as one connection. A link's coroutines
-// know only that link. The first to hit an error closes it with the reason, the others then fail
-// and exit, and `run` moves on to the next manager.
+// `run` lives as long as the session. While no session stands, it begins one attempt after another,
+// without waiting for those that hang. The first that a manager accepts ends the others.
+//
+// A Link lives as long as one connection. A link's coroutines know only that link. The first to hit
+// an error closes it with the reason, the others then fail and exit, and so does the attempt.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
 #include <algorithm>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <map>
 #include <random>
 #include <utility>
 
+#include "core/dispatcher/leases.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
@@ -37,9 +41,6 @@ constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
 constexpr milliseconds kReopenPause{100};      // before asking for the full state again
 constexpr milliseconds kStableSession{2'000};  // a session this long was healthy
-// Give up on a manager that hasn't answered a heartbeat within two intervals. It may be dead, and a
-// new leader grants only one lease. We must find that leader in the time that remains.
-constexpr milliseconds kBeatDeadlineMin{1'000};
 constexpr uint32_t kBeatMinMs = 50;
 constexpr uint32_t kBeatMaxMs = 60'000;
 constexpr std::chrono::seconds kClockCheckPeriod{30};  // the wall clock may be adjusted
@@ -90,9 +91,11 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     async::Signal status_wake;
     async::Signal reopen;
     async::Signal renewal_wake;
+    base::MonoTime began = base::mono_time();
     model::NodeTrust told;        // the trust last reported to this manager
     std::optional<Error> reason;  // why this side closed it
     uint64_t network_check = 0;   // the last one requested
+    bool redial = false;          // it was closed to open a new session at the same manager
 
     bool open() const { return client->open(); }
     void close(const Error& why) {
@@ -117,6 +120,17 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
         pause_wake(loop) {}
 
   asio::awaitable<void> run();
+  void begin_attempt();
+  asio::awaitable<void> attempt(std::string address);
+  void end_attempt(const std::string& address, const LinkPtr& link);
+  void announce_failure(const std::string& address, const LinkPtr& link, Error reason);
+  milliseconds longest_pause() const;
+  // A time from now, at random between the two.
+  base::MonoTime draw_time(milliseconds least, milliseconds most) {
+    std::uniform_int_distribution<int64_t> draw(std::min(least, most).count(), most.count());
+    return base::mono_time() + milliseconds(draw(random));
+  }
+  void dial_first(const std::string& address) { turns[address] = -++last_turn; }
   asio::awaitable<Error> serve(LinkPtr link);
   asio::awaitable<void> session_stream(LinkPtr link);
   asio::awaitable<void> assignments(LinkPtr link);
@@ -140,7 +154,6 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   void spawn(asio::awaitable<void> body) {
     async::spawn(loop, std::move(body), shared_from_this());
   }
-  asio::awaitable<void> wait_before_next(bool good);
   void reconnect(const std::string& why);
   void stop();
   void log(const std::string& sentence) const {
@@ -161,67 +174,110 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   milliseconds pause;
   async::Signal pause_wake;
   StatusQueue queue;
-  LinkPtr current;
-  size_t next_manager = 0;
+  LinkPtr current;                          // the link whose session stands
+  std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
+  std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
+  int64_t last_turn = 0;
+  base::MonoTime next_dial;
   bool started = false;
   bool stopped = false;
   bool hurry = false;       // dial next without a delay
-  bool redirected = false;  // the last manager redirected us to the next one
+  bool redirected = false;  // the last dial followed a redirect without a delay
   bool refused = false;     // on_refused was called; no session since then
 };
 
 asio::awaitable<void> AgentSession::State::run() {
-  next_manager = random() % options.managers.size();
   while (!stopped) {
-    const std::string address = options.managers[next_manager % options.managers.size()].address;
-    ++next_manager;
-    transport::ClientOptions dial;
-    dial.root_pem = options.credentials.root_pem;
-    dial.credentials = options.credentials;
-    dial.cluster = options.credentials.identity.cluster;
-    dial.connect_timeout = options.connect_timeout;
-    hurry = false;
-    Result<std::unique_ptr<RpcClient>> client =
-        co_await RpcClient::connect(loop, address, std::move(dial));
-    if (stopped) break;
-    Error reason;
-    const base::MonoTime began = base::mono_time();
-    bool was_established = false;
-    if (client) {
-      const LinkPtr link = std::make_shared<Link>(loop, std::move(*client), address);
-      reason = co_await serve(link);
-      was_established = !link->session.empty();
+    const base::MonoTime now = base::mono_time();
+    if (current) {
+      co_await pause_wake.changed();
+    } else if (!hurry && now < next_dial) {
+      co_await pause_wake.changed_within(next_dial - now);
     } else {
-      reason = client.error();
+      redirected = std::exchange(hurry, false);
+      next_dial = draw_time(longest_pause() / 2, longest_pause());
+      begin_attempt();
     }
-    if (stopped) break;
-    reason = explain(std::move(reason));
-    log("no session with the manager at " + address + ": " + reason.message);
-    if (was_established && events.on_connected) events.on_connected(false, reason.message);
-    const bool lasting =
-        reason.kind == ErrorKind::unauthenticated || reason.kind == ErrorKind::too_large;
-    if (lasting && !refused && !stopped) {
-      refused = true;
-      if (events.on_refused) events.on_refused(reason);
-    }
-    co_await wait_before_next(was_established && base::mono_time() - began > kStableSession);
   }
-  current.reset();
 }
 
-asio::awaitable<void> AgentSession::State::wait_before_next(bool good) {
-  if (good) pause = options.pause_min;
-  if (stopped || hurry) co_return;
-  std::uniform_int_distribution<int64_t> draw(options.pause_min.count() / 2, pause.count());
-  const milliseconds time(draw(random));
-  pause = std::min(pause * 2, options.pause_max);
-  co_await pause_wake.changed_within(time);
-  redirected = false;
+// A majority of the managers knows the leader. So one of the next size/2 + 1 dials finds it.
+milliseconds AgentSession::State::longest_pause() const {
+  const auto dials = static_cast<int64_t>(options.managers.size() / 2 + 1);
+  return std::min(options.pause_max, dispatcher::kSearchMax / dials);
+}
+
+// Dials the manager that failed longest ago, of those that aren't being tried.
+void AgentSession::State::begin_attempt() {
+  std::vector<std::string> idle;
+  for (const ManagerAddress& manager : options.managers) {
+    if (!attempts.contains(manager.address)) idle.push_back(manager.address);
+  }
+  if (idle.empty()) return;
+  std::ranges::shuffle(idle, random);
+  const std::string address =
+      std::ranges::min(idle, {}, [this](const std::string& one) { return turns[one]; });
+  attempts[address] = nullptr;
+  spawn(attempt(address));
+}
+
+asio::awaitable<void> AgentSession::State::attempt(std::string address) {
+  transport::ClientOptions dial;
+  dial.root_pem = options.credentials.root_pem;
+  dial.credentials = options.credentials;
+  dial.cluster = options.credentials.identity.cluster;
+  dial.connect_timeout = options.connect_timeout;
+  const model::NodeRole role = options.credentials.identity.role;
+  Result<std::unique_ptr<RpcClient>> client =
+      co_await async::catching(RpcClient::connect(loop, address, std::move(dial)));
+  LinkPtr link;
+  if (!client) {
+    announce_failure(address, link, client.error());
+  } else if (!stopped && !current && role == options.credentials.identity.role) {
+    link = attempts[address] = std::make_shared<Link>(loop, std::move(*client), address);
+    Error reason = co_await serve(link);
+    announce_failure(address, link, std::move(reason));
+  }
+  end_attempt(address, link);
+}
+
+// `link` is null if there was no connection.
+void AgentSession::State::announce_failure(const std::string& address, const LinkPtr& link,
+                                           Error reason) {
+  if (stopped || (current && current != link)) return;
+  reason = explain(std::move(reason));
+  log("no session with the manager at " + address + ": " + reason.message);
+  if (current && events.on_connected) events.on_connected(false, reason.message);
+  const bool lasting =
+      reason.kind == ErrorKind::unauthenticated || reason.kind == ErrorKind::too_large;
+  if (lasting && !refused && !stopped) {
+    refused = true;
+    if (events.on_refused) events.on_refused(reason);
+  }
+}
+
+// Decides when the next attempt begins. While another one is under way, that keeps its head start:
+// a busy leader is slow to answer, and its followers must not be dialled all the more.
+void AgentSession::State::end_attempt(const std::string& address, const LinkPtr& link) {
+  attempts.erase(address);
+  turns[address] = ++last_turn;
+  const bool stood = link && link == current;
+  if (stood) {
+    current.reset();
+    next_dial = base::MonoTime::max();
+    if (base::mono_time() - link->began > kStableSession) pause = options.pause_min;
+  }
+  if (link && link->redial) {
+    dial_first(address);
+    next_dial = base::mono_time();
+  } else if (stood || (attempts.empty() && !hurry)) {
+    next_dial = std::min(next_dial, draw_time(options.pause_min / 2, pause));
+    pause = std::min(pause * 2, longest_pause());
+  }
+  pause_wake.notify();
 }
 
 asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
-  if (hurry) co_return Error{ErrorKind::cancelled, "this node has changed meanwhile"};
-  current = link;
   spawn(session_stream(link));
   link->first.expires_after(kFirstItem);
   link->first.async_wait([link](const boost::system::error_code& code) {
@@ -231,7 +287,6 @@ asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
   Error reason = co_await link->client->closed();
   if (link->reason) reason = *link->reason;
   link->close(reason);  // wakes the timers of the link
-  if (current == link) current.reset();
   co_return reason;
 }
 
@@ -393,10 +448,10 @@ Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::Sess
   SKEP_TRY(take_managers(item));
   const Error why{ErrorKind::unavailable, "the manager at " + link->address + " is not the leader"};
   if (!item.managers().empty()) {
-    next_manager = 0;
+    const std::string& leader = options.managers.front().address;
+    dial_first(leader);
     // Back off if two managers keep redirecting to each other.
-    hurry = !redirected;
-    redirected = true;
+    hurry = !redirected && !attempts.contains(leader);
   }
   link->close(why);
   return {};
@@ -413,7 +468,9 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
   }
   if (managers == options.managers) return {};
   options.managers = std::move(managers);
-  next_manager = random() % options.managers.size();
+  std::erase_if(turns, [this](const auto& turn) {
+    return std::ranges::count(options.managers, turn.first, &ManagerAddress::address) == 0;
+  });
   if (events.on_managers && !stopped) events.on_managers(options.managers);
   return {};
 }
@@ -421,7 +478,10 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
 void AgentSession::State::mark_established(const LinkPtr& link) {
   link->first.cancel();
   refused = false;
-  redirected = false;
+  current = link;
+  for (const auto& [address, other] : attempts) {
+    if (other && other != link) other->close({ErrorKind::cancelled, "another manager leads"});
+  }
   log("session with the manager at " + link->address + " stands");
   spawn(assignments(link));
   spawn(beats(link));
@@ -469,8 +529,9 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     if (now_trusted != link->told) codec::encode(now_trusted, request.mutable_trust());
     const base::MonoTime next = base::mono_time() + link->beat;
     std::string payload = request.SerializeAsString();
-    const Result<std::string> answer = co_await link->client->call(
-        Method::heartbeat, std::move(payload), std::max(link->beat, kBeatDeadlineMin));
+    const milliseconds deadline = std::max(link->beat, dispatcher::kBeatDeadlineMin);
+    const Result<std::string> answer =
+        co_await link->client->call(Method::heartbeat, std::move(payload), deadline);
     if (!answer) {
       link->close(answer.error());
       co_return;
@@ -537,16 +598,22 @@ asio::awaitable<void> AgentSession::State::answer_network_check(LinkPtr link) {
 }
 
 void AgentSession::State::reconnect(const std::string& why) {
-  hurry = true;
+  if (attempts.empty()) next_dial = base::mono_time();
   pause_wake.notify();
-  if (current) current->close(Error{ErrorKind::cancelled, why});
+  for (const auto& [address, link] : attempts) {
+    if (!link) continue;
+    link->redial = true;
+    link->close(Error{ErrorKind::cancelled, why});
+  }
 }
 
 void AgentSession::State::stop() {
   if (stopped) return;
   stopped = true;
   pause_wake.notify();
-  if (current) current->close(Error{ErrorKind::cancelled, "this agent is stopping"});
+  for (const auto& [address, link] : attempts) {
+    if (link) link->close(Error{ErrorKind::cancelled, "this agent is stopping"});
+  }
 }
 
 AgentSession::AgentSession(asio::any_io_executor loop, SessionOptions options, SessionEvents events)

@@ -3,7 +3,9 @@
 // A single connection to one manager carries a Session stream (the node's row, manager addresses,
 // heartbeat interval), an Assignments stream, heartbeats and status reports. If it is lost for any
 // reason, the session dials the next manager after a random delay, so that ten thousand nodes don't
-// reconnect at once. The delay's upper bound doubles from 100 ms to 1 s.
+// reconnect at once. The delay's upper bound doubles from 100 ms to 1 s, or less with several
+// managers. One that doesn't answer is waited for, but the next is dialled meanwhile. So a leader is
+// found within dispatcher::kSearchMax, whichever minority of the managers is gone.
 //
 // Guarantees: `on_assignments` receives only full states. Deltas are applied here, and a gap
 // triggers a new request. A report is resent, across reconnects, until a manager commits it or a
@@ -58,8 +60,6 @@ struct SessionOptions {
   raft::Generation generation;
   model::NodeDescription description;
   uint64_t seed = 0;  // for the backoff jitter
-  // These add up to well below the 3 s lease. A returning manager grants one lease, and a node that
-  // reconnects after it expires is considered dead.
   std::chrono::milliseconds pause_min{100};
   std::chrono::milliseconds pause_max{1'000};
   std::chrono::milliseconds connect_timeout{1'500};

@@ -16,14 +16,15 @@ FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired
 
 void FailureDetector::start() {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (cluster) leases_.set_beat(cluster->spec.heartbeat_period);
-  // Earlier heartbeats are unknown, so every live node gets a full lease, and a restarting daemon
-  // gets the extension it was granted.
+  if (!cluster) return;  // and no node
+  leases_.set_beat(cluster->spec.heartbeat_period);
+  // Every live node gets the time to find this leader, and a restarting daemon gets the extension
+  // it was granted.
+  const std::chrono::nanoseconds first = dispatcher::first_lease(cluster->spec.heartbeat_period);
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
     const std::chrono::nanoseconds away = node->status.away_until - queue_.now();
-    leases_.renew(node->id, base::mono_now(),
-                  std::clamp(away, std::chrono::nanoseconds(0), kAwayMax));
+    leases_.renew(node->id, base::mono_now(), std::max(first, std::min(away, kAwayMax)));
   });
   arm_timer();
 }
@@ -55,6 +56,8 @@ asio::awaitable<Status> FailureDetector::submit_for(model::NodeId node, Queue::R
   };
   const Regrant afterwards{*this, alive_, node};
   renew(node, kAwayMax);
+  SKEP_CO_TRY(co_await queue_.member().read());
+  if (afterwards.alive.expired()) co_return manager_stopping();
   co_return co_await queue_.submit(std::move(request));
 }
 

@@ -35,6 +35,8 @@ class FailureDetector {
   void renew(model::NodeId node, std::chrono::nanoseconds keep = {});
   // Runs a node's request through the queue. The node sends no heartbeat until it has the answer,
   // so its lease doesn't run down while this manager's disk or followers are slow.
+  // Fails unless a majority confirms this leader, even if the request changes nothing. A deposed
+  // leader would send the node older assignments than it has.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
   void forget(model::NodeId node) { leases_.forget(node); }
   void set_heartbeat_period(std::chrono::nanoseconds period) { leases_.set_beat(period); }

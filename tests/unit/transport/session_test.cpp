@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
+#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
@@ -36,6 +37,7 @@ struct Stage {
   NodeCredentials worker = world.node(9, model::NodeRole::worker);
   std::unique_ptr<RpcServer> server;
   uint16_t port = 0;
+  std::vector<asio::ip::tcp::acceptor> silent;  // further managers, which never answer
   bool removed = false;
   raft::Generation group{1};                  // what the manager says
   std::vector<raft::Generation> generations;  // for the node to persist
@@ -55,6 +57,7 @@ struct Stage {
   std::vector<bool> connections;
 
   ~Stage() {
+    silent.clear();
     server.reset();
     world.settle();
   }
@@ -127,6 +130,11 @@ struct Stage {
     rpc::Manager* entry = item.add_managers();
     entry->set_node(codec::encode_id(manager.identity.node));
     entry->set_address("127.0.0.1:" + std::to_string(port));
+    for (const asio::ip::tcp::acceptor& other : silent) {
+      rpc::Manager* more = item.add_managers();
+      more->set_node(codec::encode_id(model::NodeId{{1, other.local_endpoint().port()}}));
+      more->set_address("127.0.0.1:" + std::to_string(other.local_endpoint().port()));
+    }
     item.set_heartbeat_ms(50);
     item.set_generation(group.value);
     return item.SerializeAsString();
@@ -149,6 +157,7 @@ struct Stage {
     options.description.hostname = "first";
     options.pause_min = std::chrono::milliseconds(5);
     options.pause_max = std::chrono::milliseconds(20);
+    options.connect_timeout = std::chrono::minutes(1);
     agent::SessionEvents events;
     events.on_assignments = [this](const AssignmentSet& set) { sets.push_back(set); };
     events.on_node = [this](const model::Node& row) { rows.push_back(row); };
@@ -204,6 +213,20 @@ TEST_CASE("after a manager restart the session reconnects and requests the full 
   stage.world.until([&] { return stage.sets.size() == 2 && stage.states.size() == 1; });
   CHECK(stage.sessions == 2);
   CHECK(stage.connections == std::vector<bool>{true, false, true});
+}
+
+// Regression: a node waited for each manager in turn, and missed its first lease at a new leader.
+TEST_CASE("managers that don't answer don't delay the search for the leader") {
+  Stage stage;
+  const asio::ip::tcp::endpoint any_port(asio::ip::address_v4::loopback(), 0);
+  for (int i = 0; i < 2; ++i) stage.silent.emplace_back(stage.world.loop, any_port);
+  stage.serve();
+  const auto session = stage.session();
+  stage.world.until([&] { return stage.managers.size() == 3; });
+  stage.server.reset();
+  stage.serve();
+  stage.world.until([&] { return stage.connections.size() == 3; });
+  CHECK(session->connected());
 }
 
 TEST_CASE("after a gap the full state is requested on the same session") {

@@ -1,0 +1,52 @@
+// What the failure detector adds to the rules of leases: the first lease, and who may grant one.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/dispatch/failure_detector.hpp"
+
+#include "tests/unit/manager/managers.hpp"
+
+namespace skep::manager {
+
+// Regression: a node that was still waiting for the old leader's answer was declared down.
+TEST_CASE("the first lease covers the search for the leader, however short the heartbeat is") {
+  Managers group(1);
+  REQUIRE(group.submit(1, [](store::Draft& draft) {
+    model::Cluster cluster = *draft.cluster();
+    cluster.spec.heartbeat_period = std::chrono::milliseconds(50);
+    draft.put(std::move(cluster));
+    return planner::node_ready(draft, Managers::node_id(1), {}, "192.0.2.1", {});
+  }));
+  bool expired = false;
+  const auto alive = std::make_shared<int>();
+  FailureDetector detector(
+      group.loop, group.queue(1), [&](model::NodeId) { expired = true; }, alive);
+  detector.start();
+  CHECK_FALSE(group.reaches([&] { return expired; }, dispatcher::kBeatDeadlineMin));
+}
+
+// Regression: a session that changed no row needed no majority, so a deposed leader accepted it.
+TEST_CASE("a leader that is cut off accepts no session, although it still thinks that it leads") {
+  Managers group(2);
+  group.put_manager(2);
+  group.run_until([&] {
+    return group.configuration(1).is_voter(raft::RaftId{2}) && !group.configuration(1).is_joint();
+  });
+  const auto alive = std::make_shared<int>();
+  FailureDetector detector(
+      group.loop, group.queue(1), [](model::NodeId) {}, alive);
+  const auto is_accepted = [&] {
+    std::optional<Status> answer;
+    const Queue::Request no_change = [](store::Draft&) { return Status{}; };
+    asio::co_spawn(group.loop, detector.submit_for(Managers::node_id(2), no_change),
+                   [&](const std::exception_ptr&, Status status) { answer = std::move(status); });
+    group.run_until([&] { return answer.has_value(); });
+    return answer->has_value();
+  };
+  CHECK(is_accepted());
+  group.run_until(
+      [&] { return group.node(2)->manager->reachability == model::Reachability::reachable; });
+  group.silent = {1};
+  REQUIRE(group.queue(1).leading());
+  CHECK_FALSE(is_accepted());
+}
+
+}  // namespace skep::manager
