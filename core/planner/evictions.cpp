@@ -11,6 +11,7 @@
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/scheduler.hpp"
+#include "core/store/files.hpp"
 
 namespace skep::planner {
 namespace {
@@ -52,6 +53,16 @@ std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task&
     if (other->id != task.id && other->wanted()) others.push_back(other);
   });
   return others;
+}
+
+// A secret or config may have been removed while the task wasn't wanted.
+bool has_files(const store::View& view, const Task& task) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  return std::ranges::all_of(model::kFileKinds, [&](const model::FileKind* kind) {
+    return std::ranges::all_of(spec->task.container.*kind->references, [&](const auto& reference) {
+      return store::file_of(view, *kind, reference) != nullptr;
+    });
+  });
 }
 
 // The node will never report again.
@@ -167,7 +178,9 @@ void Evictions::check_lost(store::Draft& draft, const Task& task, const model::N
   const bool has_networks = std::ranges::all_of(
       task.addresses,
       [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
-  const bool may_stay = !replaced && has_networks && !task.ended() && !is_drained(node);
+  const bool can_run =
+      has_networks && (task.status.state == TaskState::running || has_files(draft, task));
+  const bool may_stay = !replaced && can_run && !task.ended() && !is_drained(node);
   if (may_stay && is_down(node)) return watch(task);
   Task settled = task;
   settled.lost_node = false;

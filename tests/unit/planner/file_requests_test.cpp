@@ -152,6 +152,24 @@ TEST_CASE_METHOD(SecretWorld, "a secret can't be removed while a task may still 
   CHECK(remove("new"));  // although its tasks haven't stopped, as `stack rm` needs it
 }
 
+// Regression: the task was wanted again, and its node was told to start it without the secret.
+TEST_CASE_METHOD(SecretWorld,
+                 "a lost task that has yet to start doesn't return without its secret") {
+  wanted.mode = model::Replicated{3};
+  REQUIRE(use(wanted.task.container.secrets));
+  lose(0);
+  REQUIRE(use({next}));
+  REQUIRE(remove("old"));
+  regain(0);
+  size_t kept = 0;
+  for (const auto& task : tasks(db)) {
+    if (!task->wanted() || store().spec_of(*task)->task == wanted.task) continue;
+    ++kept;
+    CHECK(task->status.state == model::TaskState::running);
+  }
+  CHECK(kept == 2);
+}
+
 TEST_CASE_METHOD(SecretWorld, "a rollback never leads to a spec whose secret is gone") {
   wanted.update.emplace().failure_action = model::UpdateFailureAction::rollback;
   REQUIRE(use({next}));
