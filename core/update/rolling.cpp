@@ -54,6 +54,14 @@ bool is_active(const std::optional<model::UpdateStatus>& status) {
          (status->state == UpdateState::updating || status->state == UpdateState::rollback_started);
 }
 
+// A rollback may complete while slots keep their old task. Its settings still apply to those.
+model::UpdateConfig config_for(const std::optional<model::UpdateStatus>& status,
+                               const model::ServiceSpec& spec) {
+  const bool back =
+      is_rollback(status) || (status && status->state == UpdateState::rollback_completed);
+  return (back ? spec.rollback : spec.update).value_or(model::UpdateConfig{});
+}
+
 void earliest(std::optional<model::WallTime>& time, model::WallTime other) {
   if (!time || other < *time) time = other;
 }
@@ -69,8 +77,7 @@ class UpdatePass {
         ids_(ids),
         match_(draft, *service_),
         status_(service_->update_status),
-        config_((is_rollback(status_) ? spec_->rollback : spec_->update)
-                    .value_or(model::UpdateConfig{})),
+        config_(config_for(status_, *spec_)),
         deadline_(
             model::progress_deadline(spec_->labels).value_or(model::kProgressDeadlineDefault)) {}
 
@@ -89,6 +96,7 @@ class UpdatePass {
   bool is_slot_down(const SlotTasks& slot, bool adopting);
   bool is_unfinished(const SlotTasks& slot) const;
   bool to_change(const SlotTasks& slot);
+  bool may_try_again(const SlotTasks& slot);
   void count_progress();
   bool waits_for_a_node(const SlotTasks& slot, const Task& task) const;
   model::WallTime free_since(const SlotTasks& slot, const Task& task);
@@ -285,7 +293,10 @@ bool UpdatePass::is_slot_down(const SlotTasks& slot, bool adopting) {
   if (!slot.next || serves(*slot.next) || slot.next->status.state < TaskState::ready) return false;
   const bool starts = slot.next->start_at <= now_ || (adopting && is_unfinished(slot));
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
-  return starts && std::ranges::any_of(slot.all, is_old) &&
+  // Without history, an old task leaves no trace once it has ended.
+  const store::Row<model::Cluster> cluster = draft_.cluster();
+  const bool may_have_had_one = cluster && cluster->spec.task_history_limit == 0;
+  return starts && (may_have_had_one || std::ranges::any_of(slot.all, is_old)) &&
          std::ranges::none_of(slot.old, [](const TaskRow& task) { return serves(*task); });
 }
 
@@ -297,10 +308,18 @@ bool UpdatePass::is_unfinished(const SlotTasks& slot) const {
 }
 
 bool UpdatePass::to_change(const SlotTasks& slot) {
-  if (slot.next || slot.tried) return false;
-  if (!slot.old.empty()) return true;
+  if (slot.next) return false;
+  if (!slot.old.empty()) return !slot.tried || may_try_again(slot);
   // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
-  return match_.outdated(orchestrator::newest(slot.all));
+  return !slot.tried && match_.outdated(orchestrator::newest(slot.all));
+}
+
+// A slot that was tried normally has a next task until the restart policy gives up. But a paused
+// node gets no restart, and an old task that returns with its node displaces the next one.
+bool UpdatePass::may_try_again(const SlotTasks& slot) {
+  std::vector<TaskRow> tries = slot.all;
+  std::erase_if(tries, [this](const TaskRow& task) { return match_.outdated(*task); });
+  return orchestrator::may_restart(draft_, orchestrator::newest(tries), now_);
 }
 
 // When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
@@ -401,6 +420,14 @@ size_t UpdatePass::adopt() {
         begin(slot);
         ++busy_;
       }
+      continue;
+    }
+    // Under start-first, a task that was placed to follow a serving one is placed anew, beside it.
+    const auto is_awaited = [&](const TaskRow& old) { return task->start_after == old->id; };
+    if (config_.order == UpdateOrder::start_first && std::ranges::any_of(slot.old, is_awaited)) {
+      dismiss(*task);
+      slot.next = nullptr;
+      slot.tried = false;
       continue;
     }
     Task next = *task;
@@ -528,21 +555,22 @@ Watch UpdatePass::run(const std::vector<Failure>& failures) {
         slots_, [this](const auto& entry) { return to_change(entry.second); }));
   };
   size_t count = due();
-  const bool adopting = is_active(status_) ? status_->slots == 0 : !is_paused(status_) && count > 0;
+  if (!is_active(status_) && !is_paused(status_) && count > 0) {
+    status_ = model::UpdateStatus{};
+    status_->started_at = now_;
+    status_->message = "update in progress";
+    config_ = config_for(status_, *spec_);
+  }
+  const bool adopting = is_active(status_) && status_->slots == 0;
   slots_down_ = static_cast<size_t>(std::ranges::count_if(
       slots_, [&](const auto& entry) { return is_slot_down(entry.second, adopting); }));
   for (auto& [key, slot] : slots_) let_take_over(slot);
-  if (is_paused(status_) || (!is_active(status_) && count == 0)) {
+  if (!is_active(status_)) {
     recheck_reached(count);
     store_status();
     return watch_;
   }
-  if (!is_active(status_)) {
-    status_ = model::UpdateStatus{};
-    status_->started_at = now_;
-    status_->message = "update in progress";
-  }
-  if (status_->slots == 0) {
+  if (adopting) {
     // When continuing an earlier update, measure failures against all slots, since the others are
     // already updated.
     status_->slots = adopt() == 0 && count != 0 ? count : slots_.size();
