@@ -70,6 +70,20 @@ Status check_slots(const Decision& decision, const Slots& slots) {
                 std::to_string(wanted));
 }
 
+// Whether the update has just created a task here. Restarts and evictions don't wait for an update,
+// so one that replaces a task which ended or must leave its node doesn't count.
+bool is_begun(const Decision& decision, model::Slot slot, const SlotTasks& tasks) {
+  bool replaces = false;
+  decision.before.each_task_of_slot(decision.service.id, slot, [&](const TaskRow& before) {
+    const TaskRow task = decision.after.task(before->id);
+    replaces |= before->wanted() && before->node &&
+                (!task || task->ended() || !may_stay(decision.after, *task));
+  });
+  return !replaces && std::ranges::any_of(tasks, [&](const TaskRow& task) {
+    return task->by_update && !decision.before.task(task->id);
+  });
+}
+
 // Users may lower the parallelism at any time, so it counts only when a slot is begun or stopped.
 Status check_parallelism(const Decision& decision, const Slots& slots) {
   const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
@@ -87,12 +101,7 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
              !is_current(decision.after, decision.service, *task);
     };
     const bool old_serves = has([&](const TaskRow& task) { return is_old(task) && serves(task); });
-    begins |= old_serves && has([&](const TaskRow& task) {
-                return task->by_update && !decision.before.task(task->id);
-              }) &&
-              std::ranges::count_if(tasks, [&](const TaskRow& task) {
-                return task->by_update && !is_old(task);
-              }) == 1;
+    begins |= old_serves && is_begun(decision, slot.first, tasks);
     changing += has([&](const TaskRow& task) {
       if (!is_live(task) || !task->by_update || is_old(task)) return false;
       if (serves(task)) return task->status.applied_at + config.delay > decision.time;
