@@ -56,7 +56,13 @@ void add_host_owners(const store::View& view, model::ServiceId self, PortOwners&
     if (service->id == self || spec->task.host_ports.empty()) return;
     add_owner(owners, spec->task.host_ports, service->id);
     view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
-      if (task->wanted()) add_owner(owners, task->status.host_ports, service->id);
+      // A node must not be able to block any other number for the whole cluster.
+      PortList chosen = task->status.host_ports;
+      std::erase_if(chosen, [](const PortConfig& port) {
+        return port.published < model::kHostPortChosenMin ||
+               port.published > model::kHostPortChosenMax;
+      });
+      if (task->wanted()) add_owner(owners, chosen, service->id);
     });
   });
 }

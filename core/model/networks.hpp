@@ -20,6 +20,11 @@ inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
+// The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
+// below the kernel's ephemeral ports, which not every balancer can publish.
+inline constexpr uint16_t kHostPortChosenMin = 29000;
+inline constexpr uint16_t kHostPortChosenMax = 29999;
+
 // The networks of a node that a service can name. They have no rows, and these names are their ids.
 inline constexpr const char* kHostNetwork = "host";
 inline constexpr const char* kBridgeNetwork = "bridge";

@@ -630,7 +630,7 @@ struct TaskStatus {
   bool health_checked = false;
   // Its health check has failed, and its node is stopping it. It gets no new connections.
   bool unhealthy = false;
-  // The host-mode ports that lead to the task, each with its number. Empty once it has ended.
+  // The host-mode ports that lead to the task, each with its number. Void once it has ended.
   std::vector<PortConfig> host_ports = {};
   bool operator==(const TaskStatus&) const = default;
 };

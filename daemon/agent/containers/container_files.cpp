@@ -7,7 +7,6 @@
 #include <sstream>
 #include <system_error>
 
-#include "core/model/networks.hpp"
 #include "daemon/base/folders.hpp"
 
 namespace skep::agent {
@@ -42,10 +41,10 @@ std::string extra_hosts(const model::ContainerSpec& spec, std::string_view gatew
   return text;
 }
 
-// A task on the host network gets the node's file, in which the node's own name is found.
 std::string node_hosts_text(const model::ContainerSpec& spec) {
   std::ostringstream text;
   text << std::ifstream("/etc/hosts").rdbuf();
+  if (text.str().empty()) return hosts_text(spec, "", "", "127.0.0.1");
   return text.str() + "\n" + extra_hosts(spec, "127.0.0.1");
 }
 
@@ -78,13 +77,15 @@ Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& sp
   return write_file(files.hosts(), hosts_text(spec, hostname, address, gateway));
 }
 
+Status copy_node_hosts(const ContainerFiles& files, const model::ContainerSpec& spec) {
+  return write_file(files.hosts(), node_hosts_text(spec));
+}
+
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname, std::string_view resolv) {
   SKEP_TRY(base::make_folder(files.folder, base::FolderMode::closed));
   SKEP_TRY(write_file(files.hostname(), std::string(hostname) + "\n"));
   SKEP_TRY(write_file(files.resolv(), resolv));
-  if (model::joins(task, model::kHostNetwork))
-    return write_file(files.hosts(), node_hosts_text(task.container));
   return rewrite_hosts(files, task.container, hostname, "", "");
 }
 

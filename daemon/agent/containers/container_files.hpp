@@ -33,6 +33,8 @@ Status write_container_files(const ContainerFiles& files, const model::TaskSpec&
 // Call once the container has an address.
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,
                      std::string_view hostname, std::string_view address, std::string_view gateway);
+// Call instead on the host network. Blocks, because the node's file may be large.
+Status copy_node_hosts(const ContainerFiles& files, const model::ContainerSpec& spec);
 // Removes a folder recursively. Succeeds if it doesn't exist.
 Status remove_folder(const std::string& folder);
 

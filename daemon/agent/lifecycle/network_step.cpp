@@ -28,11 +28,16 @@ class NetworkStep final : public ContainerStep {
     const ContainerConfig& config = container_.config;
     TaskNetworks& networks = container_.node.networks;
     SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));
-    if (model::joins(config.spec, model::kHostNetwork)) co_return Status();  // it has no address
+    const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
+    if (model::joins(config.spec, model::kHostNetwork)) {
+      std::function<Status()> copy = [files, spec = config.spec.container] {
+        return copy_node_hosts(files, spec);
+      };
+      co_return co_await container_.node.disk.run(std::move(copy));
+    }
     const std::vector<ContainerNetwork> shown = networks.shown(container_.stored.endpoints);
     // Programs advertise their hostname's address to peers, so use the first overlay's, if any.
     const std::string& address = shown[shown.size() > 1 ? 1 : 0].address;
-    const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
     co_return rewrite_hosts(files, config.spec.container, container_hostname(config), address,
                             shown.front().gateway);
   }

@@ -5,6 +5,8 @@
 
 #include <utility>
 
+#include "core/model/networks.hpp"
+
 namespace skep::agent {
 
 std::set<model::Port> HostPorts::candidates(const List& wanted) {
@@ -15,7 +17,7 @@ std::set<model::Port> HostPorts::candidates(const List& wanted) {
     if (port.published == 0) to_choose.insert(port.protocol);
   }
   for (const model::PortProtocol protocol : to_choose) {
-    for (uint16_t number = kChosenMin; number <= kChosenMax; ++number)
+    for (uint16_t number = model::kHostPortChosenMin; number <= model::kHostPortChosenMax; ++number)
       ports.insert({number, protocol});
   }
   return ports;
@@ -37,7 +39,7 @@ Result<HostPorts::List> HostPorts::claim(model::TaskId task, model::Ipv4 address
     }
     taken.insert(port.on_node());
   }
-  constexpr uint64_t kCount = kChosenMax - kChosenMin + 1;
+  constexpr uint64_t kCount = model::kHostPortChosenMax - model::kHostPortChosenMin + 1;
   uint64_t tried = 0;
   for (model::PortConfig& port : wanted) {
     while (port.published == 0) {
@@ -46,7 +48,8 @@ Result<HostPorts::List> HostPorts::claim(model::TaskId task, model::Ipv4 address
                     "no host-mode port left from 29000 to 29999; give a published port");
       }
       const uint64_t offset = (task.bits.low % kCount + tried++) % kCount;
-      const model::Port next{static_cast<uint16_t>(kChosenMin + offset), port.protocol};
+      const model::Port next{static_cast<uint16_t>(model::kHostPortChosenMin + offset),
+                             port.protocol};
       if (!taken.contains(next) && !listening.contains(next) && !published.contains(next))
         port.published = next.number;
     }

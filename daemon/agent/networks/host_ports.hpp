@@ -23,11 +23,6 @@ class HostPorts {
  public:
   using List = std::vector<model::PortConfig>;
 
-  // The numbers that a node chooses from. They are below those of the allocator, and below the
-  // kernel's ephemeral ports, which not every balancer can publish.
-  static constexpr uint16_t kChosenMin = 29000;
-  static constexpr uint16_t kChosenMax = 29999;
-
   // The ports that claim() might give for `wanted`.
   static std::set<model::Port> candidates(const List& wanted);
 

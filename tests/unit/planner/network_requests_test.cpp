@@ -286,8 +286,10 @@ TEST_CASE("a host-mode port whose number a node chose is taken too") {
   NetworkWorld world(1);
   const model::ServiceId any = world.create(publishing("any", {host_port(0)}));
   world.agents_obey();
-  world.edit(world.tasks(any)[0]->id,
-             [](model::Task& task) { task.status.host_ports = {host_port(29000)}; });
+  world.edit(world.tasks(any)[0]->id, [](model::Task& task) {
+    task.status.host_ports = {host_port(29000), host_port(443)};
+  });
+  CHECK(world.add_service(publishing("despite-a-false-report", {port(443)})));
   CHECK(outcome(world.add_service(publishing("mesh", {port(29000)}))).starts_with("400"));
   CHECK_FALSE(world.tasks(world.create(publishing("fixed", {host_port(29000)})))[0]->node);
   CHECK(world.tasks(world.create(publishing("other", {host_port(0)})))[0]->node);
