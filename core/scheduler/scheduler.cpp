@@ -178,6 +178,19 @@ class Candidates {
   Branch* best_ = nullptr;
 };
 
+// A task that waits for one which is still wanted goes last. It would take the room of a slot that
+// has nothing else, and can have its predecessor's instead.
+std::vector<std::pair<model::Slot, model::TaskId>> by_urgency(const store::View& view,
+                                                              const store::TasksBySlot& tasks) {
+  std::vector<std::pair<model::Slot, model::TaskId>> order(tasks.begin(), tasks.end());
+  std::ranges::stable_partition(order, [&](const auto& entry) {
+    const store::Row<Task> task = view.task(entry.second);
+    const store::Row<Task> old = task && task->start_after ? view.task(task->start_after) : nullptr;
+    return !old || !old->wanted();
+  });
+  return order;
+}
+
 // An empty `node` leaves the task unplaced.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   Task task = before;
@@ -212,7 +225,7 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   Copies copies(draft, demand);
   std::optional<Candidates> candidates;  // all nodes, or the one that the task is pinned to
   std::optional<std::string> reason;     // shared by the tasks that have the same candidates
-  for (const auto& [slot, id] : tasks) {
+  for (const auto& [slot, id] : by_urgency(draft, tasks)) {
     const store::Row<Task> task = draft.task(id);
     if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
     if (!candidates || slot.node) {

@@ -100,6 +100,7 @@ class UpdatePass {
   void count_progress();
   bool waits_for_a_node(const SlotTasks& slot, const Task& task) const;
   model::WallTime free_since(const SlotTasks& slot, const Task& task);
+  bool is_overdue(const SlotTasks& slot, const Task& task);
   bool failed_too_often(const std::vector<Failure>& failures);
   void apply_failure_action();
   size_t adopt();
@@ -290,8 +291,14 @@ void UpdatePass::let_take_over(SlotTasks& slot) {
 // Whether its old task was stopped and the next one is about to run. `adopting`: this pass will call
 // adopt(), which ends restart delays.
 bool UpdatePass::is_slot_down(const SlotTasks& slot, bool adopting) {
-  if (!slot.next || serves(*slot.next) || slot.next->status.state < TaskState::ready) return false;
-  const bool starts = slot.next->start_at <= now_ || (adopting && is_unfinished(slot));
+  if (!slot.next || serves(*slot.next)) return false;
+  const Task& next = *slot.next;
+  const bool adopted = adopting && is_unfinished(slot);
+  // A newer update may have replaced the task for which the old one was stopped.
+  const bool prepares = is_active(status_) && (next.by_update || adopted) &&
+                        !waits_for_a_node(slot, next) && !is_overdue(slot, next);
+  if (next.status.state < TaskState::ready && !prepares) return false;
+  const bool starts = next.start_at <= now_ || adopted;
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
   // Without history, an old task leaves no trace once it has ended.
   const store::Row<model::Cluster> cluster = draft_.cluster();
@@ -334,6 +341,11 @@ model::WallTime UpdatePass::free_since(const SlotTasks& slot, const Task& task) 
     if (other->ended()) since = std::max(since, other->status.applied_at);
   }
   return since;
+}
+
+bool UpdatePass::is_overdue(const SlotTasks& slot, const Task& task) {
+  const model::WallTime since = free_since(slot, task);
+  return since && since + deadline_ <= now_;
 }
 
 // For example, a task that lost its node and finds no other. It waits like any other task and
