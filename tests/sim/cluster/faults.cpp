@@ -89,8 +89,9 @@ void Faults::restart(size_t host, Time until) {
   nodes_[host]->stop([this, host, until] { start_at(host, std::max(until, machines_.now())); });
 }
 
+// A single manager's lag stops all leases, also that of its own node.
 void Faults::stall(size_t host, Time until) {
-  checks_.excuse(host, until);
+  if (host != 0 || managers_ > 1) checks_.excuse(host, until);
   hit_[host] = machines_.host(host).process->stalled = true;
   at(until, [this, host] {
     machines_.note(What::fault, host, "the stall ends");

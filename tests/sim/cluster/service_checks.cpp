@@ -124,6 +124,22 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
                 " at once, with a parallelism of " + std::to_string(config.parallelism));
 }
 
+// Whether nothing serves in the slot, and the update can't wait for it: its task has failed, so
+// the failure action decides; or it has no node while one is closed, and may need the room that the
+// next swap frees.
+bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
+  bool closed = false;
+  decision.after.each_node([&](const store::Row<model::Node>& node) {
+    closed |= node->spec.availability != model::NodeAvailability::active || is_down(node);
+  });
+  return std::ranges::none_of(tasks, serves) &&
+         std::ranges::any_of(tasks, [&](const TaskRow& task) {
+           const bool retries =
+               is_live(task) && !task->by_update && !decision.before.task(task->id);
+           return retries || (is_live(task) && !task->node && closed);
+         });
+}
+
 model::Nanoseconds grace_of(const Decision& decision, const model::Task& task) {
   const model::Labels& labels = decision.after.spec_of(decision.service)->labels;
   const auto label = labels.find(std::string(model::kNodeLossGraceLabel));
@@ -209,6 +225,7 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
   for (const auto& [name, tasks] : slots) {
     if (std::ranges::any_of(tasks, &model::Task::wanted)) filled.insert(name);
     serving += std::ranges::any_of(tasks, serves);
+    if (is_left_behind(decision, tasks)) floor_.reset();
     live += static_cast<uint64_t>(std::ranges::count_if(tasks, is_live));
   }
   const uint64_t replicas = filled.size();

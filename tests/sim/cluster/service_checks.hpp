@@ -6,7 +6,8 @@
 //   - An update begins no more slots at a time than its parallelism, and stops no more.
 //   - It stays above its floor: all replicas serve with start-first, and all but the parallelism with
 //     stop-first. This holds from the time that all serve, until a task dies, one of its nodes is lost
-//     or the service is scaled. Faults of the managers and images that can't be pulled are no excuse.
+//     or the service is scaled. Faults of the managers are no excuse, nor is an image that can't be pulled
+//     while the slot's old task serves.
 //   - A task on a silent node keeps its grace period, and no longer. A drained node is left.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
