@@ -45,10 +45,6 @@ bool is_current(const store::View& view, const model::Service& service, const mo
   return view.spec_of(task)->task == view.spec_of(service)->task;
 }
 
-uint64_t limit_per_node(const model::ServiceSpec& spec) {
-  return spec.task.placement ? spec.task.placement->max_replicas_per_node : 0;
-}
-
 Status check_slots(const Decision& decision, const Slots& slots) {
   uint64_t filled = 0;
   std::map<model::NodeId, uint64_t> on_node;
@@ -68,6 +64,24 @@ Status check_slots(const Decision& decision, const Slots& slots) {
   if (filled == wanted || decision.service.job) return {};
   return broken(std::to_string(filled) + " slots have a wanted task, not " +
                 std::to_string(wanted));
+}
+
+// A node that is down can't report that a task has ended. It waits for the port itself.
+Status check_host_port(const Decision& decision, const TaskRow& task) {
+  const auto has_port = [&](const TaskRow& one) {
+    return !one->ended() && !decision.after.spec_of(*one)->task.host_ports.empty() &&
+           (one->desired == TaskState::running || one->status.state >= TaskState::starting);
+  };
+  const TaskRow before = decision.before.task(task->id);
+  const bool had_port = before && before->node && before->desired > TaskState::ready;
+  if (had_port || !has_port(task) || !task->node || is_down(decision.after.node(task->node)))
+    return {};
+  bool taken = false;
+  decision.after.each_task_of_node(task->node, [&](const TaskRow& other) {
+    taken |= other->service == task->service && other->id != task->id && has_port(other);
+  });
+  if (!taken) return {};
+  return broken(short_name(*task) + " is told to run where another task has its host port");
 }
 
 // Whether the update has just created a task here. Restarts and evictions don't wait for an update,
@@ -188,7 +202,10 @@ model::UpdateConfig config_in_force(const model::Service& service, const model::
 Status ServiceChecks::check(const Decision& decision) {
   Slots slots = slots_of(decision.after, decision.service.id);
   for (const auto& [name, tasks] : slots) {
-    for (const TaskRow& task : tasks) SKEP_TRY(check_lost_node(decision, task, tasks));
+    for (const TaskRow& task : tasks) {
+      SKEP_TRY(check_lost_node(decision, task, tasks));
+      SKEP_TRY(check_host_port(decision, task));
+    }
   }
   if (decision.service.job) SKEP_TRY(check_job(decision, slots));
   std::erase_if(slots, [&](const auto& slot) {

@@ -26,6 +26,12 @@ inline bool meets_constraints(const model::ServiceSpec& spec, const model::Node&
          placement->constraints[0].ends_with(node.id.str());
 }
 
+// How many tasks of a stored spec a node may run; 0: any number. No two services share a host port.
+inline uint64_t limit_per_node(const model::ServiceSpec& spec) {
+  if (!spec.task.host_ports.empty()) return 1;
+  return spec.task.placement ? spec.task.placement->max_replicas_per_node : 0;
+}
+
 // False for a node's slot while that node gets no new tasks of the service.
 inline bool is_open(const store::View& view, const model::ServiceSpec& spec, model::Slot slot) {
   if (!slot.node) return true;

@@ -24,10 +24,10 @@ void draw_grace(Random& random, model::ServiceSpec& spec) {
 }
 
 bool has_room(const store::View& view, const model::ServiceSpec& spec) {
-  if (!spec.task.placement || model::is_global(spec.mode)) return true;
+  if (model::is_global(spec.mode)) return true;
   uint64_t nodes = 0;
   view.each_node([&](const auto& node) { nodes += meets_constraints(spec, *node); });
-  const uint64_t limit = spec.task.placement->max_replicas_per_node;
+  const uint64_t limit = limit_per_node(spec);
   return nodes * (limit == 0 ? kReplicasMax : limit) >= slots_wanted(view, spec);
 }
 
@@ -155,6 +155,11 @@ model::ServiceSpec Users::draw_spec(std::string name) {
   if (random_.per_mille(150)) draw_grace(random_, spec);
   if (random_.per_mille(400)) spec.task.networks = {{kNetworkName}};
   if (random_.per_mille(200)) spec.endpoint.emplace().ports = {{.target = 80}};
+  if (random_.per_mille(150)) {
+    const auto own = static_cast<uint16_t>(8000 + spec.name.back());
+    spec.endpoint.emplace().ports = {
+        {.target = 80, .published = own, .mode = model::PublishMode::host}};
+  }
   if (random_.per_mille(300) && !model::is_global(spec.mode)) {
     // Enough room for all replicas, often with none to spare.
     const uint64_t full = (replicas + nodes_.size() - 1) / nodes_.size();
@@ -202,7 +207,10 @@ void Users::repair() {
                                    status->state == model::UpdateState::rollback_paused);
     if (!bad && !paused) return;
     if (bad) spec.task.container.image = std::string(kGoodImage) + std::to_string(++images_);
-    if (!has_room(view, spec)) spec.task.placement.reset();
+    if (!has_room(view, spec)) {
+      spec.task.placement.reset();
+      spec.endpoint.reset();
+    }
     submit(*leader, {"repair " + service->name,
                      manager::UpdateService{service->id, service->meta.version, spec}});
   });
