@@ -213,6 +213,8 @@ def that_holds_after_a_restart_and_damage():
     wait_for_net_check(table)
     wait_for_net_check("route to 10.9.2.0/30")
     wait_until(10, "the repair", lambda: ways_out(db) or "10.9.2.0/30" not in run_in(db.namespace, "ip", "route"))
+    run_in(namespace_of(2), "nft", "flush", "ruleset")
+    wait_until(10, "the repair of all rules", lambda: ways_out(db))
     expect_confinement()
 
 
