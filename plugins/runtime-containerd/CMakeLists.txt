@@ -94,6 +94,7 @@ set_target_properties(skep-log PROPERTIES POSITION_INDEPENDENT_CODE OFF
 
 # It runs only for containers that log to a server. It is linked dynamically, for name lookups and TLS.
 find_package(OpenSSL REQUIRED)
+set(SKEP_HEADERS json)
 add_executable(skep-log-forward log_forward/formats.cpp log_forward/link.cpp log_forward/main.cpp log_forward/tail.cpp)
 skep_warnings(skep-log-forward)
 target_include_directories(skep-log-forward PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
