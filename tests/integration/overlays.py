@@ -15,7 +15,7 @@ import time
 
 from playground import NODES, PREFIX, engine, folder, playground, wait_until
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, differs, dns_query, expect, get, inside, lookup,
-                     namespace_of, remove_everything, skep, socket_in, virtual_ip, wait_for_nodes, wrong_port)
+                     namespace_of, skep, socket_in, virtual_ip, wait_for_nodes, wrong_port)
 
 STACK = f"""
 services:
@@ -123,6 +123,10 @@ def wait_for_net_check(text):
     wait_until(10, text, lambda: text not in (shown := skep("net check", check=False)) and shown)
 
 
+def port_filters(node):
+    return [line for line in run_in(namespace_of(node), "nft", "list", "tables").splitlines() if "netdev skep_skv" in line]
+
+
 def expect_confinement():
     expect("the ways out of db", ways_out(on_node_2("s_db")), set())
     expect("db's published port", wrong_port(8080, converged("s_db")), "")
@@ -145,7 +149,7 @@ def the_stack_starts():
 @step
 def all_subnets_reach_each_other_and_the_virtual_ips():
     """docker/for-linux 548"""
-    docker("service create -dq --no-resolve-image --name late --network back httpd:2.4.34")
+    docker("service create -dq --no-resolve-image --name late --stop-signal KILL --network back httpd:2.4.34")
     services = {name: converged(name) for name in ("s_db", "s_app", "late")}
     tasks = sum(services.values(), [])
     used = [one.addresses["back"] for one in tasks] + [virtual_ip(name, "back") for name in services]
@@ -180,7 +184,7 @@ def a_peer_does_not_forward_for_it():
         expect("what arrives outside", select.select([listener], [], [], 0.2)[0], [])
 
 
-def first_forwarded_query():
+def expect_no_forwarded_query():
     """db asks first, and has its answer before app asks."""
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as server, socket_in(on_node_2("s_app").namespace, socket.SOCK_DGRAM) as app:
         server.bind((OUTSIDE_ADDRESS, 53))
@@ -188,13 +192,13 @@ def first_forwarded_query():
         app.sendto(dns_query("app.example"), ("127.0.0.11", 53))
         query, resolver = server.recvfrom(512)
         server.sendto(query[:2] + b"\x81\x83" + query[4:], resolver)
-        return query[12:]
+        expect("the first query outside", query[12:], dns_query("app.example")[12:])
 
 
 @step
 def its_queries_stay_inside():
     """moby's CVE-2024-29018"""
-    expect("the first query outside", first_forwarded_query(), dns_query("app.example")[12:])
+    expect_no_forwarded_query()
 
 
 @step
@@ -204,16 +208,17 @@ def that_holds_after_a_restart_and_damage():
     playground("start", 2)
     wait_for_nodes()
     wait_for_net_check("No differences")
-    its_queries_stay_inside()
+    expect_no_forwarded_query()
     db = on_node_2("s_db")
-    (table,) = [line for line in run_in(namespace_of(2), "nft", "list", "tables").splitlines() if "netdev skep_skv" in line
-                and link(db.namespace, "eth0")[1] + " " in run_in(namespace_of(2), "nft", "list", *line.split())]
+    (table,) = [line for line in port_filters(2)
+                if link(db.namespace, "eth0")[1] + " " in run_in(namespace_of(2), "nft", "list", *line.split())]
     run_in(namespace_of(2), "nft", "delete", *table.split())
     run_in(db.namespace, "ip", "route", "del", "10.9.2.0/30")
     wait_for_net_check(table)
     wait_for_net_check("route to 10.9.2.0/30")
     wait_until(10, "the repair", lambda: ways_out(db) or "10.9.2.0/30" not in run_in(db.namespace, "ip", "route"))
     run_in(namespace_of(2), "nft", "flush", "ruleset")
+    skep("net check", check=False)  # starts the repair now
     wait_until(10, "the repair of all rules", lambda: ways_out(db))
     expect_confinement()
 
@@ -246,11 +251,10 @@ def ingress_is_replaced_without_a_restart():
 
 
 @step
-def nothing_is_left():
-    docker("service rm s_db")
-    docker("network rm mesh")
-    docker("network create --ingress -d overlay ingress")
-    remove_everything()
+def the_filters_go_with_their_tasks():
+    docker("service rm s_db late")
+    for node in NODES:
+        wait_until(15, f"no filter on node {node}", lambda: port_filters(node))
 
 
 for run in STEPS:
