@@ -110,21 +110,16 @@ Status read_server_address(OptionText text, LogSettings& settings) {
   return rest.find_first_of(in_brackets ? "/ []" : "/ []:") == rest.npos ? Status() : wrong;
 }
 
-Status would_wait_for_server() {
-  return is_not("possible: in skep a container never waits for a log server");
-}
-
 Status read_log_mode(OptionText text, LogSettings& settings) {
   settings.non_blocking = text == "non-blocking";
-  if (settings.non_blocking) return {};
-  if (text != "blocking") return is_not("blocking or non-blocking");
-  return settings.server ? would_wait_for_server() : Status();
+  return settings.non_blocking || text == "blocking" ? Status()
+                                                     : is_not("blocking or non-blocking");
 }
 
+// Sending is always asynchronous. service_warnings() says so.
 Status read_async(OptionText text, LogSettings&) {
   bool is_async = false;
-  SKEP_TRY(read_switch(text, is_async));
-  return is_async ? Status() : would_wait_for_server();
+  return read_switch(text, is_async);
 }
 
 Status read_buffer(OptionText text, LogSettings& settings) {

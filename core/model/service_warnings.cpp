@@ -3,6 +3,7 @@
 #include "core/model/service_warnings.hpp"
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
@@ -18,6 +19,17 @@ bool stops_all_at_once(const ServiceSpec& spec) {
   const UpdateConfig update = spec.update.value_or(UpdateConfig());
   return update.order == UpdateOrder::stop_first && replicas > 0 &&
          (update.parallelism == 0 || update.parallelism >= replicas);
+}
+
+// The option that asks for that, as NAME=VALUE, or "".
+std::string waits_for_log_server(const LogDriver& driver) {
+  if (!log_settings(driver).value_or(LogSettings()).server) return {};
+  for (const auto& [name, value] : driver.options) {
+    const bool is_async = name == "fluentd-async" || name == "fluentd-async-connect";
+    const bool is_off = value.find_first_of("fF0") == 0;
+    if ((is_async && is_off) || (name == "mode" && value == "blocking")) return name + "=" + value;
+  }
+  return {};
 }
 
 }  // namespace
@@ -38,6 +50,11 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec, const Service
                          std::to_string(port.target) + ", not on " +
                          std::to_string(port.published));
     }
+  }
+  if (const std::string option = waits_for_log_server(log_driver_of(spec.task)); !option.empty()) {
+    warnings.push_back("the log option " + option +
+                       " has no effect: a container never waits for its log server; its lines wait "
+                       "in its log files");
   }
   if (before && predates_docker_paths(*before) && spec.task.maps_docker_paths) {
     warnings.emplace_back(

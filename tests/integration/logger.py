@@ -226,6 +226,6 @@ def a_stalled_writer_does_not_block_in_non_blocking_mode():
 
 
 CASES = [value for name, value in list(globals().items()) if name.count("_") > 2 and callable(value)]
-with concurrent.futures.ThreadPoolExecutor(4) as pool:
+with concurrent.futures.ThreadPoolExecutor(len(CASES)) as pool:
     list(pool.map(lambda case: case(), CASES))
 print(f"logger: {len(CASES)} cases ok")

@@ -190,6 +190,11 @@ int main(int count, char** arguments) {
     std::fputs("usage: skep-log-forward DIR\n", stderr);
     return 2;
   }
-  skep::forward::Forwarder(skep::forward::read_settings()).run();
+  try {
+    skep::forward::Forwarder(skep::forward::read_settings()).run();
+  } catch (const std::exception& failure) {
+    std::fprintf(stderr, "skep-log-forward: %s\n", failure.what());
+    return 1;
+  }
   return 0;
 }

@@ -25,8 +25,6 @@ TEST_CASE("a log driver or an option that skep would not honour is refused") {
   CHECK(log_refusal("", {{"max-buffer-size", "4m"}}) ==
         "Options: max-buffer-size needs mode=non-blocking");
   CHECK_THAT(log_refusal("", {{"tag", "{{.Nmae}}"}}), Catch::Contains("field Nmae"));
-  CHECK_THAT(log_refusal("syslog", {{"mode", "blocking"}}), Catch::Contains("never waits"));
-  CHECK_THAT(log_refusal("fluentd", {{"fluentd-async", "false"}}), Catch::Contains("never waits"));
   const model::Labels wrong = {{"compress", "true"},          {"mode", "fast"},
                                {"syslog-facility", "24"},     {"syslog-format", "json"},
                                {"syslog-tls-cert", "/c.pem"}, {"syslog-tls-skip-verify", "true"}};
@@ -101,6 +99,18 @@ TEST_CASE("a service takes the cluster's log driver when its tasks are replaced 
 
   world.update(R"("LogDriver":{"Options":{"tag":"y"}},)");
   CHECK(world.level() == model::FeatureLevel::stacks);
+}
+
+TEST_CASE("an option that asks to wait for the log server is accepted with a warning") {
+  SyslogWorld world;
+  const auto with = [&](const std::string& name, const std::string& options) {
+    return world.update(R"("LogDriver":{"Name":")" + name + R"(","Options":{)" + options + "}},");
+  };
+  CHECK_THAT(with("syslog", R"("mode":"blocking")"),
+             Catch::Contains("mode=blocking has no effect"));
+  CHECK_THAT(with("fluentd", R"("fluentd-async":"false")"), Catch::Contains("has no effect"));
+  CHECK(with("fluentd", R"("fluentd-async":"true")") == R"(200 {"Warnings":null})");
+  CHECK(with("local", R"("mode":"blocking")") == R"(200 {"Warnings":null})");
 }
 
 TEST_CASE("a log option's regular expression is checked at the command") {
