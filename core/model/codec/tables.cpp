@@ -260,7 +260,8 @@ void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(seccomp_profile);
   SKEP_FIELD(apparmor);
   SKEP_FIELD(no_new_privileges);
-  SKEP_FIELD(selinux);
+  // Without a label, a spec is stored as 0.4 stored it.
+  if (kReads<decltype(visit)> || value.selinux != model::SelinuxContext()) SKEP_FIELD(selinux);
 }
 
 void fields(auto& visit, Is<model::FileReference> auto& value) {
