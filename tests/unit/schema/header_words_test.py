@@ -25,9 +25,16 @@ IN_HEADER_ALONE = {
 }
 
 
+def is_left_to_schema(member):
+    """runtime.h doesn't repeat the members that a driver must name in its capabilities."""
+    return isinstance(member, dict) and "Only if in members." in str(member.get("description"))
+
+
 def words_of_schema(schema, found):
+    if is_left_to_schema(schema):
+        return found
     if isinstance(schema, dict):
-        found.update(schema.get("properties", {}))
+        found.update(name for name, member in schema.get("properties", {}).items() if not is_left_to_schema(member))
         found.update(value for value in schema.get("enum", []) if isinstance(value, str))
         for key, below in schema.items():
             if key != "errors":
