@@ -6,7 +6,7 @@ add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main
 target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session spdlog::spdlog)
 skep_warnings(skep_sim_cluster)
 
-# Fixed seeds, until a long run of fresh ones (tests/soak/cluster.sh) has been silent.
-add_test(NAME sim_cluster_seeds COMMAND skep_sim_cluster --seeds 100 --from 11)
+# Uses fresh seeds and prints the base. tests/soak/cluster.sh runs many more.
+add_test(NAME sim_cluster_seeds COMMAND skep_sim_cluster --seeds 100)
 add_test(NAME sim_cluster_repeats COMMAND skep_sim_cluster --seeds 4 --from 11 --twice)
 set_tests_properties(sim_cluster_seeds PROPERTIES RUN_SERIAL ON)
