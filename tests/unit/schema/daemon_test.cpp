@@ -10,6 +10,7 @@
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/restore_plan.hpp"
+#include "daemon/drivers/runtime_documents.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 #include "tests/unit/schema/recording.hpp"
 
@@ -67,14 +68,6 @@ skep::drivers::ContainerRequest full_container() {
   request.log_dir = "/var/lib/skep/logs/x";
   request.log_max_bytes = 1 << 20;
   request.log_max_files = 3;
-  request.log_extras = {
-      true,
-      true,
-      1,
-      "tag",
-      {{"a", "b"}},
-      skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
-                             "/ca", "/cert", "/key", "tag", "name", "image"}};
   return request;
 }
 
@@ -192,6 +185,18 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
   }
   SECTION("a subpath") {
     request.mounts = {{.source = "/volume", .target = "/data", .subpath = "part"}};
+  }
+  SECTION("a log driver") {
+    request.log_extras = {
+        true,
+        true,
+        1,
+        "tag",
+        {{"a", "b"}},
+        skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
+                               "/ca", "/cert", "/key", "tag", "name", "image"}};
+    const std::string document = skep::drivers::to_json(request).dump();
+    CHECK(told(documents().check("skep.runtime/1", "create", Part::request, document)) == "fits");
   }
   CHECK_FALSE(driver.outcome(runtime.create(request)).has_value());
   CHECK(driver.requests("skep.runtime/1").empty());
