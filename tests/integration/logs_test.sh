@@ -61,6 +61,8 @@ id=$(container journal)
 name=$(docker ps --filter "id=$id" --format '{{.Names}}')
 wait_until 10 expect out journal "CONTAINER_ID=$id" "SYSLOG_IDENTIFIER=$name" "TEAM_NAME=a b" PRIORITY=6
 wait_until 10 expect err journal SYSLOG_IDENTIFIER=mine SYSLOG_FACILITY=19 PRIORITY=3
+# Without an open stream it would end after 30 s of silence.
+on 1 sh -c 'systemd-cat sleep 600 </dev/null >/dev/null 2>&1 & echo $! >>/run/journald.pid'
 
 echo "== lines flow without skepd"
 pid=$(docker inspect -f '{{.State.Pid}}' "$id")
