@@ -35,11 +35,12 @@ def run_in(service, *command):
 
 
 def show_state():
-    """Prints the tasks, and what node 1's containers wrote to stderr."""
+    """Prints the tasks, and what node 1's containers wrote to stderr; for Traefik also to stdout."""
     print(docker("stack ps --no-trunc site"), flush=True)
     for name in docker("ps -a --format {{.Names}}").split():
         print(f"== {name}", flush=True)
-        subprocess.run(["docker", "-H", f"unix://{folder(1)}/skep.sock", "logs", name], stdout=subprocess.DEVNULL)
+        subprocess.run(["docker", "-H", f"unix://{folder(1)}/skep.sock", "logs", name],
+                       stdout=None if "traefik" in name else subprocess.DEVNULL)
 
 
 def tasks():

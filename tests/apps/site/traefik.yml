@@ -8,7 +8,7 @@ services:
       - --entrypoints.web.address=:80
       - --entrypoints.web.transport.lifecycle.gracetimeout=1s
       - --providers.swarm.exposedbydefault=false
-      # It notices a change after about one second instead of 15, so that `proxy` can drain for 3 s instead of 20.
+      # It notices a change after about one second instead of 15, so that `proxy` can drain for 7 s instead of 20.
       - --providers.swarm.refreshseconds=1
       - --providers.providersthrottleduration=100ms
       - --global.checknewversion=false
@@ -24,7 +24,7 @@ services:
   proxy:
     deploy:
       labels:
-        skep.drain: 3s
+        skep.drain: 7s
         traefik.enable: "true"
         traefik.http.routers.site.rule: PathPrefix(`/`)
         traefik.http.services.site.loadbalancer.server.port: 80

@@ -60,7 +60,7 @@ TEST_CASE("the keys of labels, options and sysctls stay as they are") {
 
 TEST_CASE("unimplemented features are rejected in any spelling") {
   for (const char* text :
-       {R"({"endpointspec":{"ports":[{"publishmode":"Host"}]}})",
+       {R"({"endpointspec":{"ports":[{"protocol":"Sctp"}]}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"cluster"}]}}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"imageoptions":{"x":1}}]}}})"}) {
     INFO(text);
