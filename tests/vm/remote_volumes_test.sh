@@ -4,7 +4,8 @@
 # The NFS server is the guest's own. The CIFS server is dead, which must delay nothing else.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
-[[ -x /usr/sbin/rpc.nfsd ]] || skip "the package nfs-kernel-server is not installed"
+server=$tree/out/nfs-server/usr/sbin
+[[ -x $server/rpc.nfsd ]] || skip "there is no NFS server; ./dev test --release unpacks one"
 container() { at 1 ps -q -f "name=$1" | grep .; }
 says() { at 1 service ps --no-trunc "$1" | grep "$2"; }
 # create NAME TYPE DEVICE OPTIONS [FLAG...]
@@ -15,8 +16,11 @@ create() {
 
 playground_up --nodes 1 >/dev/null
 on 1 sh -ec 'mkdir /run/export && mount -t tmpfs export /run/export && echo hello >/run/export/greeting
-  mount -t nfsd nfsd /proc/fs/nfsd && exportfs -o rw,fsid=0,no_root_squash "*:/run/export"
-  rpc.mountd -N 3 && rpc.nfsd -N 3 --grace-time 10 1' >/dev/null </dev/null
+  mkdir -p /var/lib/nfs/v4recovery && touch /var/lib/nfs/etab /var/lib/nfs/rmtab
+  modprobe nfsd && mount -t nfsd nfsd /proc/fs/nfsd
+  $0/exportfs -i -o rw,fsid=0,no_root_squash "*:/run/export"
+  $0/rpc.mountd -N 3
+  $0/rpc.nfsd -N 3 --grace-time 10 1' "$server" >/dev/null </dev/null
 on 1 nft 'add table inet dead; add chain inet dead in { type filter hook input priority 0; }
   add rule inet dead in tcp dport 445 drop'
 
@@ -36,5 +40,5 @@ at 1 service scale --detach nfs=2 >/dev/null
 wait_until 60 says nfs 'the server does not answer'
 at 1 service rm nfs dead >/dev/null
 wait_until 120 at 1 volume rm nfs
-on 1 sh -c 'nft delete table inet dead; rpc.nfsd 0'
+on 1 sh -c 'nft delete table inet dead; $0/rpc.nfsd 0' "$server"
 echo "remote volumes: ok"
