@@ -285,7 +285,8 @@ Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& fa
   using templates::Object;
   using templates::Value;
   const std::string digest = facts.image_id.substr(facts.image_id.find(':') + 1);
-  Object labels{Object::Kind::strict_map, {facts.labels.begin(), facts.labels.end()}};
+  // A tag is tried before the image's labels are known.
+  Object labels{Object::Kind::loose_map, {facts.labels.begin(), facts.labels.end()}};
   Object all;
   all.members = {{"ID", facts.id.substr(0, 12)},
                  {"FullID", facts.id},

@@ -29,6 +29,7 @@ TEST_CASE("a log driver or an option that skep would not honour is refused") {
                                {"syslog-facility", "24"},     {"syslog-format", "json"},
                                {"syslog-tls-cert", "/c.pem"}, {"syslog-tls-skip-verify", "true"}};
   for (const auto& option : wrong) CHECK(log_refusal("syslog", {option}) != "");
+  CHECK(log_refusal("", {{"tag", "{{.ContainerLabels.team}}"}}) == "");
   CHECK(log_refusal("", {{"mode", "blocking"}, {"tag", ""}}) == "");
 }
 
