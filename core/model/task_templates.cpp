@@ -48,6 +48,7 @@ void each_template_text(Container& container, Visit visit) {
     visit("Mounts: Source", mount.source, 0);
     visit("Mounts: Target", mount.target, 0);
     if (!mount.volume) continue;
+    visit("Mounts: Subpath", mount.volume->subpath, 0);
     for (auto& [name, value] : mount.volume->labels) visit("Mounts: label " + name, value, 0);
     if (!mount.volume->driver) continue;
     for (auto& [name, value] : mount.volume->driver->options) {
@@ -89,8 +90,8 @@ Result<ContainerSpec> expand_templates(ContainerSpec container, const Value& con
   each_template_text(container, [&](const std::string& field, std::string& text, size_t from) {
     if (!all || !templates::is_template(text)) return;
     Result<std::string> made = templates::expand(text.substr(from), context, functions, budget);
-    // It would become an anonymous volume, which is removed with its task.
-    if (made && made->empty() && field == "Mounts: Source") {
+    // The task would get an anonymous volume, which is removed with it, or the whole of a volume.
+    if (made && made->empty() && (field == "Mounts: Source" || field == "Mounts: Subpath")) {
       made = fail(ErrorKind::invalid, "the template expands to nothing");
     }
     if (made) text.replace(from, text.npos, *made);
