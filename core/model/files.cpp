@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/files.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <map>
 
@@ -22,6 +23,14 @@ std::string flaw_of(const FileKind& kind, const FileReference& reference) {
   }
   if (reference.mode > 07777) return "has a mode above 07777";
   return "";
+}
+
+// What is mounted below such a bind appears on the node, and outlives the container there.
+bool is_below_shared_bind(const ContainerSpec& container, const std::string& path) {
+  return std::ranges::any_of(container.mounts, [&](const Mount& mount) {
+    return mount.bind && mount.bind->propagation.ends_with("shared") &&
+           path.starts_with(clean_path(mount.target) + "/");
+  });
 }
 
 }  // namespace
@@ -60,6 +69,9 @@ Status validate_file_references(const ContainerSpec& container) {
       const std::string what = noun + " " + reference.name;
       if (const std::string flaw = flaw_of(*kind, reference); !flaw.empty()) {
         return refuse(what + " " + flaw);
+      }
+      if (is_below_shared_bind(container, target_path(*kind, reference))) {
+        return refuse(what + " is below a bind with shared propagation, so the node would see it");
       }
       const auto [place, is_free] = targets.emplace(target_path(*kind, reference), what);
       if (is_free) continue;

@@ -22,7 +22,8 @@ printf %s "$password" | docker secret create password - >/dev/null
 printf '{{.Service.Name}} {{env "ROLE"}} {{secret "db"}}' | "$SKEP" config create --template-driver golang app.conf - >/dev/null
 head -c 1000000 /dev/zero | docker config create large - >/dev/null
 docker service create -q --name app --update-monitor 0s --constraint node.role==worker --read-only --stop-signal KILL \
-  --mount type=tmpfs,target=/run -e ROLE=reader --secret source=password,target=db,uid=70,gid=71,mode=0460 \
+  --mount type=tmpfs,target=/run -e ROLE=reader --health-cmd 'cat /run/secrets/db' --health-interval 300ms \
+  --secret source=password,target=db,uid=70,gid=71,mode=0460 \
   --config source=app.conf,target=/etc/app/app.conf --config large busybox:1.28.3 sleep 600 >/dev/null
 
 expect "$password" inside 'cat /run/secrets/db'
@@ -36,6 +37,7 @@ expect 1 tmpfs_count 2
 # The data is in no answer, no event and no file of any node.
 answers=$(docker secret inspect password; docker config inspect --pretty app.conf; docker service inspect app
   on_worker inspect "$(on_worker ps -q)"; docker events --since 10m --until "$(($(date +%s) + 1))")
+expect_match '"Output": "\*\*\*"' echo "$answers"
 expect_match 'secret create .*name=password' echo "$answers"
 expect_failure grep -F -e "$password" -e "$(printf %s "$password" | base64)" <<<"$answers"
 expect_match 'agent\.db' files_with ROLE=reader  # the search does see what a node stores
@@ -45,6 +47,8 @@ playground kill 2 >/dev/null && playground start 2 >/dev/null
 wait_until 20 reads /run/secrets/db "$password"
 
 expect_match "secret 'password' is in use by the following service: app" docker secret rm password
+expect_match 'below a bind with shared propagation' docker service update -d \
+  --mount-add type=bind,src=/run,dst=/etc,bind-propagation=rshared app
 expect_match 'secret not found: nothing' docker service update -d --secret-add nothing app
 expect_match 'Data: must be 1 to 512000 bytes' sh -c 'head -c 600000 /dev/zero | "$SKEP" secret create huge -'
 echo -n new | "$SKEP" secret create password2 - >/dev/null

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/health/health.hpp"
+#include "core/model/files.hpp"
 #include "daemon/agent/containers/prober.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/temporary_errors.hpp"
@@ -54,6 +55,34 @@ void set_health(StepContext& container, std::optional<health::State> state) {
   container.changed.notify();
 }
 
+// A probe's output is stored, logged and sent to the managers. A secret is looked for line by line,
+// because a program may print a part of it. Shorter lines than this would match by chance.
+constexpr size_t kHiddenLineBytesMin = 4;
+
+void hide_secrets(const StepContext& container, std::string* output) {
+  const std::vector<model::FileReference>& secrets = container.config.spec.container.secrets;
+  if (secrets.empty() || output->empty()) return;
+  const Result<std::vector<SecretFile>> files = container.owner.secret_files();
+  if (!files) {
+    *output = "(not shown until the node has the task's secrets again)";
+    return;
+  }
+  for (const SecretFile& file : *files) {
+    const auto is_file = [&](const model::FileReference& secret) {
+      return model::target_path(model::kSecrets, secret) == file.target;
+    };
+    if (std::ranges::none_of(secrets, is_file)) continue;
+    for (std::string_view rest = *file.data; !rest.empty();) {
+      const std::string_view line = rest.substr(0, rest.find_first_of("\r\n"));
+      rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+      if (line.size() < kHiddenLineBytesMin) continue;
+      for (size_t at = output->find(line); at != output->npos; at = output->find(line, at + 1)) {
+        output->replace(at, line.size(), "***");
+      }
+    }
+  }
+}
+
 // The image's configuration is missing only if agent.db was lost.
 asio::awaitable<void> recover_image_config(StepContext& container, std::string image_id) {
   while (container.stored.image_config.empty()) {
@@ -86,6 +115,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     Result<health::Probe> probe = co_await prober.probe(check.timeout);
     last = base::mono_time();
     if (probe) {
+      hide_secrets(container, &probe->output);
       set_health(container, health::after_probe(check, state, std::move(*probe), age));
     } else {
       base::log_debug("agent", container.config.name + " isn't probed: " + probe.error().message);
