@@ -41,6 +41,32 @@ bool sends_logs(const model::TaskSpec& spec) {
   return settings && settings->server;
 }
 
+// After `stack rm` and a new deploy, the old database may still be saving what the new one is about
+// to load. Names are unique, so a service with this name and another id was removed.
+Status await_removed_namesake(const model::ContainerSpec& spec, const ContainerTable& table) {
+  const auto is_written = [](const model::Mount& mount) {
+    return !mount.source.empty() && !mount.read_only;
+  };
+  if (std::ranges::none_of(spec.mounts, is_written)) return {};
+  for (const std::shared_ptr<const Container>& other : table.list()) {
+    const auto has_same = [&](const std::string& label) {
+      const auto found = other->labels.find(label);
+      return found != other->labels.end() && found->second == spec.labels.at(label);
+    };
+    if (other->state != ContainerState::running || !has_same("com.docker.swarm.service.name") ||
+        has_same("com.docker.swarm.service.id")) {
+      continue;
+    }
+    for (const model::Mount& mount : other->spec.mounts) {
+      if (is_written(mount) && std::ranges::count(spec.mounts, mount.source, &model::Mount::source))
+        return fail(ErrorKind::busy, "waiting for " + other->name +
+                                         " of the removed service, which still uses " +
+                                         mount.source);
+    }
+  }
+  return {};
+}
+
 bool has_process(const model::TaskStatus& status) {
   return status.container && status.container->pid != 0;
 }
@@ -199,6 +225,7 @@ asio::awaitable<void> TaskController::prepare_step() {
 asio::awaitable<Status> TaskController::prepare() {
   if (!usable_) co_return usable_;
   if (must_leave_volumes_to_predecessor()) co_return co_await container_.prefetch();
+  SKEP_CO_TRY(await_removed_namesake(container_.config().spec.container, node_.table));
   reserve_endpoints();
   SKEP_CO_TRY(co_await container_.prepare());
   stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};

@@ -33,7 +33,7 @@ create binds --init --mount type=bind,src=/,dst=/host,ro,bind-propagation=rslave
   --mount type=bind,src=/run/shared,dst=/top,ro,bind-recursive=writable
 create unshared --mount type=bind,src=/run/private,dst=/x,bind-propagation=rslave
 create parts --mount src=parts,dst=/near,volume-subpath=near --mount src=parts,dst=/file,volume-subpath=a/b/file \
-  --mount src=parts,dst=/etc,volume-subpath=empty
+  --mount src=parts,dst=/etc,volume-subpath='{{print `empty`}}'
 for subpath in out a/up none; do create "bad-${subpath#*/}" --mount "src=parts,dst=/x,volume-subpath=$subpath"; done
 create gpus --replicas 2 --generic-resource gpu=2 --generic-resource licence=1
 at 1 service create "${flags[@]}" --name swap --limit-memory 64m --memory-swap 16m --memory-swappiness 7 \
@@ -65,6 +65,17 @@ if [[ -e /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes ]]; then
 elif [[ -e /sys/fs/cgroup/cgroup.controllers ]]; then
   wait_until 30 says swap 'the swappiness has no effect'
 fi
+
+# A service that is removed and created again at once reads what the old one saved while it stopped.
+saver() {
+  docker service create "${flags[@]}" --name saver --mount src=state,dst=/state busybox:1.28.3 sh -c '
+    trap "sleep 2; echo saved >/state/dump; exit" TERM; cat /state/dump >/loaded; touch /state/dump; sleep 600 & wait' >/dev/null
+}
+saver
+wait_until 30 inside saver 'test -e /state/dump'
+docker service rm saver >/dev/null
+saver
+wait_until 30 inside saver 'grep saved /loaded'
 
 # The node gets generic resources, and loses its init. The container that reads its input outlives the restart.
 expect '' inside input 'test -d /made'
