@@ -84,5 +84,7 @@ wait_until 30 expect hello journal CONTAINER_TAG=default
 docker service rm logs_default >/dev/null
 docker stack rm logs >/dev/null
 wait_until 10 expect "" docker ps -aq --filter name=logs_
-expect "" on 1 sh -c 'ps -e -o comm | grep skep-log-forw || true'
+processes=$(on 1 ps -e -o comm)
+expect_match skepd echo "$processes"
+expect_failure grep skep-log-forw <<<"$processes"
 on 1 sh -c 'kill $(cat /run/journald.pid)'
