@@ -36,8 +36,8 @@ class GenericClaims {
  public:
   // Adds a task's share if `by` is 1, and removes it if `by` is -1.
   void count(const GenericResources& given, int64_t by);
-  // A share of `declared` that is still free; nullopt if there is none. To want 0 of a kind is to
-  // want a node that has the kind.
+  // Chooses free units from `declared`. Returns nullopt if too few are free. A request for 0 units
+  // only requires that the node has the kind.
   std::optional<GenericResources> choose(const GenericResources& declared,
                                          const GenericResources& wanted) const;
   // Whether exactly this share is declared and still free.

@@ -434,7 +434,7 @@ size_t UpdatePass::adopt() {
       }
       continue;
     }
-    // Under start-first, a task that was placed to follow a serving one is placed anew, beside it.
+    // Under start-first, the next task must not wait for the old one to stop, so replace it.
     const auto is_awaited = [&](const TaskRow& old) { return task->start_after == old->id; };
     if (config_.order == UpdateOrder::start_first && std::ranges::any_of(slot.old, is_awaited)) {
       dismiss(*task);

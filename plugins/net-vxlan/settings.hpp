@@ -26,7 +26,7 @@ struct NetworkSettings {
 
   // All subnets, the first one included.
   std::vector<SubnetSettings> subnets() const;
-  // The subnet of which `address` (with or without a prefix) is a host. INVALID if there is none.
+  // The subnet that contains the host `address`, whose prefix is optional. Errors: INVALID.
   SubnetSettings subnet_with(const std::string& address) const;
   bool is_ingress() const { return tunnel.id == 0; }
   // The name of its VXLAN.

@@ -82,7 +82,7 @@ struct TooLarge {};
 // A connection to the server. After a failure it must be destroyed.
 class Link {
  public:
-  // Looks the name up anew.
+  // Resolves the server's name and connects.
   explicit Link(const Settings& settings);
 
   // Calls `on_stall` every few seconds while the server takes nothing.
