@@ -22,10 +22,11 @@ enum class FeatureLevel : uint32_t {
   base = 3,             // 0.4, the first release
   node_loss_grace = 4,  // tasks with data wait for a silent node
   stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
+  operations = 6,       // tunnels to nodes, users, the last lines of a failed task
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::stacks;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::operations;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -36,6 +37,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.5";
     case FeatureLevel::stacks:
       return "0.6";
+    case FeatureLevel::operations:
+      return "0.7";
   }
   return "(a newer version than this one)";
 }

@@ -1,0 +1,56 @@
+// A manager's client for the Engine API of any node, itself included.
+//
+// Each request has a tunnel of its own (daemon/transport/tunnel.hpp), on which the node serves it
+// with the permissions of the user who asked the manager. The body is read piece by piece, and the
+// node sends no faster than the caller reads. Destroying the reply ends the request on the node.
+//
+// Everything runs on the daemon's loop. A cancelled call (as by `||`) returns an error or throws,
+// like any Asio operation; the reply can then only be destroyed.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "daemon/api/context.hpp"
+
+namespace skep::api {
+
+struct NodeRequest {
+  std::string method = "GET";
+  std::string target;  // escaped path and query: "/containers/ID/logs?stdout=1"
+  std::string body;    // JSON, or empty
+};
+
+class NodeReply {
+ public:
+  virtual ~NodeReply() = default;
+
+  virtual int status() const = 0;
+  // The value of a header field, or "". The name's case doesn't matter.
+  virtual std::string header(std::string_view name) const = 0;
+  // The body's next piece, of 1 byte to 64 KiB, or nullopt at its end. Pieces don't follow the
+  // node's writes. Waits as long as the node lives. One call at a time. Errors: unavailable, naming
+  // the node, if the body breaks off or the node stops answering for 10 s.
+  virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
+  // The rest of the body, within 15 s. Errors: those of read(); too_large beyond `bytes_max`.
+  virtual asio::awaitable<Result<std::string>> read_all(size_t bytes_max) = 0;
+  // Succeeds for a status below 400. Otherwise reads the body and returns the node's message, with
+  // the kind that fits the status.
+  virtual asio::awaitable<Status> check() = 0;
+};
+
+// Sends `request` to `node` for the user who sent `asker`, and returns once the status and the
+// headers have arrived, whatever the status. Errors name the node:
+//   unavailable   it is down, not connected or too old, or there is no leader (all at once); it
+//                 doesn't dial within 5 s, or doesn't answer within 15 s; too many tunnels are open
+//   not_found     no such node
+//   precondition  this node isn't a manager, and `node` is another one
+// The references must stay valid until the call returns.
+asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
+                                                             model::NodeId node,
+                                                             NodeRequest request);
+
+}  // namespace skep::api
