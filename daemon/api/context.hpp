@@ -49,13 +49,17 @@ enum class Fresh : uint8_t {
   preferred,  // without a leader the handler answers from this node's state
 };
 
+using model::Role;
+
 // A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,
 // the earlier one wins.
 struct Route {
   std::string_view method;
   std::string_view pattern;
   Handler handler;
+  Role needs;  // the lowest role that may call it; checked before the body is read
   Fresh fresh = Fresh::no;
+  uint64_t body_max = 4 << 20;  // bytes; far above the largest spec
 };
 
 std::span<const Route> system_routes();

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <string>
 
@@ -18,6 +19,8 @@ struct Options {
   std::string data_dir;                  // shown as the docker root directory
   std::string hostname;                  // empty: the machine's
   std::function<model::WallTime()> now;  // the daemon clock; required
+  // A request that has begun is refused if nothing more arrives for this long.
+  std::chrono::nanoseconds silence_max = std::chrono::seconds(30);
 };
 
 }  // namespace skep::api

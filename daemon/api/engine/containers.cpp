@@ -263,13 +263,13 @@ asio::awaitable<Result<Response>> wait(Context& context, const Request& request,
 
 std::span<const Route> container_routes() {
   static const Route routes[] = {
-      {"GET", "/containers/json", &list_containers},
-      {"GET", "/containers/{id}/json", &inspect_container},
-      {"GET", "/containers/{id}/logs", &logs},
-      {"POST", "/containers/{id}/stop", &stop},
-      {"POST", "/containers/{id}/kill", &kill},
-      {"POST", "/containers/{id}/wait", &wait},
-      {"DELETE", "/containers/{id}", &remove_container},
+      {"GET", "/containers/json", &list_containers, Role::read},
+      {"GET", "/containers/{id}/json", &inspect_container, Role::read},
+      {"GET", "/containers/{id}/logs", &logs, Role::read},
+      {"POST", "/containers/{id}/stop", &stop, Role::deploy},
+      {"POST", "/containers/{id}/kill", &kill, Role::deploy},
+      {"POST", "/containers/{id}/wait", &wait, Role::read},
+      {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
   };
   return routes;
 }

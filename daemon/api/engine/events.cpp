@@ -94,7 +94,7 @@ asio::awaitable<Result<Response>> events(Context& context, const Request& reques
 }  // namespace
 
 std::span<const Route> event_routes() {
-  static const Route routes[] = {{"GET", "/events", &events}};
+  static const Route routes[] = {{"GET", "/events", &events, Role::read}};
   return routes;
 }
 

@@ -145,10 +145,10 @@ asio::awaitable<Result<Response>> inspect_exec(Context& context, const Request& 
 
 std::span<const Route> exec_routes() {
   static const Route routes[] = {
-      {"POST", "/containers/{id}/exec", &create_exec},
-      {"POST", "/exec/{id}/start", &start},
-      {"POST", "/exec/{id}/resize", &resize},
-      {"GET", "/exec/{id}/json", &inspect_exec},
+      {"POST", "/containers/{id}/exec", &create_exec, Role::deploy},
+      {"POST", "/exec/{id}/start", &start, Role::deploy},
+      {"POST", "/exec/{id}/resize", &resize, Role::deploy},
+      {"GET", "/exec/{id}/json", &inspect_exec, Role::deploy},
   };
   return routes;
 }

@@ -89,16 +89,16 @@ std::span<const Route> file_routes() {
   using model::Config;
   using model::Secret;
   static const Route routes[] = {
-      {"GET", "/configs", &list_files<Config>, Fresh::required},
-      {"POST", "/configs/create", &create_file<Config>},
-      {"GET", "/configs/{id}", &inspect_file<Config>, Fresh::required},
-      {"POST", "/configs/{id}/update", &update_file<Config>, Fresh::required},
-      {"DELETE", "/configs/{id}", &remove_file<Config>, Fresh::required},
-      {"GET", "/secrets", &list_files<Secret>, Fresh::required},
-      {"POST", "/secrets/create", &create_file<Secret>},
-      {"GET", "/secrets/{id}", &inspect_file<Secret>, Fresh::required},
-      {"POST", "/secrets/{id}/update", &update_file<Secret>, Fresh::required},
-      {"DELETE", "/secrets/{id}", &remove_file<Secret>, Fresh::required},
+      {"GET", "/configs", &list_files<Config>, Role::read, Fresh::required},
+      {"POST", "/configs/create", &create_file<Config>, Role::deploy},
+      {"GET", "/configs/{id}", &inspect_file<Config>, Role::read, Fresh::required},
+      {"POST", "/configs/{id}/update", &update_file<Config>, Role::deploy, Fresh::required},
+      {"DELETE", "/configs/{id}", &remove_file<Config>, Role::deploy, Fresh::required},
+      {"GET", "/secrets", &list_files<Secret>, Role::read, Fresh::required},
+      {"POST", "/secrets/create", &create_file<Secret>, Role::deploy},
+      {"GET", "/secrets/{id}", &inspect_file<Secret>, Role::read, Fresh::required},
+      {"POST", "/secrets/{id}/update", &update_file<Secret>, Role::deploy, Fresh::required},
+      {"DELETE", "/secrets/{id}", &remove_file<Secret>, Role::deploy, Fresh::required},
   };
   return routes;
 }

@@ -229,12 +229,12 @@ asio::awaitable<Result<Response>> check_login(Context& context, const Request& r
 
 std::span<const Route> image_routes() {
   static const Route routes[] = {
-      {"GET", "/images/json", &list_images},
-      {"POST", "/images/create", &create_image},
-      {"GET", "/images/{name...}/json", &inspect_image},
-      {"DELETE", "/images/{name...}", &remove_image},
-      {"GET", "/distribution/{name...}/json", &resolve_image},
-      {"POST", "/auth", &check_login},
+      {"GET", "/images/json", &list_images, Role::read},
+      {"POST", "/images/create", &create_image, Role::deploy},
+      {"GET", "/images/{name...}/json", &inspect_image, Role::read},
+      {"DELETE", "/images/{name...}", &remove_image, Role::deploy},
+      {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy},
+      {"POST", "/auth", &check_login, Role::deploy},
   };
   return routes;
 }

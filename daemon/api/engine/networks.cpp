@@ -261,11 +261,11 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
 
 std::span<const Route> network_routes() {
   static const Route routes[] = {
-      {"GET", "/networks", &list_networks, Fresh::preferred},
-      {"GET", "/networks/{id}", &inspect_network, Fresh::preferred},
-      {"POST", "/networks/create", &create_network},
-      {"POST", "/networks/prune", &prune_networks, Fresh::required},
-      {"DELETE", "/networks/{id}", &remove_network, Fresh::required},
+      {"GET", "/networks", &list_networks, Role::read, Fresh::preferred},
+      {"GET", "/networks/{id}", &inspect_network, Role::read, Fresh::preferred},
+      {"POST", "/networks/create", &create_network, Role::deploy},
+      {"POST", "/networks/prune", &prune_networks, Role::deploy, Fresh::required},
+      {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::required},
   };
   return routes;
 }

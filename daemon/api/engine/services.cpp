@@ -207,11 +207,11 @@ asio::awaitable<Result<Response>> remove_service(Context& context, const Request
 
 std::span<const Route> service_routes() {
   static const Route routes[] = {
-      {"POST", "/services/create", &create_service},
-      {"GET", "/services", &list_services, Fresh::required},
-      {"GET", "/services/{id}", &inspect_service, Fresh::required},
-      {"POST", "/services/{id}/update", &update_service, Fresh::required},
-      {"DELETE", "/services/{id}", &remove_service, Fresh::required},
+      {"POST", "/services/create", &create_service, Role::deploy},
+      {"GET", "/services", &list_services, Role::read, Fresh::required},
+      {"GET", "/services/{id}", &inspect_service, Role::read, Fresh::required},
+      {"POST", "/services/{id}/update", &update_service, Role::deploy, Fresh::required},
+      {"DELETE", "/services/{id}", &remove_service, Role::deploy, Fresh::required},
   };
   return routes;
 }

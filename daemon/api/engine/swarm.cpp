@@ -136,13 +136,13 @@ Result<uint64_t> need_version(const Request& request) {
 
 std::span<const Route> swarm_routes() {
   static const Route routes[] = {
-      {"POST", "/swarm/init", &init},
-      {"POST", "/swarm/join", &join},
-      {"POST", "/swarm/leave", &leave},
-      {"GET", "/swarm", &inspect_swarm, Fresh::required},
-      {"POST", "/swarm/update", &update_swarm, Fresh::required},
-      {"GET", "/swarm/unlockkey", &unlock_key, Fresh::required},
-      {"POST", "/swarm/unlock", &unlock},
+      {"POST", "/swarm/init", &init, Role::admin},
+      {"POST", "/swarm/join", &join, Role::admin},
+      {"POST", "/swarm/leave", &leave, Role::admin},
+      {"GET", "/swarm", &inspect_swarm, Role::read, Fresh::required},
+      {"POST", "/swarm/update", &update_swarm, Role::admin, Fresh::required},
+      {"GET", "/swarm/unlockkey", &unlock_key, Role::admin, Fresh::required},
+      {"POST", "/swarm/unlock", &unlock, Role::admin},
   };
   return routes;
 }

@@ -180,9 +180,9 @@ std::string swarm_header(const manager::Membership& membership) {
 
 std::span<const Route> system_routes() {
   static const Route routes[] = {
-      {"GET", "/_ping", &ping},
-      {"GET", "/version", &version},
-      {"GET", "/info", &info_of_node},
+      {"GET", "/_ping", &ping, Role::read},
+      {"GET", "/version", &version, Role::read},
+      {"GET", "/info", &info_of_node, Role::read},
   };
   return routes;
 }

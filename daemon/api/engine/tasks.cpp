@@ -139,8 +139,8 @@ asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& 
 
 std::span<const Route> task_routes() {
   static const Route routes[] = {
-      {"GET", "/tasks", &list_tasks, Fresh::required},
-      {"GET", "/tasks/{id}", &inspect_task, Fresh::required},
+      {"GET", "/tasks", &list_tasks, Role::read, Fresh::required},
+      {"GET", "/tasks/{id}", &inspect_task, Role::read, Fresh::required},
   };
   return routes;
 }

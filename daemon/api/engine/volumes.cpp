@@ -170,11 +170,11 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
 
 std::span<const Route> volume_routes() {
   static const Route routes[] = {
-      {"POST", "/volumes/create", &create_volume},
-      {"POST", "/volumes/prune", &prune},
-      {"GET", "/volumes", &list_volumes},
-      {"GET", "/volumes/{name...}", &inspect_volume},
-      {"DELETE", "/volumes/{name...}", &remove_volume},
+      {"POST", "/volumes/create", &create_volume, Role::deploy},
+      {"POST", "/volumes/prune", &prune, Role::deploy},
+      {"GET", "/volumes", &list_volumes, Role::read},
+      {"GET", "/volumes/{name...}", &inspect_volume, Role::read},
+      {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy},
   };
   return routes;
 }

@@ -1,9 +1,8 @@
-// HTTP/1.1 on one socket. This is the only file that uses Beast.
+// HTTP/1.1 on one stream. This is the only file that uses Beast, and only to parse and print.
 //
-// A request body is read completely (up to a limit) before its handler runs, even a file upload.
-// Bytes after the body stay in the buffer: they are the next request or, after a hijack, standard
-// input. A full disconnect, unlike a half-close, shows as a hang-up that `async_wait(wait_error)`
-// reports.
+// A request is routed and its permission is checked as soon as its header is complete. Only then is
+// the body read, completely (up to the route's limit), before the handler runs. Bytes after the body
+// stay in the buffer: they are the next request or, after a hijack, standard input.
 //
 // Closing needs care. Closing a socket with unread input resets the connection, and the client gets
 // an error at or after the end of the response. Unread input is common: a container program reads
@@ -12,15 +11,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/connection.hpp"
 
+#include <fmt/format.h>
 #include <boost/asio/experimental/awaitable_operators.hpp>
-#include <boost/asio/redirect_error.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http.hpp>
+#include <limits>
+#include <sstream>
 
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/base/async/sleep.hpp"
 
 namespace skep::api {
 namespace {
@@ -28,18 +29,15 @@ namespace {
 namespace beast = boost::beast;
 namespace http = beast::http;
 using boost::system::error_code;
-using Socket = asio::local::stream_protocol::socket;
 
-constexpr uint64_t kBodyMax = 4 * 1024 * 1024;  // far above the largest spec
-// Limit for a cluster snapshot. A million tasks take about half of it.
-constexpr uint64_t kRestoreMax = 1024 * 1024 * 1024;
-constexpr std::string_view kRestorePath = "/skep/v1/snapshot/restore";
 // Same as Go's servers. dockerode puts a service's whole spec into the request line of an update.
 constexpr uint32_t kHeaderMax = 1024 * 1024;
-constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
-constexpr size_t kRawRead = 32 * 1024;   // one piece of a hijacked stream
+constexpr size_t kFieldMax = 60 * 1024;   // per header field stored by Beast
+constexpr size_t kReadBytes = 32 * 1024;  // asked of the stream at a time
 // A client that doesn't close after the full response is disconnected after this long.
 constexpr std::chrono::seconds kLingerMax{10};
+// The wait for a request's first byte. Long, because a close can cross a request on its way.
+constexpr std::chrono::minutes kIdleMax{10};
 
 // Beast stores a header field's length in 16 bits, and for a longer field it throws where we can't
 // catch it. We need only one field that may be that long, and store it here: dockerode's
@@ -66,16 +64,27 @@ std::string login_of(std::string header) {
   return login && login->anonymous() ? std::string() : header;
 }
 
+Error parse_error(const error_code& error) {
+  if (error == http::error::header_limit) {
+    return {ErrorKind::too_large, "the request's header is larger than 1 MiB"};
+  }
+  if (error == http::error::partial_message) {
+    return {ErrorKind::invalid, "the rest of the request didn't arrive"};
+  }
+  return {ErrorKind::invalid, "not an HTTP request: " + error.message()};
+}
+
 class HttpConnection final : public Connection, public Exchange {
  public:
-  HttpConnection(Socket socket, const Dispatcher& dispatcher, Context& context)
-      : socket_(std::move(socket)), dispatcher_(dispatcher), context_(context) {}
+  HttpConnection(std::unique_ptr<Stream> stream, model::Principal principal,
+                 const Dispatcher& dispatcher, Context& context)
+      : stream_(std::move(stream)),
+        principal_(std::move(principal)),
+        dispatcher_(dispatcher),
+        context_(context) {}
 
   asio::awaitable<void> run() override;
-  void close() override {
-    error_code ignored;  // closing twice is fine
-    socket_.close(ignored);
-  }
+  void close() override { stream_->close(); }
 
   asio::awaitable<bool> begin_stream(int status, std::string content_type) override;
   asio::awaitable<bool> write(std::string bytes) override;
@@ -89,19 +98,17 @@ class HttpConnection final : public Connection, public Exchange {
 
  private:
   asio::awaitable<bool> serve_one();
-  asio::awaitable<bool> read_request(Parser& parser);
-  asio::awaitable<void> refuse(const error_code& error);
-  asio::awaitable<bool> send(Response response, bool is_head);
+  enum class Part : uint8_t { header, body };
+  asio::awaitable<error_code> read_part(Parser& parser, Part part);
+  asio::awaitable<Status> read_body(Parser& parser, uint64_t bytes_max);
+  asio::awaitable<bool> refuse(Error error);
+  asio::awaitable<bool> send(Response response);
   asio::awaitable<void> end_stream();
-  asio::awaitable<void> linger();
-  asio::awaitable<void> drop_input();
-  asio::awaitable<void> wait_until_gone();
   asio::awaitable<void> run_then_wait(asio::awaitable<void> work);
+  std::string head_text(http::response<http::empty_body>& message) const;
 
-  template <class Message>
-  void add_common_headers(Message& message) const;
-
-  Socket socket_;
+  const std::unique_ptr<Stream> stream_;
+  const model::Principal principal_;
   beast::flat_buffer buffer_;
   const Dispatcher& dispatcher_;
   Context& context_;
@@ -110,172 +117,165 @@ class HttpConnection final : public Connection, public Exchange {
   unsigned http_version_ = 11;
   bool keep_alive_ = true;
   bool upgrade_ = false;
+  bool is_head_ = false;
   bool streaming_ = false;
   bool chunked_ = false;
   bool hijacked_ = false;
 };
 
-template <class Message>
-void HttpConnection::add_common_headers(Message& message) const {
+// Adds the headers of every response, and prints the status line and all headers.
+std::string HttpConnection::head_text(http::response<http::empty_body>& message) const {
   message.set("Api-Version", kApiVersion);
   message.set("Docker-Experimental", "false");
   message.set("Ostype", "linux");
   message.set("Builder-Version", "1");  // "2" would make clients look for BuildKit
   message.set("Swarm", swarm_header(context_.control.membership()));
   message.set(http::field::server, "skep/" + context_.options.version + " (linux)");
+  std::ostringstream text;
+  text << message.base();
+  return text.str();
 }
 
 asio::awaitable<void> HttpConnection::run() {
+  using namespace asio::experimental::awaitable_operators;
   try {
-    while (socket_.is_open() && co_await serve_one()) {
+    while (stream_->is_open() && co_await serve_one()) {
     }
   } catch (const boost::system::system_error&) {
-    // The socket failed or was closed, so we can't respond.
+    // The stream failed or was closed, so we can't respond.
   }
-  co_await linger();
-  error_code ignored;  // the peer may have gone first
-  socket_.shutdown(Socket::shutdown_both, ignored);
-  socket_.close(ignored);
-}
-
-asio::awaitable<void> HttpConnection::linger() {
-  using namespace asio::experimental::awaitable_operators;
-  error_code gone;
-  socket_.shutdown(Socket::shutdown_send, gone);
-  if (gone) co_return;
-  asio::steady_timer limit(socket_.get_executor(), kLingerMax);
-  error_code ignored;  // the wait is cancelled when the client closes first
-  co_await (drop_input() || limit.async_wait(asio::redirect_error(asio::use_awaitable, ignored)));
-}
-
-asio::awaitable<void> HttpConnection::drop_input() {
-  std::string dropped(kRawRead, '\0');
-  for (error_code ended; !ended;) {
-    co_await socket_.async_read_some(asio::buffer(dropped),
-                                     asio::redirect_error(asio::use_awaitable, ended));
-  }
+  if (stream_->is_open()) co_await (stream_->linger() || async::sleep_for(kLingerMax));
+  stream_->close();
 }
 
 // Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::serve_one() {
   Parser parser;
-  parser.body_limit(kRestoreMax);  // until the path is known
+  parser.body_limit(std::numeric_limits<uint64_t>::max());  // until the route is known
   parser.header_limit(kHeaderMax);
-  if (!co_await read_request(parser)) co_return false;
+  is_head_ = keep_alive_ = streaming_ = hijacked_ = false;
+  const error_code failure = co_await read_part(parser, Part::header);
+  if (failure == http::error::end_of_stream) co_return false;
+  if (failure) co_return co_await refuse(parse_error(failure));
   http::request<http::string_body>& message = parser.get();
   http_version_ = message.version();
-  // An HTTP/1.0 client reads until the connection closes.
-  keep_alive_ = message.keep_alive() && http_version_ >= 11;
   upgrade_ = beast::iequals(message[http::field::upgrade], "tcp");
-  streaming_ = hijacked_ = false;
+  is_head_ = message.method() == http::verb::head;
 
   Request request;
+  request.principal = principal_;
   request.method = std::string(message.method_string());
-  if (parser.registry_auth) request.registry_auth = login_of(std::move(*parser.registry_auth));
   request.wants_upgrade = upgrade_;
-  request.body = std::move(message.body());
-  const bool is_head = message.method() == http::verb::head;
   const std::string target(message.target());
+  const Result<const Route*> route = dispatcher_.admit(request, target);
+  Status admitted;
+  if (route) {
+    admitted = co_await read_body(parser, (*route)->body_max);
+  } else {
+    admitted = fail(route.error());
+  }
+  // An HTTP/1.0 client reads until the connection closes. An unread body hides the next request.
+  keep_alive_ = message.keep_alive() && http_version_ >= 11 && parser.is_done();
+  if (!admitted) co_return co_await refuse(admitted.error());
+
+  if (parser.registry_auth) request.registry_auth = login_of(std::move(*parser.registry_auth));
+  request.body = std::move(message.body());
   Exchange& exchange = *this;
-  Response response = co_await dispatcher_.answer(context_, std::move(request), target, exchange);
+  Response response = co_await run_handler(**route, context_, request, exchange);
   if (hijacked_) co_return false;
   if (streaming_) {
     co_await end_stream();
     co_return keep_alive_;
   }
   if (response.already_sent) co_return false;
-  co_return co_await send(std::move(response), is_head) && keep_alive_;
+  co_return co_await send(std::move(response));
 }
 
-asio::awaitable<bool> HttpConnection::read_request(Parser& parser) {
-  error_code error;
-  co_await http::async_read_header(socket_, buffer_, parser,
-                                   asio::redirect_error(asio::use_awaitable, error));
-  if (!error && !path_and_query(parser.get().target()).starts_with(kRestorePath)) {
-    parser.body_limit(kBodyMax);
-    if (parser.content_length().value_or(0) > kBodyMax) error = http::error::body_limit;
+// Feeds the parser until `part` is complete. Returns end_of_stream if no request has begun.
+asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part) {
+  using namespace asio::experimental::awaitable_operators;
+  while (!(part == Part::header ? parser.is_header_done() : parser.is_done())) {
+    if (buffer_.size() > 0) {
+      error_code error;
+      buffer_.consume(parser.put(buffer_.cdata(), error));
+      if (!error) continue;
+      if (error != http::error::need_more) co_return error;
+    }
+    asio::steady_timer deadline(context_.loop, kIdleMax);
+    if (parser.got_some()) deadline.expires_after(context_.options.silence_max);
+    const asio::mutable_buffer room = buffer_.prepare(kReadBytes);
+    const auto read =
+        co_await (stream_->read_some(room) || deadline.async_wait(asio::use_awaitable));
+    if (read.index() != 0 || std::get<0>(read) == 0) {
+      co_return error_code(parser.got_some() ? http::error::partial_message
+                                             : http::error::end_of_stream);
+    }
+    buffer_.commit(std::get<0>(read));
   }
-  if (!error && beast::iequals(parser.get()[http::field::expect], "100-continue")) {
-    const std::string_view go_on = "HTTP/1.1 100 Continue\r\n\r\n";
-    co_await asio::async_write(socket_, asio::buffer(go_on),
-                               asio::redirect_error(asio::use_awaitable, error));
-  }
-  if (!error) {
-    co_await http::async_read(socket_, buffer_, parser,
-                              asio::redirect_error(asio::use_awaitable, error));
-  }
-  if (!error) co_return true;
-  if (error == http::error::end_of_stream || error.category() == asio::error::get_system_category())
-    co_return false;
-  co_await refuse(error);
-  co_return false;
+  co_return error_code();
 }
 
-asio::awaitable<void> HttpConnection::refuse(const error_code& error) {
-  Error told{ErrorKind::invalid, "not an HTTP request: " + error.message()};
+asio::awaitable<Status> HttpConnection::read_body(Parser& parser, uint64_t bytes_max) {
+  parser.body_limit(bytes_max);
+  error_code error = http::error::body_limit;
+  if (parser.content_length().value_or(0) <= bytes_max) {
+    if (beast::iequals(parser.get()[http::field::expect], "100-continue")) {
+      co_await stream_->write("HTTP/1.1 100 Continue\r\n\r\n");  // if it fails, so does the read
+    }
+    error = co_await read_part(parser, Part::body);
+  }
   if (error == http::error::body_limit) {
-    told = {ErrorKind::too_large, "the request's body is larger than 4 MiB"};
+    co_return fail(ErrorKind::too_large,
+                   fmt::format("the request's body is larger than {} MiB", bytes_max >> 20));
   }
-  if (error == http::error::header_limit) {
-    told = {ErrorKind::too_large, "the request's header is larger than 1 MiB"};
-  }
-  keep_alive_ = false;
-  Response response = error_response(told);
-  co_await send(std::move(response), false);
+  if (error) co_return fail(parse_error(error));
+  co_return Status();
 }
 
-asio::awaitable<bool> HttpConnection::send(Response response, bool is_head) {
-  http::response<http::string_body> message(static_cast<http::status>(response.status), 11);
-  add_common_headers(message);
+asio::awaitable<bool> HttpConnection::refuse(Error error) {
+  Response response = error_response(error);
+  co_return co_await send(std::move(response));
+}
+
+// Returns false if the connection must be closed.
+asio::awaitable<bool> HttpConnection::send(Response response) {
+  http::response<http::empty_body> message(static_cast<http::status>(response.status), 11);
   if (!response.content_type.empty()) {
     message.set(http::field::content_type, response.content_type);
   }
   message.keep_alive(keep_alive_);
   const bool bodiless = response.status == 204 || response.status == 304;
-  if (!bodiless) message.content_length(is_head ? 0 : response.body.size());
-  if (!is_head && !bodiless) message.body() = std::move(response.body);
-  error_code error;
-  co_await http::async_write(socket_, message, asio::redirect_error(asio::use_awaitable, error));
-  co_return !error;
+  if (is_head_ || bodiless) response.body.clear();
+  if (!bodiless) message.content_length(response.body.size());
+  std::string first = head_text(message);
+  // A small response is one packet, and a large one isn't copied.
+  std::string_view rest = response.body;
+  first += rest.substr(0, kReadBytes);
+  rest.remove_prefix(std::min(rest.size(), kReadBytes));
+  bool sent = co_await stream_->write(first);
+  if (sent && !rest.empty()) sent = co_await stream_->write(rest);
+  co_return sent&& keep_alive_;
 }
 
 asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string content_type) {
   http::response<http::empty_body> message(static_cast<http::status>(status), 11);
-  add_common_headers(message);
   message.set(http::field::content_type, content_type);
   // HTTP/1.0 has no chunked encoding. Closing the connection ends the response.
   chunked_ = http_version_ >= 11;
-  keep_alive_ = keep_alive_ && chunked_;
   message.keep_alive(keep_alive_);
   message.chunked(chunked_);
   streaming_ = true;
-  http::response_serializer<http::empty_body> serializer(message);
-  error_code error;
-  co_await http::async_write_header(socket_, serializer,
-                                    asio::redirect_error(asio::use_awaitable, error));
-  co_return !error;
+  co_return co_await write_raw(head_text(message));
 }
 
 asio::awaitable<bool> HttpConnection::write(std::string bytes) {
   if (bytes.empty()) co_return true;  // an empty chunk would end the stream
-  error_code error;
-  if (chunked_) {
-    const auto chunk = http::make_chunk(asio::buffer(bytes));
-    co_await asio::async_write(socket_, chunk, asio::redirect_error(asio::use_awaitable, error));
-  } else {
-    co_await asio::async_write(socket_, asio::buffer(bytes),
-                               asio::redirect_error(asio::use_awaitable, error));
-  }
-  if (error) keep_alive_ = false;
-  co_return !error;
+  if (chunked_) bytes = fmt::format("{:x}\r\n{}\r\n", bytes.size(), bytes);
+  co_return co_await write_raw(std::move(bytes));
 }
 
 asio::awaitable<void> HttpConnection::end_stream() {
-  if (!chunked_) co_return;
-  error_code error;
-  const auto last = http::make_chunk_last();
-  co_await asio::async_write(socket_, last, asio::redirect_error(asio::use_awaitable, error));
-  if (error) keep_alive_ = false;
+  if (chunked_) co_await write_raw("0\r\n\r\n");
 }
 
 asio::awaitable<bool> HttpConnection::hijack(std::string content_type) {
@@ -289,12 +289,7 @@ asio::awaitable<bool> HttpConnection::hijack(std::string content_type) {
     message.set(http::field::upgrade, "tcp");
   }
   message.set(http::field::content_type, content_type);
-  add_common_headers(message);
-  http::response_serializer<http::empty_body> serializer(message);
-  error_code error;
-  co_await http::async_write_header(socket_, serializer,
-                                    asio::redirect_error(asio::use_awaitable, error));
-  co_return !error;
+  co_return co_await write_raw(head_text(message));
 }
 
 asio::awaitable<std::optional<std::string>> HttpConnection::read_raw() {
@@ -304,37 +299,29 @@ asio::awaitable<std::optional<std::string>> HttpConnection::read_raw() {
     buffer_.consume(left.size());
     co_return bytes;
   }
-  std::string bytes(kRawRead, '\0');
-  error_code error;
-  const size_t count = co_await socket_.async_read_some(
-      asio::buffer(bytes), asio::redirect_error(asio::use_awaitable, error));
-  if (error) co_return std::nullopt;
+  std::string bytes(kReadBytes, '\0');
+  const size_t count = co_await stream_->read_some(asio::buffer(bytes));
+  if (count == 0) co_return std::nullopt;
   bytes.resize(count);
   co_return bytes;
 }
 
 asio::awaitable<bool> HttpConnection::write_raw(std::string bytes) {
-  error_code error;
-  co_await asio::async_write(socket_, asio::buffer(bytes),
-                             asio::redirect_error(asio::use_awaitable, error));
-  co_return !error;
-}
-
-asio::awaitable<void> HttpConnection::wait_until_gone() {
-  error_code error;  // a closed socket is gone too
-  co_await socket_.async_wait(Socket::wait_error, asio::redirect_error(asio::use_awaitable, error));
+  const bool sent = co_await stream_->write(bytes);
+  if (!sent) keep_alive_ = false;
+  co_return sent;
 }
 
 asio::awaitable<bool> HttpConnection::until_gone(asio::awaitable<void> work) {
   using namespace asio::experimental::awaitable_operators;
-  const auto ended = co_await (std::move(work) || wait_until_gone());
-  if (ended.index() != 0) keep_alive_ = false;
+  const auto ended = co_await (std::move(work) || stream_->wait_until_gone());
+  if (ended.index() != 0) close();
   co_return ended.index() == 0;
 }
 
 asio::awaitable<void> HttpConnection::run_then_wait(asio::awaitable<void> work) {
   co_await std::move(work);
-  co_await wait_until_gone();
+  co_await stream_->wait_until_gone();
 }
 
 asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> output,
@@ -345,9 +332,11 @@ asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> out
 
 }  // namespace
 
-std::unique_ptr<Connection> Connection::make(Socket socket, const Dispatcher& dispatcher,
-                                             Context& context) {
-  return std::make_unique<HttpConnection>(std::move(socket), dispatcher, context);
+std::unique_ptr<Connection> Connection::make(std::unique_ptr<Stream> stream,
+                                             model::Principal principal,
+                                             const Dispatcher& dispatcher, Context& context) {
+  return std::make_unique<HttpConnection>(std::move(stream), std::move(principal), dispatcher,
+                                          context);
 }
 
 }  // namespace skep::api

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/model/principal.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::api {
@@ -20,6 +21,7 @@ namespace skep::api {
 namespace asio = boost::asio;
 
 struct Request {
+  model::Principal principal;                     // who asks
   std::string method;                             // "GET"
   std::string path;                               // without version prefix and query, still escaped
   std::map<std::string, std::string> parameters;  // of the route: {id}, {name}

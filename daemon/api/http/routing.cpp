@@ -1,6 +1,8 @@
-// Follows the order of request processing: prefix, query, route, handler, error.
+// Follows the order of request processing: prefix, query, route, permission, handler, error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/routing.hpp"
+
+#include <fmt/format.h>
 
 #include <charconv>
 #include <exception>
@@ -144,25 +146,17 @@ const Dispatcher::Pattern* Dispatcher::match(const std::string& method,
   return nullptr;
 }
 
-asio::awaitable<Response> Dispatcher::answer(Context& context, Request request,
-                                             std::string_view target, Exchange& exchange) const {
+Result<const Route*> Dispatcher::admit(Request& request, std::string_view target) const {
   target = path_and_query(target);
   const size_t question = std::min(target.find('?'), target.size());
   std::string_view path = target.substr(0, question);
-  const std::string_view query = target.substr(std::min(question + 1, target.size()));
-  if (const Status version = take_version_prefix(path, request); !version) {
-    co_return error_response(version.error());
-  }
-  if (const Status parsed = parse_query(query, request); !parsed) {
-    co_return error_response(parsed.error());
-  }
+  SKEP_TRY(take_version_prefix(path, request));
+  SKEP_TRY(parse_query(target.substr(std::min(question + 1, target.size())), request));
   request.path = std::string(path);
   std::vector<std::string> segments;
   for (const std::string_view segment : split(path)) {
     std::optional<std::string> plain = unescape(segment, false);
-    if (!plain) {
-      co_return error_response(Error{ErrorKind::invalid, "the path is badly escaped"});
-    }
+    if (!plain) return fail(ErrorKind::invalid, "the path is badly escaped");
     segments.push_back(std::move(*plain));
   }
   // HEAD is handled as GET, and the connection omits the body. Docker supports it on only two
@@ -170,15 +164,27 @@ asio::awaitable<Response> Dispatcher::answer(Context& context, Request request,
   const bool bodiless = request.method == "HEAD" && !segments.empty() &&
                         (segments.back() == "_ping" || segments.back() == "archive");
   const Pattern* pattern = match(bodiless ? "GET" : request.method, segments, request);
-  if (!pattern) co_return error_response(Error{ErrorKind::not_found, "page not found"});
+  if (!pattern) return fail(ErrorKind::not_found, "page not found");
+  const Route& route = pattern->route;
+  if (request.principal.role < route.needs) {
+    return fail(ErrorKind::denied,
+                fmt::format("{} {} needs the role {}, but {} has the role {}", route.method,
+                            route.pattern, model::role_name(route.needs), request.principal.name,
+                            model::role_name(request.principal.role)));
+  }
+  return &route;
+}
+
+asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
+                                      Exchange& exchange) {
   try {
-    if (waits_for_leader(pattern->route, context.control)) {
+    if (waits_for_leader(route, context.control)) {
       const Status fresh = co_await context.control.fresh();
-      if (!fresh && pattern->route.fresh == Fresh::required) {
+      if (!fresh && route.fresh == Fresh::required) {
         co_return error_response(fresh.error());
       }
     }
-    Result<Response> response = co_await pattern->route.handler(context, request, exchange);
+    Result<Response> response = co_await route.handler(context, request, exchange);
     if (!response) co_return error_response(response.error());
     co_return std::move(*response);
   } catch (const std::exception& failure) {

@@ -1,4 +1,4 @@
-// Routes requests to handlers and converts Errors to responses.
+// Routes requests to handlers, checks their permission, and converts Errors to responses.
 //
 // The version prefix is stripped here, so routes don't include it. Unknown paths and unknown
 // methods both return 404 "page not found", as Docker's clients expect.
@@ -15,10 +15,10 @@ class Dispatcher {
  public:
   Dispatcher();
 
-  // `target` is the request target: prefix, path and query. Never throws and always returns a
-  // response.
-  asio::awaitable<Response> answer(Context& context, Request request, std::string_view target,
-                                   Exchange& exchange) const;
+  // Finds the route for `request.method` and `target` (prefix, path and query), and fills in what
+  // the target says. Returns `denied` if the principal's role is too low. The route lives as long
+  // as the dispatcher.
+  Result<const Route*> admit(Request& request, std::string_view target) const;
 
  private:
   struct Pattern {
@@ -30,6 +30,10 @@ class Dispatcher {
 
   std::vector<Pattern> patterns_;
 };
+
+// Runs the handler of an admitted request. Never throws and always returns a response.
+asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
+                                      Exchange& exchange);
 
 // {"message": ...} with the status of the error's kind.
 Response error_response(const Error& error);

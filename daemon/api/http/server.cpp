@@ -3,6 +3,7 @@
 #include "daemon/api/http/server.hpp"
 
 #include <fcntl.h>
+#include <sys/socket.h>
 
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/redirect_error.hpp>
@@ -26,6 +27,15 @@ using boost::system::error_code;
 
 constexpr size_t kConnectionsMax = 1024;  // across all clients
 
+// "uid:1000": the account of the process that connected.
+std::string peer_name(Protocol::socket& socket) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  if (::getsockopt(socket.native_handle(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0)
+    return "uid:unknown";
+  return "uid:" + std::to_string(peer.uid);
+}
+
 }  // namespace
 
 struct ApiServer::Impl {
@@ -40,7 +50,7 @@ struct ApiServer::Impl {
         acceptor(io) {}
 
   asio::awaitable<void> accept();
-  asio::awaitable<void> serve(Protocol::socket socket);
+  asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
 
   asio::io_context& loop;
   const Options options;
@@ -66,13 +76,16 @@ asio::awaitable<void> ApiServer::Impl::accept() {
       continue;
     }
     if (connections.size() >= kConnectionsMax) continue;  // closes it
-    async::spawn(loop.get_executor(), serve(std::move(socket)));
+    model::Principal principal{peer_name(socket), Role::admin};
+    async::spawn(loop.get_executor(), serve(Stream::over(std::move(socket)), std::move(principal)));
   }
 }
 
-asio::awaitable<void> ApiServer::Impl::serve(Protocol::socket socket) {
+asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
+                                             model::Principal principal) {
+  if (stopped) co_return;
   const std::unique_ptr<Connection> connection =
-      Connection::make(std::move(socket), dispatcher, context);
+      Connection::make(std::move(stream), std::move(principal), dispatcher, context);
   connections.insert(connection.get());
   try {
     co_await connection->run();
@@ -98,6 +111,10 @@ Status ApiServer::serve(int listener) {
   own.release();
   async::spawn(impl_->loop.get_executor(), impl_->accept());
   return {};
+}
+
+asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Principal principal) {
+  return impl_->serve(std::move(stream), std::move(principal));
 }
 
 void ApiServer::stop() {

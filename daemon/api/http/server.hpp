@@ -9,9 +9,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <memory>
 
+#include "core/model/principal.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/node_resources.hpp"
 #include "daemon/api/options.hpp"
@@ -24,6 +26,7 @@ class DriverSet;
 namespace skep::api {
 
 namespace asio = boost::asio;
+class Stream;
 
 class ApiServer {
  public:
@@ -35,6 +38,9 @@ class ApiServer {
 
   // Starts accepting on a listening Unix socket (socket/api_socket.hpp), which stays the caller's.
   Status serve(int listener);
+  // Serves one stream until it ends or stop() is called. The caller has authenticated `principal`,
+  // and limits the number of such streams.
+  asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
   // Idempotent. Call on the loop's thread.
   void stop();
 

@@ -77,8 +77,9 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
 }  // namespace
 
 std::span<const Route> net_routes() {
-  static const Route routes[] = {{"POST", "/skep/v1/net/check", &net_check, Fresh::required},
-                                 {"POST", "/skep/v1/net/trace", &net_trace, Fresh::required}};
+  static const Route routes[] = {
+      {"POST", "/skep/v1/net/check", &net_check, Role::read, Fresh::required},
+      {"POST", "/skep/v1/net/trace", &net_trace, Role::read, Fresh::required}};
   return routes;
 }
 

@@ -17,6 +17,7 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 constexpr size_t kPieceBytes = 256 << 10;
+constexpr uint64_t kRestoreMax = 1 << 30;  // bytes; a million tasks take about half of it
 
 Result<Json> parse_object(std::string_view text) {
   Json json = text.empty() ? Json::object() : Json::parse(text, nullptr, false);
@@ -85,8 +86,9 @@ asio::awaitable<Result<Response>> restore(Context& context, const Request& reque
 }  // namespace
 
 std::span<const Route> snapshot_routes() {
-  static const Route routes[] = {{"POST", "/skep/v1/snapshot/save", &save},
-                                 {"POST", "/skep/v1/snapshot/restore", &restore}};
+  static const Route routes[] = {
+      {"POST", "/skep/v1/snapshot/save", &save, Role::admin},
+      {"POST", "/skep/v1/snapshot/restore", &restore, Role::admin, Fresh::no, kRestoreMax}};
   return routes;
 }
 

@@ -315,8 +315,10 @@ Response ApiWorld::ask(const std::string& method, const std::string& target,
   Request request;
   request.method = method;
   request.body = body;
-  return run(loop_,
-             node_->dispatcher.answer(node_->context, std::move(request), target, node_->exchange));
+  request.principal = principal;
+  const Result<const Route*> route = node_->dispatcher.admit(request, target);
+  if (!route) return error_response(route.error());
+  return run(loop_, run_handler(**route, node_->context, request, node_->exchange));
 }
 
 Response ApiWorld::ask_filtered(const std::string& method, const std::string& path,
@@ -335,8 +337,8 @@ std::string ApiWorld::ask_over_socket(const std::string& bytes) {
   Socket client(loop_);
   Socket server(loop_);
   asio::local::connect_pair(client, server);
-  const std::unique_ptr<Connection> connection =
-      Connection::make(std::move(server), node_->dispatcher, node_->context);
+  const std::unique_ptr<Connection> connection = Connection::make(
+      Stream::over(std::move(server)), principal, node_->dispatcher, node_->context);
   asio::co_spawn(loop_, connection->run(), asio::detached);
   // The server may close before everything is sent.
   asio::async_write(client, asio::buffer(bytes), [&](const boost::system::error_code&, size_t) {
@@ -355,8 +357,8 @@ std::string ApiWorld::ask_over_socket(const std::string& bytes) {
 asio::local::stream_protocol::socket ApiWorld::connect() {
   asio::local::stream_protocol::socket client(loop_), server(loop_);
   asio::local::connect_pair(client, server);
-  const std::shared_ptr<Connection> connection =
-      Connection::make(std::move(server), node_->dispatcher, node_->context);
+  const std::shared_ptr<Connection> connection = Connection::make(
+      Stream::over(std::move(server)), principal, node_->dispatcher, node_->context);
   asio::co_spawn(loop_, connection->run(), [connection](std::exception_ptr) {});
   return client;
 }

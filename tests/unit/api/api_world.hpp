@@ -78,6 +78,7 @@ class ApiWorld {
   // "volume prune ID reclaimed=5", oldest first.
   std::vector<std::string> events() const;
 
+  model::Principal principal{"uid:0", model::Role::admin};  // of all requests
   FakeCluster cluster;
   FakeVolumes volumes;
   std::vector<std::shared_ptr<const agent::Container>> containers;

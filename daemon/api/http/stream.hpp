@@ -1,0 +1,44 @@
+// The bytes under an API connection: a Unix socket, or TLS over TCP.
+//
+// A client may end its input and go on reading, which is how an exec's standard input ends. On a
+// Unix socket that is a shutdown, and on TLS it is the close_notify alert. Closing the TCP
+// connection, even in one direction, means that the client has left.
+//
+// Runs on the loop. One read and one write may be in progress at a time. Both can be cancelled.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/local/stream_protocol.hpp>
+#include <memory>
+#include <string_view>
+
+#include "daemon/transport/tls.hpp"
+
+namespace skep::api {
+
+namespace asio = boost::asio;
+
+class Stream {
+ public:
+  virtual ~Stream() = default;
+
+  // Returns the number of bytes read, or 0 at the end of the input and after a failure.
+  virtual asio::awaitable<size_t> read_some(asio::mutable_buffer into) = 0;
+  // Writes all of `bytes`, which must live until then. Returns false after a failure.
+  virtual asio::awaitable<bool> write(std::string_view bytes) = 0;
+  // Returns once the peer has left or close() was called. Consumes no input.
+  virtual asio::awaitable<void> wait_until_gone() = 0;
+  // Ends the output, and discards input until the peer closes too. Only close() may follow.
+  virtual asio::awaitable<void> linger() = 0;
+  // Ends all waits. Later reads and writes fail. Idempotent.
+  virtual void close() = 0;
+  virtual bool is_open() const = 0;
+
+  static std::unique_ptr<Stream> over(asio::local::stream_protocol::socket socket);
+  // Requires: the handshake is complete. Either side may have dialled.
+  static std::unique_ptr<Stream> over(std::unique_ptr<transport::TlsStream> tls);
+};
+
+}  // namespace skep::api
