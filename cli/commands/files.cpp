@@ -122,6 +122,41 @@ Result<uint32_t> parse_file_mode(const std::string& text) {
   return fail(ErrorKind::invalid, "invalid mode '" + text + "' (it looks like \"0440\")");
 }
 
+Status edit_references(const model::FileKind& kind, const ListChange& change, const Daemon& daemon,
+                       Json& spec) {
+  if (change.empty()) return {};
+  const std::string field(kind.field);
+  const std::string prefix = field.substr(0, field.size() - 1);  // of "SecretID"
+  const auto path_of = [&](const Json& item) {
+    return model::target_path(kind, {.target = text_at(item, "/File/Name")});
+  };
+  Json items = Json::array();
+  for (const Json& item : array_at(spec, "/TaskTemplate/ContainerSpec/" + field)) {
+    const std::string name = text_at(item, "/" + prefix + "Name");
+    if (std::ranges::count(change.remove, name) == 0) items.push_back(item);
+  }
+  const auto kept = static_cast<std::ptrdiff_t>(items.size());
+  for (const std::string& text : change.add) {
+    SKEP_TRY_ASSIGN(const model::FileReference added, parse_file_reference(text));
+    SKEP_TRY_ASSIGN(const Json file, daemon.get(files_path(kind) + "/" + url_escape(added.name)));
+    const Json item = {
+        {"File",
+         {{"Name", added.target}, {"UID", added.uid}, {"GID", added.gid}, {"Mode", added.mode}}},
+        {prefix + "ID", text_at(file, "/ID")},
+        {prefix + "Name", text_at(file, "/Spec/Name")}};
+    // Two added ones with the same target are both sent, and the daemon refuses them.
+    const auto same = std::find_if(items.begin(), items.begin() + kept,
+                                   [&](const Json& old) { return path_of(old) == path_of(item); });
+    if (same == items.begin() + kept) {
+      items.push_back(item);
+    } else {
+      *same = item;
+    }
+  }
+  spec["TaskTemplate"]["ContainerSpec"][field] = std::move(items);
+  return {};
+}
+
 }  // namespace
 
 void add_file_commands(Command root, const Session& session) {
@@ -157,38 +192,10 @@ Result<model::FileReference> parse_file_reference(const std::string& text) {
   return reference;
 }
 
-Status edit_files(const model::FileKind& kind, const ListChange& change, const Daemon& daemon,
-                  Json& spec) {
-  if (change.empty()) return {};
-  const std::string field(kind.field);
-  const std::string prefix = field.substr(0, field.size() - 1);  // of "SecretID"
-  const auto path_of = [&](const Json& item) {
-    return model::target_path(kind, {.target = text_at(item, "/File/Name")});
-  };
-  Json items = Json::array();
-  for (const Json& item : array_at(spec, "/TaskTemplate/ContainerSpec/" + field)) {
-    const std::string name = text_at(item, "/" + prefix + "Name");
-    if (std::ranges::count(change.remove, name) == 0) items.push_back(item);
+Status edit_files(const FileChanges& changes, const Daemon& daemon, Json& spec) {
+  for (size_t i = 0; i < changes.size(); ++i) {
+    SKEP_TRY(edit_references(*model::kFileKinds[i], changes[i], daemon, spec));
   }
-  const auto kept = static_cast<std::ptrdiff_t>(items.size());
-  for (const std::string& text : change.add) {
-    SKEP_TRY_ASSIGN(const model::FileReference added, parse_file_reference(text));
-    SKEP_TRY_ASSIGN(const Json file, daemon.get(files_path(kind) + "/" + url_escape(added.name)));
-    const Json item = {
-        {"File",
-         {{"Name", added.target}, {"UID", added.uid}, {"GID", added.gid}, {"Mode", added.mode}}},
-        {prefix + "ID", text_at(file, "/ID")},
-        {prefix + "Name", text_at(file, "/Spec/Name")}};
-    // Two added ones with the same target are both sent, and the daemon refuses them.
-    const auto same = std::find_if(items.begin(), items.begin() + kept,
-                                   [&](const Json& old) { return path_of(old) == path_of(item); });
-    if (same == items.begin() + kept) {
-      items.push_back(item);
-    } else {
-      *same = item;
-    }
-  }
-  spec["TaskTemplate"]["ContainerSpec"][field] = std::move(items);
   return {};
 }
 

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
 #include <string>
 
 #include "cli/client/daemon.hpp"
@@ -15,10 +16,12 @@ namespace skep::cli {
 // Errors: invalid.
 Result<model::FileReference> parse_file_reference(const std::string& text);
 
-// Changes the references of one kind in a service's spec. References are removed by the name of
-// their source. An added one replaces the one with the same target. Errors: those of the daemon,
-// such as not_found.
-Status edit_files(const model::FileKind& kind, const ListChange& change, const Daemon& daemon,
-                  Json& spec);
+// One for each of model::kFileKinds, in that order.
+using FileChanges = std::array<ListChange, std::size(model::kFileKinds)>;
+
+// Changes the references in a service's spec. References are removed by the name of their source.
+// An added one replaces the one with the same target. Errors: those of the daemon, such as
+// not_found.
+Status edit_files(const FileChanges& changes, const Daemon& daemon, Json& spec);
 
 }  // namespace skep::cli

@@ -9,7 +9,6 @@
 
 #include "cli/commands/container_options.hpp"
 #include "cli/commands/endpoint_options.hpp"
-#include "cli/commands/files.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "core/model/image_reference.hpp"
 
@@ -229,10 +228,11 @@ void CreateOptions::declare(const Command& command) {
                readable<parse_search_domain>);
   command.list("--sysctl", sysctls, "list", "Sysctl options");
   command.list("--ulimit", ulimits, "ulimit", "Ulimit options", readable<parse_ulimit>);
-  command.list("--config", configs, "config", "Give the service a config",
-               readable<parse_file_reference>);
-  command.list("--secret", secrets, "secret", "Give the service a secret",
-               readable<parse_file_reference>);
+  for (size_t i = 0; i < files.size(); ++i) {
+    const std::string noun(model::kFileKinds[i]->noun);
+    command.list("--" + noun, files[i].add, model::kFileKinds[i]->noun,
+                 "Give the service a " + noun, readable<parse_file_reference>);
+  }
   command.list("--generic-resource", generic_resources, "list",
                "Reserve a generic resource (kind=number)", readable<parse_generic_resource>);
 }
@@ -279,8 +279,10 @@ void EditOptions::declare(const Command& command) {
   command.list("--cap-drop", cap_drop, "list", "Drop Linux capabilities");
   command.flag("--force", force, "Force update even if no changes require it");
   command.flag("--rollback", rollback, "Rollback to previous specification");
-  configs.declare(command, "config", "a config", readable<parse_file_reference>);
-  secrets.declare(command, "secret", "a secret", readable<parse_file_reference>);
+  for (size_t i = 0; i < files.size(); ++i) {
+    const std::string noun(model::kFileKinds[i]->noun);
+    files[i].declare(command, noun, "a " + noun, readable<parse_file_reference>);
+  }
   generic_resources.declare(command, "generic-resource", "a generic resource, known by its kind",
                             readable<parse_generic_resource>);
 }

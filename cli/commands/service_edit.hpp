@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "cli/commands/files.hpp"
 #include "cli/commands/service_options.hpp"
 #include "cli/commands/spec_lists.hpp"
 
@@ -17,7 +18,8 @@ struct CreateOptions {
   std::optional<std::string> mode;
   Words constraints, labels, container_labels, env, env_files, preferences, networks, ports, mounts;
   Words hosts, groups, cap_add, cap_drop, dns, dns_options, dns_search, sysctls, ulimits;
-  Words configs, secrets, generic_resources;
+  Words generic_resources;
+  FileChanges files;  // only additions
 
   void declare(const Command& command);
 };
@@ -31,7 +33,8 @@ struct EditOptions {
   std::optional<std::string> args;
   ListChange labels, container_labels, constraints, env, preferences, networks, ports, mounts;
   ListChange hosts, groups, dns, dns_options, dns_search, sysctls, ulimits;
-  ListChange configs, secrets, generic_resources;
+  ListChange generic_resources;
+  FileChanges files;
   Words cap_add, cap_drop;
   bool force = false;
   bool rollback = false;

@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/values.hpp"
+#include "core/model/files.hpp"
 #include "core/model/time_text.hpp"
 
 namespace skep::cli {
@@ -161,8 +162,8 @@ std::string mounts(const Json& mounts) {
   return out;
 }
 
-// `kind` is "Config" or "Secret".
-std::string file_references(const Json& container, const std::string& kind) {
+std::string file_references(const Json& container, const model::FileKind& files) {
+  const std::string kind(files.field.substr(0, files.field.size() - 1));  // "Config"
   std::string out;
   for (const Json& reference : array_at(container, "/" + kind + "s")) {
     out += line(" Target:\t", text_at(reference, "/File/Name"));
@@ -231,7 +232,7 @@ std::string pretty_service(const Json& service, model::WallTime now) {
       policy("RollbackConfig:", value_at(service, "/Spec/RollbackConfig"), " Rollback order:    ");
   out += container(spec);
   out += mounts(array_at(spec, "/Mounts"));
-  out += file_references(spec, "Config") + file_references(spec, "Secret");
+  for (const model::FileKind* kind : model::kFileKinds) out += file_references(spec, *kind);
   out += log_driver(value_at(task, "/LogDriver"));
   const Json& resources = value_at(task, "/Resources");
   if (resources.is_object()) out += "Resources:\n";

@@ -76,8 +76,7 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
 Result<int> create(const CreateOptions& options, const Words& words, const Session& session) {
   SKEP_TRY_ASSIGN(Json spec, make_spec(options, words));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY(edit_files(model::kConfigs, {options.configs, {}}, daemon, spec));
-  SKEP_TRY(edit_files(model::kSecrets, {options.secrets, {}}, daemon, spec));
+  SKEP_TRY(edit_files(options.files, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   const Status pinned =
       options.fields.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
@@ -314,8 +313,7 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
     return text_at(network, "/Id");
   };
   SKEP_TRY(edit_networks(options.networks, network_id, spec));
-  SKEP_TRY(edit_files(model::kConfigs, options.configs, daemon, spec));
-  SKEP_TRY(edit_files(model::kSecrets, options.secrets, daemon, spec));
+  SKEP_TRY(edit_files(options.files, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   const bool resolves = options.image && !options.fields.no_resolve_image;
   const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();

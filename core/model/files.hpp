@@ -35,11 +35,22 @@ inline constexpr FileKind kSecrets = {"secret",
                                       true,
                                       FeatureLevel::stacks,
                                       &ContainerSpec::secrets};
+
+// All kinds, as X(row type, noun) and as values. A new one is also added to kKindOf.
+#define SKEP_FILE_KINDS(X) X(Config, "config") X(Secret, "secret")
 inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
 
 // The kind of Config or of Secret.
 template <class File>
 inline constexpr const FileKind& kKindOf = std::is_same_v<File, Secret> ? kSecrets : kConfigs;
+
+// each_file_type([&]<class File>() { ... }) runs once for the row type of each kind.
+template <class Visit>
+void each_file_type(Visit visit) {
+#define SKEP_VISIT_FILE(Type, noun) visit.template operator()<Type>();
+  SKEP_FILE_KINDS(SKEP_VISIT_FILE)
+#undef SKEP_VISIT_FILE
+}
 
 inline constexpr size_t kFileNameLengthMax = 64;
 

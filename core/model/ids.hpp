@@ -53,8 +53,6 @@ using NodeId = Id<struct NodeTag>;
 using ServiceId = Id<struct ServiceTag>;
 using TaskId = Id<struct TaskTag>;
 using NetworkId = Id<struct NetworkTag>;
-using ConfigId = Id<struct ConfigTag>;
-using SecretId = Id<struct SecretTag>;
 // Identifies a client request. The client generates it, so a retry can be told from a new request.
 using RequestId = Id<struct RequestTag>;
 

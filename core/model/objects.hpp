@@ -751,6 +751,8 @@ struct File {
   FileSpec spec;
   bool operator==(const File&) const = default;
 };
+using ConfigId = Id<struct ConfigTag>;
+using SecretId = Id<struct SecretTag>;
 using Config = File<ConfigId>;
 using Secret = File<SecretId>;
 

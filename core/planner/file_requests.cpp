@@ -112,12 +112,12 @@ Status remove_file(store::Draft& draft, store::IdOf<File> id) {
   return {};
 }
 
-#define SKEP_FILE_REQUESTS(File)                                                                  \
-  template Result<store::IdOf<File>> create_file<File>(store::Draft&, model::FileSpec,            \
-                                                       model::IdSource&);                         \
-  template Status update_file<File>(store::Draft&, store::IdOf<File>, uint64_t, model::FileSpec); \
-  template Status remove_file<File>(store::Draft&, store::IdOf<File>)
-SKEP_FILE_REQUESTS(model::Config);
-SKEP_FILE_REQUESTS(model::Secret);
+#define SKEP_FILE_REQUESTS(Type, noun)                                                        \
+  template Result<store::IdOf<model::Type>> create_file<model::Type>(                         \
+      store::Draft&, model::FileSpec, model::IdSource&);                                      \
+  template Status update_file<model::Type>(store::Draft&, store::IdOf<model::Type>, uint64_t, \
+                                           model::FileSpec);                                  \
+  template Status remove_file<model::Type>(store::Draft&, store::IdOf<model::Type>);
+SKEP_FILE_KINDS(SKEP_FILE_REQUESTS)
 
 }  // namespace skep::planner

@@ -3,21 +3,17 @@
 #include "core/store/files.hpp"
 
 namespace skep::store {
-namespace {
-
-template <class File>
-Row<model::FileSpec> spec_of_file(const View& view, const model::FileReference& reference) {
-  const Row<File> file = view.get(IdOf<File>::parse(reference.id).value_or(IdOf<File>()));
-  if (!file || lower_case(file->spec.name) != lower_case(reference.name)) return nullptr;
-  return {file, &file->spec};
-}
-
-}  // namespace
 
 Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
                              const model::FileReference& reference) {
-  return &kind == &model::kSecrets ? spec_of_file<model::Secret>(view, reference)
-                                   : spec_of_file<model::Config>(view, reference);
+  Row<model::FileSpec> spec;
+  model::each_file_type([&]<class File>() {
+    if (kind.noun != model::kKindOf<File>.noun) return;
+    const Row<File> file = view.get(IdOf<File>::parse(reference.id).value_or(IdOf<File>()));
+    if (file) spec = Row<model::FileSpec>(file, &file->spec);
+  });
+  if (!spec || lower_case(spec->name) != lower_case(reference.name)) return nullptr;
+  return spec;
 }
 
 Status files_exist(const View& view, const model::ContainerSpec& container) {

@@ -9,25 +9,6 @@
 namespace skep::api {
 namespace {
 
-std::optional<std::string_view> type_name(manager::Control::ClusterEvent::Kind kind) {
-  using Kind = manager::Control::ClusterEvent::Kind;
-  switch (kind) {
-    case Kind::node:
-      return "node";
-    case Kind::service:
-      return "service";
-    case Kind::network:
-      return "network";
-    case Kind::config:
-      return "config";
-    case Kind::secret:
-      return "secret";
-    case Kind::task:
-      return std::nullopt;  // Docker has no task events
-  }
-  return std::nullopt;
-}
-
 std::string_view action_name(manager::Control::ClusterEvent::Action action) {
   using Action = manager::Control::ClusterEvent::Action;
   switch (action) {
@@ -47,9 +28,7 @@ EventLog::EventLog(asio::io_context& loop, manager::Control& control,
                    agent::NodeEvents& node_events, std::function<model::WallTime()> now)
     : loop_(loop), control_(control), node_events_(node_events), now_(std::move(now)) {
   control_subscription_ = control_.subscribe([this](const manager::Control::ClusterEvent& change) {
-    const std::optional<std::string_view> type = type_name(change.kind);
-    if (!type) return;
-    Event event{std::string(*type),
+    Event event{std::string(change.type),
                 std::string(action_name(change.action)),
                 change.id,
                 change.attributes,

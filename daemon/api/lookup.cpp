@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "core/model/files.hpp"
 #include "core/model/modes.hpp"
 #include "core/store/store.hpp"
 
@@ -76,12 +77,10 @@ Result<store::Row<T>> find_named(const store::View& store, std::string_view noun
                    one_or_none(store.by_name<T>(reference)),
                    [&](store::IdOf<T> from, const auto& visit) { store.walk(from, visit); });
 }
-template Result<store::Row<model::Config>> find_named<model::Config>(const store::View&,
-                                                                     std::string_view,
-                                                                     std::string_view);
-template Result<store::Row<model::Secret>> find_named<model::Secret>(const store::View&,
-                                                                     std::string_view,
-                                                                     std::string_view);
+#define SKEP_FIND_FILE(Type, noun)                                  \
+  template Result<store::Row<model::Type>> find_named<model::Type>( \
+      const store::View&, std::string_view, std::string_view);
+SKEP_FILE_KINDS(SKEP_FIND_FILE)
 
 Result<store::Row<model::Service>> find_service(const store::View& store,
                                                 std::string_view reference) {

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/cluster_events.hpp"
 
+#include "core/model/files.hpp"
 #include "core/model/update_state.hpp"
 
 namespace skep::manager {
@@ -42,7 +43,6 @@ std::string_view availability_text(model::NodeAvailability availability) {
 
 std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
                                               const store::View& view, model::WallTime time) {
-  using Kind = Control::ClusterEvent::Kind;
   using Action = Control::ClusterEvent::Action;
   const auto action = [](const auto& replaced) {
     if (!replaced.before) return Action::create;
@@ -62,8 +62,7 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
       }
     }
     return Control::ClusterEvent{
-        Kind::node, action(*node), row.id.str(), row.description.hostname, std::move(attributes),
-        time};
+        "node", action(*node), row.id.str(), row.description.hostname, std::move(attributes), time};
   }
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     const model::Service& row = service->after ? *service->after : *service->before;
@@ -88,27 +87,25 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
         if (!state_then.empty()) attributes["updatestate.old"] = state_then;
       }
     }
-    return Control::ClusterEvent{Kind::service, action(*service),      row.id.str(),
-                                 row.name,      std::move(attributes), time};
+    return Control::ClusterEvent{"service", action(*service),      row.id.str(),
+                                 row.name,  std::move(attributes), time};
   }
   if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
     if (network->before && network->after)
       return std::nullopt;  // only the allocator's cursor changes
     const model::Network& row = network->after ? *network->after : *network->before;
-    return Control::ClusterEvent{Kind::network, action(*network), row.id.str(), row.spec.name, {},
+    return Control::ClusterEvent{"network", action(*network), row.id.str(), row.spec.name, {},
                                  time};
   }
-  const auto file_event = [&](Kind kind, const auto& file) {
-    const auto& row = file.after ? *file.after : *file.before;
-    return Control::ClusterEvent{kind, action(file), row.id.str(), row.spec.name, {}, time};
-  };
-  if (const auto* config = std::get_if<store::Replaced<model::Config>>(&change)) {
-    return file_event(Kind::config, *config);
-  }
-  if (const auto* secret = std::get_if<store::Replaced<model::Secret>>(&change)) {
-    return file_event(Kind::secret, *secret);
-  }
-  return std::nullopt;
+  std::optional<Control::ClusterEvent> event;
+  model::each_file_type([&]<class File>() {
+    const auto* file = std::get_if<store::Replaced<File>>(&change);
+    if (!file) return;
+    const File& row = file->after ? *file->after : *file->before;
+    event = Control::ClusterEvent{
+        model::kKindOf<File>.noun, action(*file), row.id.str(), row.spec.name, {}, time};
+  });
+  return event;
 }
 
 }  // namespace skep::manager

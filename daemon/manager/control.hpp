@@ -144,7 +144,7 @@ class Control {
 
   // Called on the loop with each commit's changes. Returns an id for unsubscribing.
   struct ClusterEvent {
-    enum class Kind : uint8_t { node, service, network, config, secret, task } kind;
+    std::string_view type;  // as in Docker's events, e.g. "node"; points to a constant
     enum class Action : uint8_t { create, update, remove } action;
     std::string id;
     std::string name;

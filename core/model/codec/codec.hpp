@@ -15,14 +15,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/files.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 
 // The types that other modules convert: the name of both struct and message, and the one in errors.
 #define SKEP_ENCODED_TYPES(X)       \
+  SKEP_FILE_KINDS(X)                \
   X(Cidr, "subnet")                 \
   X(Cluster, "cluster")             \
-  X(Config, "config")               \
   X(FileSpec, "spec")               \
   X(Issuer, "issuer")               \
   X(Network, "network")             \
@@ -34,7 +35,6 @@
   X(NodeTrust, "trust")             \
   X(Port, "port")                   \
   X(PortConfig, "port")             \
-  X(Secret, "secret")               \
   X(Service, "service")             \
   X(ServiceSpec, "service spec")    \
   X(Task, "task")                   \

@@ -60,18 +60,20 @@ void set_health(StepContext& container, std::optional<health::State> state) {
 constexpr size_t kHiddenLineBytesMin = 4;
 
 void hide_secrets(const StepContext& container, std::string* output) {
-  const std::vector<model::FileReference>& secrets = container.config.spec.container.secrets;
-  if (secrets.empty() || output->empty()) return;
+  std::vector<std::string> paths;
+  for (const model::FileKind* kind : model::kFileKinds) {
+    for (const model::FileReference& file : container.config.spec.container.*kind->references) {
+      if (kind->confidential) paths.push_back(model::target_path(*kind, file));
+    }
+  }
+  if (paths.empty() || output->empty()) return;
   const Result<std::vector<SecretFile>> files = container.owner.secret_files();
   if (!files) {
     *output = "(not shown until the node has the task's secrets again)";
     return;
   }
   for (const SecretFile& file : *files) {
-    const auto is_file = [&](const model::FileReference& secret) {
-      return model::target_path(model::kSecrets, secret) == file.target;
-    };
-    if (std::ranges::none_of(secrets, is_file)) continue;
+    if (std::ranges::count(paths, file.target) == 0) continue;
     for (std::string_view rest = *file.data; !rest.empty();) {
       const std::string_view line = rest.substr(0, rest.find_first_of("\r\n"));
       rest.remove_prefix(std::min(line.size() + 1, rest.size()));

@@ -33,10 +33,11 @@ std::span<const Field<model::FileReference>> file_target_rows() {
 }
 
 // The two kinds of reference differ in their keys: "SecretID", "ConfigName".
-template <const model::FileKind& kind>
+template <class File>
 std::span<const Field<model::FileReference>> reference_rows() {
   using T = model::FileReference;
-  static const std::string prefix(kind.field.substr(0, kind.field.size() - 1));
+  const std::string_view key = model::kKindOf<File>.field;
+  static const std::string prefix(key.substr(0, key.size() - 1));
   static const std::string keys[] = {prefix + "ID", prefix + "Name"};
   static const Field<T> rows[] = {
       group<T, &file_target_rows>("File"),
@@ -48,28 +49,29 @@ std::span<const Field<model::FileReference>> reference_rows() {
 
 }  // namespace
 
-template <const model::FileKind& kind>
+template <class File>
 Field<model::ContainerSpec> references_row() {
   using Reference = model::FileReference;
-  return {kind.field, Show::if_not_empty,
+  return {model::kKindOf<File>.field, Show::if_not_empty,
           [](const Json& json, model::ContainerSpec& container, const Path& path) -> Status {
             if (!json.is_array()) return wrong_type(path, "a list", json);
             for (size_t i = 0; i < json.size(); ++i) {
               const std::string index = "[" + std::to_string(i) + "]";
-              Reference& reference = (container.*kind.references).emplace_back();
+              Reference& reference = (container.*model::kKindOf<File>.references).emplace_back();
               SKEP_TRY(parse_fields<Reference>(json[i], reference, {&path, index},
-                                               reference_rows<kind>()));
+                                               reference_rows<File>()));
             }
             return {};
           },
           [](const model::ContainerSpec& container, Writer& out) {
-            out.list(container.*kind.references, [&](const Reference& reference) {
-              print_fields<Reference>(reference, reference_rows<kind>(), out);
+            out.list(container.*model::kKindOf<File>.references, [&](const Reference& reference) {
+              print_fields<Reference>(reference, reference_rows<File>(), out);
             });
           }};
 }
-template Field<model::ContainerSpec> references_row<model::kConfigs>();
-template Field<model::ContainerSpec> references_row<model::kSecrets>();
+#define SKEP_REFERENCES_ROW(Type, noun) \
+  template Field<model::ContainerSpec> references_row<model::Type>();
+SKEP_FILE_KINDS(SKEP_REFERENCES_ROW)
 
 template <>
 struct Table<model::FileSpec> {

@@ -146,7 +146,7 @@ Field<T> updated_row() {
 }
 
 // A container's "Configs" or "Secrets".
-template <const model::FileKind& kind>
+template <class File>
 Field<model::ContainerSpec> references_row();
 
 // Fails with `unimplemented`, naming the first key that is set in `json` and listed in

@@ -300,8 +300,8 @@ std::span<const Field<model::ContainerSpec>> Table<model::ContainerSpec>::fields
       field<T, &T::capability_drop>("CapabilityDrop", kSet),
       field<T, &T::ulimits>("Ulimits", kSet),
       field<T, &T::mounts>("Mounts", kSet),
-      references_row<model::kSecrets>(),
-      references_row<model::kConfigs>(),
+      references_row<model::Secret>(),
+      references_row<model::Config>(),
       field<T, &T::oom_score_adj>("OomScoreAdj", kSet),
   };
   return rows;

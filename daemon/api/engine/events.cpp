@@ -3,6 +3,7 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "core/model/files.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
@@ -10,6 +11,12 @@
 
 namespace skep::api {
 namespace {
+
+// The types of object. Each is also the name of a filter.
+#define SKEP_FILE_NOUN(Type, noun) noun,
+#define SKEP_EVENT_TYPES          \
+  SKEP_FILE_KINDS(SKEP_FILE_NOUN) \
+  "container", "daemon", "image", "network", "node", "plugin", "service", "volume"
 
 std::string line_of(const Event& event) {
   using Json = nlohmann::ordered_json;
@@ -47,8 +54,7 @@ bool wanted(const Filters& filters, const Event& event) {
                       [&](const std::string& w) { return w == action || w == event.action; })) {
     return false;
   }
-  for (const std::string_view type : {"config", "container", "daemon", "image", "network", "node",
-                                      "plugin", "secret", "service", "volume"}) {
+  for (const std::string_view type : {SKEP_EVENT_TYPES}) {
     if (!named(filters, type, event)) return false;
   }
   return filters.allows_equal("type", event.type) && filters.allows_equal("scope", event.scope) &&
@@ -70,10 +76,8 @@ asio::awaitable<void> follow(EventLog::Reader& reader, const Filters& filters, c
 
 asio::awaitable<Result<Response>> events(Context& context, const Request& request,
                                          Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const Filters filters,
-                     Filters::parse(request, {"config", "container", "daemon", "event", "image",
-                                              "label", "network", "node", "plugin", "scope",
-                                              "secret", "service", "type", "volume"}));
+  SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"event", "label", "scope",
+                                                                     "type", SKEP_EVENT_TYPES}));
   const model::WallTime now = context.options.now();
   Span span;
   SKEP_CO_TRY_ASSIGN(span.since, time_query(request, "since", now));

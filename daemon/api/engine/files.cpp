@@ -85,21 +85,17 @@ asio::awaitable<Result<Response>> remove_file(Context& context, const Request& r
 
 }  // namespace
 
+// clang-format off
+#define SKEP_FILE_ROUTES(Type, noun)                                               \
+  {"GET", "/" noun "s", &list_files<model::Type>, Fresh::required},                \
+  {"POST", "/" noun "s/create", &create_file<model::Type>},                        \
+  {"GET", "/" noun "s/{id}", &inspect_file<model::Type>, Fresh::required},         \
+  {"POST", "/" noun "s/{id}/update", &update_file<model::Type>, Fresh::required},  \
+  {"DELETE", "/" noun "s/{id}", &remove_file<model::Type>, Fresh::required},
+// clang-format on
+
 std::span<const Route> file_routes() {
-  using model::Config;
-  using model::Secret;
-  static const Route routes[] = {
-      {"GET", "/configs", &list_files<Config>, Fresh::required},
-      {"POST", "/configs/create", &create_file<Config>},
-      {"GET", "/configs/{id}", &inspect_file<Config>, Fresh::required},
-      {"POST", "/configs/{id}/update", &update_file<Config>, Fresh::required},
-      {"DELETE", "/configs/{id}", &remove_file<Config>, Fresh::required},
-      {"GET", "/secrets", &list_files<Secret>, Fresh::required},
-      {"POST", "/secrets/create", &create_file<Secret>},
-      {"GET", "/secrets/{id}", &inspect_file<Secret>, Fresh::required},
-      {"POST", "/secrets/{id}/update", &update_file<Secret>, Fresh::required},
-      {"DELETE", "/secrets/{id}", &remove_file<Secret>, Fresh::required},
-  };
+  static const Route routes[] = {SKEP_FILE_KINDS(SKEP_FILE_ROUTES)};
   return routes;
 }
 

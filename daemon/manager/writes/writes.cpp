@@ -173,10 +173,11 @@ Status readable_by_all(const Write& write, const store::View& view) {
     if (create->ingress) SKEP_TRY(planner::ingress_is_replaceable(view));
     return planner::network_is_readable(view, create->spec);
   }
-  if (std::holds_alternative<CreateFile<model::Secret>>(write)) {
-    return planner::kind_is_readable(view, model::kSecrets);
-  }
-  return {};
+  const model::FileKind* created = nullptr;
+  model::each_file_type([&]<class File>() {
+    if (std::holds_alternative<CreateFile<File>>(write)) created = &model::kKindOf<File>;
+  });
+  return created ? planner::kind_is_readable(view, *created) : Status();
 }
 
 }  // namespace skep::manager

@@ -12,6 +12,7 @@
 #include <string>
 #include <variant>
 
+#include "core/model/files.hpp"
 #include "core/model/id_source.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
@@ -63,7 +64,7 @@ struct CreateNetwork {
 struct RemoveNetwork {
   model::NetworkId network;
 };
-// `File` is model::Config or model::Secret.
+// `File` is the row type of a kind of file, such as model::Config.
 template <class File>
 struct CreateFile {
   model::FileSpec spec;
@@ -97,11 +98,12 @@ struct LeaveGroup {
   model::NodeId node;
 };
 
-using Write =
-    std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
-                 CreateFile<model::Config>, UpdateFile<model::Config>, RemoveFile<model::Config>,
-                 AdmitNode, JoinGroup, LeaveGroup, RollbackService, CreateNetwork, RemoveNetwork,
-                 CreateFile<model::Secret>, UpdateFile<model::Secret>, RemoveFile<model::Secret>>;
+#define SKEP_FILE_WRITES(Type, noun) \
+  , CreateFile<model::Type>, UpdateFile<model::Type>, RemoveFile<model::Type>
+using Write = std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService,
+                           RemoveService, AdmitNode, JoinGroup, LeaveGroup, RollbackService,
+                           CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+#undef SKEP_FILE_WRITES
 
 // The leader's state that isn't in the rows.
 struct GroupFacts {
