@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
+#include <algorithm>
 #include <cstdlib>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -19,104 +20,141 @@ void set(Json& object, const char* key, const std::optional<T>& value) {
   if (value) object[key] = *value;
 }
 
+// Named after the functions of Command that parse them.
+enum class OptionKind : uint8_t { flag, text, number, integer, ratio, duration, bytes, cpus };
+
+// An option whose value goes to one place in the spec, unchanged.
+struct PlainOption {
+  const char* names;
+  OptionKind kind;
+  const char* path;  // a JSON pointer into the ServiceSpec
+  const char* about;
+};
+
+constexpr PlainOption kPlainOptions[] = {
+    {"--limit-cpu", OptionKind::cpus, "/TaskTemplate/Resources/Limits/NanoCPUs", "Limit CPUs"},
+    {"--limit-memory", OptionKind::bytes, "/TaskTemplate/Resources/Limits/MemoryBytes",
+     "Limit Memory"},
+    {"--limit-pids", OptionKind::integer, "/TaskTemplate/Resources/Limits/Pids",
+     "Limit maximum number of processes (default 0 = unlimited)"},
+    {"--memory-swappiness", OptionKind::integer, "/TaskTemplate/Resources/MemorySwappiness",
+     "Tune memory swappiness (0 to 100; -1: the node's)"},
+    {"--reserve-cpu", OptionKind::cpus, "/TaskTemplate/Resources/Reservations/NanoCPUs",
+     "Reserve CPUs"},
+    {"--reserve-memory", OptionKind::bytes, "/TaskTemplate/Resources/Reservations/MemoryBytes",
+     "Reserve Memory"},
+    {"--restart-condition", OptionKind::text, "/TaskTemplate/RestartPolicy/Condition",
+     "Restart when condition is met (\"none\", \"on-failure\", \"any\")"},
+    {"--restart-delay", OptionKind::duration, "/TaskTemplate/RestartPolicy/Delay",
+     "Delay between restart attempts (ns|us|ms|s|m|h) (default 5s)"},
+    {"--restart-max-attempts", OptionKind::number, "/TaskTemplate/RestartPolicy/MaxAttempts",
+     "Maximum number of restarts before giving up"},
+    {"--restart-window", OptionKind::duration, "/TaskTemplate/RestartPolicy/Window",
+     "Window used to evaluate the restart policy (ns|us|ms|s|m|h)"},
+    {"--stop-grace-period", OptionKind::duration, "/TaskTemplate/ContainerSpec/StopGracePeriod",
+     "Time to wait before force killing a container (default 10s)"},
+    {"--stop-signal", OptionKind::text, "/TaskTemplate/ContainerSpec/StopSignal",
+     "Signal to stop the container"},
+    {"--oom-score-adj", OptionKind::integer, "/TaskTemplate/ContainerSpec/OomScoreAdj",
+     "Tune host's OOM preferences (-1000 to 1000)"},
+    {"--hostname", OptionKind::text, "/TaskTemplate/ContainerSpec/Hostname", "Container hostname"},
+    {"-w,--workdir", OptionKind::text, "/TaskTemplate/ContainerSpec/Dir",
+     "Working directory inside the container"},
+    {"-u,--user", OptionKind::text, "/TaskTemplate/ContainerSpec/User",
+     "Username or UID (format: <name|uid>[:<group|gid>])"},
+    {"--endpoint-mode", OptionKind::text, "/EndpointSpec/Mode", "Endpoint mode (vip or dnsrr)"},
+    {"--isolation", OptionKind::text, "/TaskTemplate/ContainerSpec/Isolation",
+     "Service container isolation mode"},
+    {"--health-interval", OptionKind::duration, "/TaskTemplate/ContainerSpec/Healthcheck/Interval",
+     "Time between running the check"},
+    {"--health-timeout", OptionKind::duration, "/TaskTemplate/ContainerSpec/Healthcheck/Timeout",
+     "Maximum time to allow one check to run"},
+    {"--health-start-period", OptionKind::duration,
+     "/TaskTemplate/ContainerSpec/Healthcheck/StartPeriod",
+     "Start period to initialize before counting retries towards unstable"},
+    {"--health-start-interval", OptionKind::duration,
+     "/TaskTemplate/ContainerSpec/Healthcheck/StartInterval",
+     "Time between running the check during the start period"},
+    {"--health-retries", OptionKind::integer, "/TaskTemplate/ContainerSpec/Healthcheck/Retries",
+     "Consecutive failures needed to report unhealthy"},
+    {"--init", OptionKind::flag, "/TaskTemplate/ContainerSpec/Init",
+     "Use an init inside each container to forward signals and reap processes"},
+    {"-t,--tty", OptionKind::flag, "/TaskTemplate/ContainerSpec/TTY", "Allocate a pseudo-TTY"},
+    {"--read-only", OptionKind::flag, "/TaskTemplate/ContainerSpec/ReadOnly",
+     "Mount the container's root filesystem as read only"},
+    {"--update-parallelism", OptionKind::number, "/UpdateConfig/Parallelism",
+     "Maximum number of tasks in one update step (0: all at once)"},
+    {"--update-delay", OptionKind::duration, "/UpdateConfig/Delay",
+     "Delay between task updates (ns|us|ms|s|m|h)"},
+    {"--update-monitor", OptionKind::duration, "/UpdateConfig/Monitor",
+     "Duration after each task update to monitor for failure"},
+    {"--update-max-failure-ratio", OptionKind::ratio, "/UpdateConfig/MaxFailureRatio",
+     "Failure rate to tolerate during update"},
+    {"--update-failure-action", OptionKind::text, "/UpdateConfig/FailureAction",
+     "Action on update failure (\"pause\", \"continue\", \"rollback\")"},
+    {"--update-order", OptionKind::text, "/UpdateConfig/Order",
+     "Order of update (\"start-first\", \"stop-first\")"},
+    {"--rollback-parallelism", OptionKind::number, "/RollbackConfig/Parallelism",
+     "Maximum number of tasks in one rollback step (0: all at once)"},
+    {"--rollback-delay", OptionKind::duration, "/RollbackConfig/Delay",
+     "Delay between task rollbacks (ns|us|ms|s|m|h)"},
+    {"--rollback-monitor", OptionKind::duration, "/RollbackConfig/Monitor",
+     "Duration after each task rollback to monitor for failure"},
+    {"--rollback-max-failure-ratio", OptionKind::ratio, "/RollbackConfig/MaxFailureRatio",
+     "Failure rate to tolerate during rollback"},
+    {"--rollback-failure-action", OptionKind::text, "/RollbackConfig/FailureAction",
+     "Action on rollback failure (\"pause\", \"continue\")"},
+    {"--rollback-order", OptionKind::text, "/RollbackConfig/Order",
+     "Order of rollback (\"start-first\", \"stop-first\")"},
+};
+
+void declare_plain(const Command& command, const PlainOption& option, OptionValue& into) {
+  const char* const names = option.names;
+  const char* const about = option.about;
+  switch (option.kind) {
+    case OptionKind::flag:
+      return command.flag(names, into.emplace<std::optional<bool>>(), about);
+    case OptionKind::text:
+      return command.text(names, into.emplace<std::optional<std::string>>(), "string", about);
+    case OptionKind::number:
+      return command.number(names, into.emplace<std::optional<uint64_t>>(), about);
+    case OptionKind::integer:
+      return command.integer(names, into.emplace<std::optional<int64_t>>(), about);
+    case OptionKind::ratio:
+      return command.ratio(names, into.emplace<std::optional<double>>(), about);
+    case OptionKind::duration:
+      return command.duration(names, into.emplace<std::optional<int64_t>>(), about);
+    case OptionKind::bytes:
+      return command.bytes(names, into.emplace<std::optional<int64_t>>(), about);
+    case OptionKind::cpus:
+      return command.cpus(names, into.emplace<std::optional<int64_t>>(), about);
+  }
+}
+
+// Null if the option was not given.
+Json option_json(const OptionValue& value) {
+  return std::visit([](const auto& held) { return held ? Json(*held) : Json(); }, value);
+}
+
 }  // namespace
 
-void UpdatePolicyOptions::declare(const Command& command, const std::string& prefix) {
-  const std::string what = prefix == "update" ? "update" : "rollback";
-  command.number("--" + prefix + "-parallelism", parallelism,
-                 "Maximum number of tasks in one " + what + " step (0: all at once)");
-  command.duration("--" + prefix + "-delay", delay,
-                   "Delay between task " + what + "s (ns|us|ms|s|m|h)");
-  command.duration("--" + prefix + "-monitor", monitor,
-                   "Duration after each task " + what + " to monitor for failure");
-  command.ratio("--" + prefix + "-max-failure-ratio", max_failure_ratio,
-                "Failure rate to tolerate during " + what);
-  command.text("--" + prefix + "-failure-action", failure_action, "string",
-               prefix == "update"
-                   ? "Action on update failure (\"pause\", \"continue\", \"rollback\")"
-                   : "Action on rollback failure (\"pause\", \"continue\")");
-  command.text("--" + prefix + "-order", order, "string",
-               "Order of " + what + " (\"start-first\", \"stop-first\")");
-}
-
-bool UpdatePolicyOptions::given() const {
-  return parallelism || delay || monitor || max_failure_ratio || failure_action || order;
-}
-
-void UpdatePolicyOptions::apply(Json& spec, const char* key) const {
-  if (!given()) return;
-  Json& policy = spec[key];
-  // Start from the docker CLI's defaults. An absent number would read as 0, which means "all at
-  // once" for Parallelism and "don't watch" for Monitor.
-  if (!policy.is_object()) {
-    policy = {{"Parallelism", 1},
-              {"FailureAction", "pause"},
-              {"Monitor", 5 * kNsPerSecond},
-              {"MaxFailureRatio", 0},
-              {"Order", "stop-first"}};
-  }
-  set(policy, "Parallelism", parallelism);
-  set(policy, "Delay", delay);
-  set(policy, "Monitor", monitor);
-  set(policy, "MaxFailureRatio", max_failure_ratio);
-  set(policy, "FailureAction", failure_action);
-  set(policy, "Order", order);
-}
-
 void ServiceFields::declare(const Command& command) {
+  for (const PlainOption& option : kPlainOptions)
+    declare_plain(command, option, plain[option.path]);
   command.number("--replicas", replicas, "Number of tasks");
   command.number("--max-concurrent", max_concurrent,
                  "Number of job tasks to run concurrently (default equal to --replicas)");
   command.number("--replicas-max-per-node", replicas_max_per_node,
                  "Maximum number of tasks per node (default 0 = unlimited)");
-  command.cpus("--limit-cpu", limit_cpu, "Limit CPUs");
-  command.bytes("--limit-memory", limit_memory, "Limit Memory");
-  command.integer("--limit-pids", limit_pids,
-                  "Limit maximum number of processes (default 0 = unlimited)");
   command.text("--memory-swap", memory_swap, "bytes",
                "Swap beyond the memory limit (-1: unlimited)");
-  command.integer("--memory-swappiness", memory_swappiness,
-                  "Tune memory swappiness (0 to 100; -1: the node's)");
-  command.cpus("--reserve-cpu", reserve_cpu, "Reserve CPUs");
-  command.bytes("--reserve-memory", reserve_memory, "Reserve Memory");
-  command.text("--restart-condition", restart_condition, "string",
-               "Restart when condition is met (\"none\", \"on-failure\", \"any\")");
-  command.duration("--restart-delay", restart_delay,
-                   "Delay between restart attempts (ns|us|ms|s|m|h) (default 5s)");
-  command.number("--restart-max-attempts", restart_max_attempts,
-                 "Maximum number of restarts before giving up");
-  command.duration("--restart-window", restart_window,
-                   "Window used to evaluate the restart policy (ns|us|ms|s|m|h)");
-  command.duration("--stop-grace-period", stop_grace_period,
-                   "Time to wait before force killing a container (default 10s)");
-  command.text("--stop-signal", stop_signal, "string", "Signal to stop the container");
-  command.integer("--oom-score-adj", oom_score_adj, "Tune host's OOM preferences (-1000 to 1000)");
-  command.text("--hostname", hostname, "string", "Container hostname");
-  command.text("-w,--workdir", workdir, "string", "Working directory inside the container");
-  command.text("-u,--user", user, "string", "Username or UID (format: <name|uid>[:<group|gid>])");
   command.text("--entrypoint", entrypoint, "command",
                "Overwrite the default ENTRYPOINT of the image");
-  command.text("--endpoint-mode", endpoint_mode, "string", "Endpoint mode (vip or dnsrr)");
-  command.text("--isolation", isolation, "string", "Service container isolation mode");
   command.text("--log-driver", log_driver, "string",
                "Logging driver for service (json-file, local, none, journald, syslog, fluentd)");
   command.list("--log-opt", log_options, "list", "Logging driver options");
   command.text("--health-cmd", health_cmd, "string", "Command to run to check health");
-  command.duration("--health-interval", health_interval, "Time between running the check");
-  command.duration("--health-timeout", health_timeout, "Maximum time to allow one check to run");
-  command.duration("--health-start-period", health_start_period,
-                   "Start period to initialize before counting retries towards unstable");
-  command.duration("--health-start-interval", health_start_interval,
-                   "Time between running the check during the start period");
-  command.integer("--health-retries", health_retries,
-                  "Consecutive failures needed to report unhealthy");
   command.flag("--no-healthcheck", no_healthcheck, "Disable any container-specified HEALTHCHECK");
-  command.flag("--init", init,
-               "Use an init inside each container to forward signals and reap processes");
-  command.flag("-t,--tty", tty, "Allocate a pseudo-TTY");
-  command.flag("--read-only", read_only, "Mount the container's root filesystem as read only");
-  update.declare(command, "update");
-  rollback.declare(command, "rollback");
   command.flag("-d,--detach", detach,
                "Exit immediately instead of waiting for the service to converge");
   command.flag("-q,--quiet", quiet, "Suppress progress output");
@@ -127,60 +165,32 @@ void ServiceFields::declare(const Command& command) {
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
 }
 
-Status ServiceFields::apply_resources(Json& task) const {
-  if (limit_cpu || limit_memory || limit_pids) {
-    Json& limits = task["Resources"]["Limits"];
-    set(limits, "NanoCPUs", limit_cpu);
-    set(limits, "MemoryBytes", limit_memory);
-    set(limits, "Pids", limit_pids);
-  }
-  if (reserve_cpu || reserve_memory) {
-    Json& reservations = task["Resources"]["Reservations"];
-    set(reservations, "NanoCPUs", reserve_cpu);
-    set(reservations, "MemoryBytes", reserve_memory);
-  }
-  if (memory_swappiness) task["Resources"]["MemorySwappiness"] = *memory_swappiness;
-  if (!memory_swap) return {};
-  const Result<int64_t> swap =
-      *memory_swap == "-1" ? Result<int64_t>(-1) : model::parse_size(*memory_swap);
-  if (!swap) return fail(swap.error().within("--memory-swap"));
-  task["Resources"]["SwapBytes"] = *swap;
-  return {};
+bool ServiceFields::sets_below(std::string_view path) const {
+  return std::ranges::any_of(plain, [&](const auto& entry) {
+    return entry.first.starts_with(path) && !option_json(entry.second).is_null();
+  });
 }
 
-void ServiceFields::apply_restart(Json& task) const {
-  if (!restart_condition && !restart_delay && !restart_max_attempts && !restart_window) return;
-  Json& policy = task["RestartPolicy"];
-  if (!policy.is_object()) {
-    policy = {{"Condition", "any"}, {"Delay", 5 * kNsPerSecond}, {"MaxAttempts", 0}};
-  }
-  set(policy, "Condition", restart_condition);
-  set(policy, "Delay", restart_delay);
-  set(policy, "MaxAttempts", restart_max_attempts);
-  set(policy, "Window", restart_window);
-}
-
-Status ServiceFields::apply_container(Json& container) const {
-  set(container, "Hostname", hostname);
-  set(container, "Dir", workdir);
-  set(container, "User", user);
-  set(container, "StopSignal", stop_signal);
-  set(container, "StopGracePeriod", stop_grace_period);
-  set(container, "TTY", tty);
-  set(container, "ReadOnly", read_only);
-  set(container, "Init", init);
-  set(container, "OomScoreAdj", oom_score_adj);
-  set(container, "Isolation", isolation);
-  if (entrypoint) {
-    SKEP_TRY_ASSIGN(const Words words, shell_words(*entrypoint));
-    container["Command"] = words;
-  }
-  return apply_health_check(container);
+// A new policy starts from the docker CLI's defaults. An absent number would read as 0, which means
+// "all at once" for Parallelism and "don't watch" for Monitor.
+void ServiceFields::apply_defaults(Json& spec) const {
+  const auto start = [&](const char* path, const Json& defaults) {
+    if (!sets_below(path) || value_at(spec, path).is_object()) return;
+    spec[Json::json_pointer(path)] = defaults;
+  };
+  const Json restart = {{"Condition", "any"}, {"Delay", 5 * kNsPerSecond}, {"MaxAttempts", 0}};
+  const Json update = {{"Parallelism", 1},
+                       {"FailureAction", "pause"},
+                       {"Monitor", 5 * kNsPerSecond},
+                       {"MaxFailureRatio", 0},
+                       {"Order", "stop-first"}};
+  start("/TaskTemplate/RestartPolicy", restart);
+  start("/UpdateConfig", update);
+  start("/RollbackConfig", update);
 }
 
 Status ServiceFields::apply_health_check(Json& container) const {
-  const bool any = health_cmd || health_interval || health_timeout || health_start_period ||
-                   health_start_interval || health_retries;
+  const bool any = health_cmd || sets_below("/TaskTemplate/ContainerSpec/Healthcheck");
   const Json disabled = Json::array({"NONE"});
   if (no_healthcheck.value_or(false)) {
     if (any) return fail(ErrorKind::invalid, "--no-healthcheck conflicts with --health-* options");
@@ -191,24 +201,29 @@ Status ServiceFields::apply_health_check(Json& container) const {
   // Any setting enables the check again. Without a command it is the image's.
   if (check["Test"].is_null() || check["Test"] == disabled || health_cmd) check.erase("Test");
   if (health_cmd && !health_cmd->empty()) check["Test"] = Json::array({"CMD-SHELL", *health_cmd});
-  set(check, "Interval", health_interval);
-  set(check, "Timeout", health_timeout);
-  set(check, "StartPeriod", health_start_period);
-  set(check, "StartInterval", health_start_interval);
-  set(check, "Retries", health_retries);
   return {};
 }
 
 Status ServiceFields::apply(Json& spec) const {
   Json& task = spec["TaskTemplate"];
-  SKEP_TRY(apply_container(task["ContainerSpec"]));
-  SKEP_TRY(apply_resources(task));
-  apply_restart(task);
+  if (entrypoint) {
+    SKEP_TRY_ASSIGN(const Words words, shell_words(*entrypoint));
+    task["ContainerSpec"]["Command"] = words;
+  }
+  SKEP_TRY(apply_health_check(task["ContainerSpec"]));
+  if (memory_swap) {
+    const Result<int64_t> swap =
+        *memory_swap == "-1" ? Result<int64_t>(-1) : model::parse_size(*memory_swap);
+    if (!swap) return fail(swap.error().within("--memory-swap"));
+    task["Resources"]["SwapBytes"] = *swap;
+  }
   if (replicas_max_per_node) task["Placement"]["MaxReplicas"] = *replicas_max_per_node;
   apply_log_driver(log_driver, log_options, task, "/LogDriver");
-  if (endpoint_mode) spec["EndpointSpec"]["Mode"] = *endpoint_mode;
-  update.apply(spec, "UpdateConfig");
-  rollback.apply(spec, "RollbackConfig");
+  apply_defaults(spec);
+  for (const auto& [path, value] : plain) {
+    const Json json = option_json(value);
+    if (!json.is_null()) spec[Json::json_pointer(path)] = json;
+  }
   return apply_mode(spec);
 }
 
@@ -224,7 +239,8 @@ Status ServiceFields::apply_mode(Json& spec) const {
   if (replicas_max_per_node.value_or(0) > 0 && (is("Global") || is("GlobalJob"))) {
     return only_replicated("replicas-max-per-node");
   }
-  if ((is("ReplicatedJob") || is("GlobalJob")) && (update.given() || rollback.given())) {
+  if ((is("ReplicatedJob") || is("GlobalJob")) &&
+      (sets_below("/UpdateConfig") || sets_below("/RollbackConfig"))) {
     return fail(ErrorKind::invalid, "update and rollback configuration is not supported for jobs");
   }
   if (is("ReplicatedJob")) {

@@ -1,5 +1,5 @@
 // Options shared by `service create` and `service update`. Each sets one spec field, and an omitted
-// option leaves its field unchanged.
+// option leaves its field unchanged. A plain option is one row of kPlainOptions, in the .cpp file.
 //
 // Fields that the daemon doesn't support yet are sent anyway. The daemon knows what it supports,
 // and its error names the field.
@@ -7,47 +7,29 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
+#include <variant>
 
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
 
 namespace skep::cli {
 
-// The fields shared by the "update-" and "rollback-" options.
-struct UpdatePolicyOptions {
-  std::optional<uint64_t> parallelism;
-  std::optional<int64_t> delay;
-  std::optional<int64_t> monitor;
-  std::optional<double> max_failure_ratio;
-  std::optional<std::string> failure_action;
-  std::optional<std::string> order;
-
-  void declare(const Command& command, const std::string& prefix);
-  bool given() const;  // any of them
-  void apply(Json& spec, const char* key) const;
-};
+// An option's value, which is absent if the option was not given.
+using OptionValue =
+    std::variant<std::optional<bool>, std::optional<std::string>, std::optional<uint64_t>,
+                 std::optional<int64_t>, std::optional<double>>;
 
 struct ServiceFields {
-  std::optional<uint64_t> replicas;
-  std::optional<uint64_t> max_concurrent;
-  std::optional<uint64_t> replicas_max_per_node;
-  std::optional<uint64_t> restart_max_attempts;
-  std::optional<int64_t> limit_cpu, limit_memory, limit_pids, reserve_cpu, reserve_memory;
-  std::optional<int64_t> memory_swappiness;
-  std::optional<std::string> memory_swap;
-  std::optional<int64_t> restart_delay, restart_window, stop_grace_period, oom_score_adj;
-  std::optional<std::string> restart_condition, stop_signal, hostname, workdir, user, entrypoint;
-  std::optional<std::string> endpoint_mode, log_driver, isolation;
-  std::optional<std::string> health_cmd;
-  std::optional<int64_t> health_interval, health_timeout, health_start_period,
-      health_start_interval;
-  std::optional<int64_t> health_retries;
-  std::optional<bool> tty, read_only, init, no_healthcheck;
+  // The options of kPlainOptions, by the JSON pointer of their field.
+  std::map<std::string, OptionValue> plain;
+  // The options that need code of their own.
+  std::optional<uint64_t> replicas, max_concurrent, replicas_max_per_node;
+  std::optional<std::string> memory_swap, entrypoint, log_driver, health_cmd;
+  std::optional<bool> no_healthcheck;
   Words log_options;
-  UpdatePolicyOptions update;
-  UpdatePolicyOptions rollback;
   bool detach = false;
   bool quiet = false;
   bool with_registry_auth = false;
@@ -58,9 +40,8 @@ struct ServiceFields {
   Status apply(Json& spec) const;
 
  private:
-  Status apply_resources(Json& task) const;
-  void apply_restart(Json& task) const;
-  Status apply_container(Json& container) const;
+  bool sets_below(std::string_view path) const;  // a plain option for a part of it was given
+  void apply_defaults(Json& spec) const;
   Status apply_health_check(Json& container) const;
   Status apply_mode(Json& spec) const;
 };

@@ -11,7 +11,7 @@ TEST_CASE("a spec holds only what was asked for") {
   CreateOptions options;
   options.name = "web";
   options.fields.replicas = 3;
-  options.fields.limit_memory = 1024;
+  options.fields.plain["/TaskTemplate/Resources/Limits/MemoryBytes"] = std::optional<int64_t>(1024);
   options.constraints = {"node.role==worker"};
   options.env = {"A=1"};
   const auto spec = make_spec(options, {"httpd:2.4", "sleep", "5"});
@@ -40,7 +40,7 @@ TEST_CASE("a job runs all its replicas at once unless it is limited, and has no 
   CHECK(job() == R"({"TotalCompletions":5,"MaxConcurrent":5})");
   options.fields.max_concurrent = 2;
   CHECK(job() == R"({"TotalCompletions":5,"MaxConcurrent":2})");
-  options.fields.rollback.parallelism = 2;
+  options.fields.plain["/RollbackConfig/Parallelism"] = std::optional<uint64_t>(2);
   CHECK_FALSE(make_spec(options, {"httpd"}));
 }
 
