@@ -10,9 +10,9 @@
 #include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
@@ -203,7 +203,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 }
 
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec) {
-  const model::RequiredLevel required = model::required_level(spec);
+  const codec::RequiredLevel required = codec::required_level(spec);
   return needs_level(view, required.managers, required.what);
 }
 

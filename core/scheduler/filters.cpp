@@ -7,9 +7,9 @@
 #include <string_view>
 #include <utility>
 
+#include "core/model/codec/required_level.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/required_level.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -117,7 +117,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
       (service && !service->ports.empty()) ||
       (!spec.task.host_ports.empty() && !model::joins(spec.task, model::kHostNetwork));
   demand.joins_overlay = !model::overlays_of(spec.task).empty();
-  demand.level = model::required_level(spec).nodes;
+  demand.level = codec::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
   if (!spec.task.placement) return demand;

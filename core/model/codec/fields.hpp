@@ -1,9 +1,9 @@
 // The machinery behind the field tables of tables.cpp.
 //
-// A struct's table is a function `fields(visit, value)` that names each field once. Three visitors
-// walk it: Writer fills a message, Reader fills the struct, and HeapCounter adds up its memory. The
-// two C++ types of a field, in the struct and in the message, choose its conversion (put and get
-// below). A pair without a conversion doesn't compile.
+// A struct's table is a function `fields(visit, value)` that names each field once. Four visitors
+// walk it: Writer fills a message, Reader fills the struct, HeapCounter adds up its memory, and
+// LevelFinder finds the newest field in use. The two C++ types of a field, in the struct and in the
+// message, choose its conversion (put and get below). A pair without a conversion doesn't compile.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,6 +31,10 @@
 // A row of a table: a member of `value`, and its field in the message if that has another name.
 #define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
 #define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
+// The row of a field that a service's spec has had since FeatureLevel::`level`. A spec in which it
+// isn't zero, empty or absent needs that level on managers and nodes. `what` names it in the error.
+#define SKEP_NEW_FIELD(member, level, what) \
+  visit(value.member, ::skep::codec::since(SKEP_WIRE(member), model::FeatureLevel::level, what))
 
 namespace skep::codec {
 
@@ -48,6 +52,17 @@ struct Wire {
 template <class Get, class Has, class Set>
 Wire<Get, Has, Set> wire(std::string_view name, Get get, Has has, Set set) {
   return {name, get, has, set};
+}
+
+// A Wire with the level that brought its field.
+template <class Field>
+struct NewField : Field {
+  model::FeatureLevel level;
+  std::string_view what;
+};
+template <class Field>
+NewField<Field> since(Field field, model::FeatureLevel level, std::string_view what) {
+  return {field, level, what};
 }
 
 // Marks an id that may be "none": visit(OrNone{value.node}, SKEP_WIRE(node)).
@@ -205,6 +220,31 @@ struct HeapCounter {
       for (const auto& element : value) add(element);
     } else if constexpr (!std::is_trivially_destructible_v<T>) {
       fields(*this, value);
+    }
+  }
+};
+
+// --- finding the level
+
+// Keeps the first of the newest fields that are set, at any depth.
+struct LevelFinder {
+  model::FeatureLevel level = model::FeatureLevel::base;
+  std::string_view what{};
+
+  template <class T, class Field>
+  void operator()([[maybe_unused]] const T& value, [[maybe_unused]] Field field) {
+    if constexpr (requires { field.level; }) {
+      if (field.level > level && value != T()) {
+        level = field.level;
+        what = field.what;
+      }
+    }
+    if constexpr (requires { fields(*this, value); }) {
+      fields(*this, value);
+    } else if constexpr (requires { fields(*this, value.value()); }) {
+      if (value) fields(*this, *value);
+    } else if constexpr (requires { fields(*this, value.front()); }) {
+      for (const auto& element : value) fields(*this, element);
     }
   }
 };

@@ -1,7 +1,8 @@
 // The field table of each struct in the model: which member is which field of its message.
 //
 // A new field is one row here, beside its line in the struct and in the .proto file. Encoding,
-// decoding and the count of its memory follow from the row (fields.hpp).
+// decoding and the count of its memory follow from the row (fields.hpp). A new field of a service's
+// spec takes SKEP_NEW_FIELD: with a plain row, an older node would drop it without a word.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
@@ -9,6 +10,7 @@
 #include "core/model/codec/fields.hpp"
 #include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
+#include "core/model/codec/required_level.hpp"
 
 namespace skep::codec {
 
@@ -31,7 +33,7 @@ void fields(auto& visit, Is<model::Resources> auto& value) {
   SKEP_FIELD(nano_cpus);
   SKEP_FIELD(memory_bytes);
   SKEP_FIELD(pids);
-  SKEP_FIELD(generic);
+  SKEP_NEW_FIELD(generic, stacks, "a generic resource");
 }
 
 void fields(auto& visit, Is<model::Issuer> auto& value) {
@@ -217,22 +219,22 @@ void fields(auto& visit, Is<model::VolumeDriverConfig> auto& value) {
 
 void fields(auto& visit, Is<model::VolumeOptions> auto& value) {
   SKEP_FIELD(no_copy);
-  SKEP_FIELD(subpath);
+  SKEP_NEW_FIELD(subpath, stacks, "this option of a mount");
   SKEP_FIELD(labels);
   SKEP_FIELD(driver);
 }
 
 void fields(auto& visit, Is<model::BindOptions> auto& value) {
   SKEP_FIELD(propagation);
-  SKEP_FIELD(non_recursive);
-  SKEP_FIELD(create_mountpoint);
-  SKEP_FIELD(read_only_non_recursive);
-  SKEP_FIELD(read_only_force_recursive);
+  SKEP_NEW_FIELD(non_recursive, stacks, "this option of a mount");
+  SKEP_NEW_FIELD(create_mountpoint, stacks, "this option of a mount");
+  SKEP_NEW_FIELD(read_only_non_recursive, stacks, "this option of a mount");
+  SKEP_NEW_FIELD(read_only_force_recursive, stacks, "this option of a mount");
 }
 
 void fields(auto& visit, Is<model::TmpfsOptions> auto& value) {
   SKEP_FIELD(size_bytes);
-  SKEP_FIELD(options);
+  SKEP_NEW_FIELD(options, stacks, "this option of a mount");
   SKEP_FIELD(mode);
 }
 
@@ -261,7 +263,8 @@ void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(apparmor);
   SKEP_FIELD(no_new_privileges);
   // Without a label, a spec is stored as 0.4 stored it.
-  if (kReads<decltype(visit)> || value.selinux != model::SelinuxContext()) SKEP_FIELD(selinux);
+  if (kReads<decltype(visit)> || value.selinux != model::SelinuxContext())
+    SKEP_NEW_FIELD(selinux, stacks, "an SELinux label");
 }
 
 void fields(auto& visit, Is<model::FileReference> auto& value) {
@@ -308,11 +311,11 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(oom_score_adj);
   SKEP_FIELD(mounts);
   SKEP_FIELD(privileges);
-  SKEP_FIELD(health_check);
-  SKEP_FIELD(configs);
-  SKEP_FIELD(secrets);
-  SKEP_FIELD(swap_bytes);
-  SKEP_FIELD(swappiness);
+  SKEP_NEW_FIELD(health_check, stacks, "a health check");
+  SKEP_NEW_FIELD(configs, stacks, "a config");
+  SKEP_NEW_FIELD(secrets, stacks, "a secret");
+  SKEP_NEW_FIELD(swap_bytes, stacks, "a swap setting");
+  SKEP_NEW_FIELD(swappiness, stacks, "a swap setting");
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {
@@ -337,9 +340,9 @@ void fields(auto& visit, Is<model::LogDriver> auto& value) {
 void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
   SKEP_FIELD(target);
   SKEP_FIELD(aliases);
-  SKEP_FIELD(options);
-  SKEP_FIELD(internal);
-  SKEP_FIELD(several_subnets);
+  SKEP_NEW_FIELD(options, stacks, "an option of a network attachment");
+  SKEP_NEW_FIELD(internal, stacks, "an internal network");
+  SKEP_NEW_FIELD(several_subnets, stacks, "a network with several subnets");
 }
 
 void fields(auto& visit, Is<model::TaskSpec> auto& value) {
@@ -349,12 +352,12 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(restart);
   SKEP_FIELD(placement);
   SKEP_FIELD(log_driver);
-  SKEP_FIELD(cluster_log_driver);
+  SKEP_NEW_FIELD(cluster_log_driver, stacks, "this log driver or option");
   SKEP_FIELD(networks);
   SKEP_FIELD(force_update);
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
-  SKEP_FIELD(maps_docker_paths);
+  SKEP_NEW_FIELD(maps_docker_paths, stacks, "a bind of Docker's socket or data folder");
   SKEP_FIELD(host_ports);
 }
 
@@ -401,6 +404,12 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(rollback);
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
+}
+
+RequiredLevel level_of_fields(const model::ServiceSpec& spec) {
+  LevelFinder finder;
+  fields(finder, spec);
+  return {.managers = finder.level, .what = finder.what, .nodes = finder.level};
 }
 
 void fields(auto& visit, Is<model::UpdateStatus> auto& value) {

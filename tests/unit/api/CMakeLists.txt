@@ -5,7 +5,7 @@ add_executable(api_tests api_world.cpp as_given_test.cpp connection_test.cpp con
   log_drivers_test.cpp
   modes_test.cpp query_test.cpp networks_test.cpp validate_test.cpp volumes_test.cpp)
 target_include_directories(api_tests PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(api_tests PRIVATE skep_api skep_storage skep_docker_json skep_model nlohmann_json::nlohmann_json
+target_link_libraries(api_tests PRIVATE skep_api skep_storage skep_docker_json skep_codec skep_model nlohmann_json::nlohmann_json
   skep_test_main)
 skep_warnings(api_tests)
 add_test(NAME unit-api COMMAND api_tests)

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/required_level.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -78,15 +78,15 @@ TEST_CASE("a service from 0.5 keeps the machine's socket until its container cha
   SocketWorld world(old);
   CHECK(world.update(R"("Mode":{"Replicated":{"Replicas":3}},)") == R"(200 {"Warnings":null})");
   CHECK((world.stored().task == old.task));
-  CHECK(model::required_level(world.stored()).managers == model::FeatureLevel::base);
+  CHECK(codec::required_level(world.stored()).managers == model::FeatureLevel::base);
 
   CHECK(world.update(R"("Labels":{"skep.api":"host"},)") == R"(200 {"Warnings":null})");
   CHECK((world.stored().task == old.task));
-  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::base);
+  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::base);
 
   CHECK_THAT(world.update("", R"("ForceUpdate":1,)"), Catch::Contains("now get skep's"));
   CHECK(world.stored().task.maps_docker_paths);
-  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
+  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
 }
 
 TEST_CASE("the label skep.api changes the template, and has one value") {

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/required_level.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -79,7 +79,7 @@ struct SyslogWorld : ApiWorld {
                         image + R"("}}})"));
   }
   model::LogDriver driver() const { return model::log_driver_of(cluster.updated_service.task); }
-  model::FeatureLevel level() const { return model::required_level(cluster.updated_service).nodes; }
+  model::FeatureLevel level() const { return codec::required_level(cluster.updated_service).nodes; }
 
   const std::string image = "app@sha256:" + std::string(64, 'a');
 };

@@ -3,8 +3,8 @@
 #include <catch2/catch.hpp>
 
 #include "core/model/attachments.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
@@ -204,10 +204,10 @@ TEST_CASE("only a task on internal networks alone is confined, and old nodes get
   };
   const model::ServiceSpec both = stored("both", {"in", "out"});
   CHECK_FALSE(model::is_confined(both.task));
-  CHECK(model::required_level(both).nodes == model::FeatureLevel::stacks);
+  CHECK(codec::required_level(both).nodes == model::FeatureLevel::stacks);
   CHECK(model::is_confined(stored("db", {"in"}).task));
   CHECK_FALSE(model::is_confined(stored("none", {}).task));
-  CHECK(model::required_level(stored("web", {"out"})).nodes == model::FeatureLevel::base);
+  CHECK(codec::required_level(stored("web", {"out"})).nodes == model::FeatureLevel::base);
 }
 
 TEST_CASE("an attachment names its interface and sets its sysctls, and has no other options") {
