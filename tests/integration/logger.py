@@ -204,6 +204,27 @@ def the_end_of_the_forwarder_is_reported():
     logger.end()
 
 
+def a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was():
+    server, port = bound()
+    server.listen()
+    logger = Logger(dict(protocol="syslog", transport="tcp", port=port), max_bytes=5000, max_files=100)
+    killed_at = time.monotonic()
+    for pause in (0, 1, 2):
+        logger.say(numbered(200))
+        with server.accept()[0] as peer, peer.makefile() as stream:
+            assert time.monotonic() - killed_at >= pause
+            first = syslog_texts(stream, 1)
+            if pause and first == "199\n":  # it was killed between sending a line and noting that
+                first = syslog_texts(stream, 1)
+            same(numbered(200), first + syslog_texts(stream, 199))
+            same("lines may be missing on the log server: skep-log-forward was restarted" if pause else "", logger.problem())
+            child = int(subprocess.check_output(["pgrep", "-P", str(logger.process.pid)]))
+            killed_at = time.monotonic()
+            os.kill(child, signal.SIGKILL)
+            until(lambda: not os.path.exists(f"/proc/{child}"))
+    logger.end()
+
+
 def rotated_files_are_compressed():
     logger = Logger(max_bytes=10_000, max_files=3, compress=1)
     logger.say(numbered(1000))

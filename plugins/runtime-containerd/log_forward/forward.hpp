@@ -54,6 +54,11 @@ class Tail {
 
   // The next record, or nullopt at the present end of the log.
   std::optional<std::string> next();
+  // Notes that all up to `record` was sent. Requires: next() has just returned it.
+  void mark(const std::string& record) const;
+  // Goes on behind the last mark of an earlier process. If no file has that record any more, it
+  // starts with the oldest. Call it before next().
+  void resume();
   // Whether it ever fell so far behind that its file was deleted.
   bool was_overtaken() const { return overtaken_; }
 
@@ -61,6 +66,7 @@ class Tail {
   bool read_more();
   Descriptor open_next();
   std::string path(int number) const;
+  Descriptor open_at(int number) const;
   bool is_at(int number) const;
 
   std::string name_;

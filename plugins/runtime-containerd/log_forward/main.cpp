@@ -1,7 +1,8 @@
-// skep-log-forward DIR: joins the log's records into lines, and sends each until it gets through.
+// skep-log-forward DIR [again]: joins the log's records into lines, and sends each until it arrives.
 //
 // skep-log starts it. A byte on stdin says that the log has grown, and the end of stdin that the
-// container is being removed. Its settings are in DIR/forward.
+// container is being removed. Its settings are in DIR/forward. With `again` it replaces one that
+// has ended, and goes on where that one stopped.
 //
 // DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
 // because each change of it is reported to the managers. One about lost lines stays for good.
@@ -55,6 +56,12 @@ class Forwarder {
   explicit Forwarder(Settings settings)
       : settings_(std::move(settings)), tail_(settings_.container_id) {}
 
+  // The earlier process may have lost lines, and so may the pause since its end.
+  void resume() {
+    tail_.resume();
+    lose("skep-log-forward was restarted");
+  }
+
   void run() {
     while (true) {
       const bool is_last_round = ending_;
@@ -92,6 +99,7 @@ class Forwarder {
     const bool is_last = !record.value("partial", false);
     if (line.text.ends_with('\n')) line.text.pop_back();
     if (is_last || line.text.size() >= kPieceBytes) finish(line, is_last);
+    if (begun_[0].text.empty() && begun_[1].text.empty()) tail_.mark(text);
   }
 
   void finish(Line& line, bool is_last) {
@@ -184,14 +192,16 @@ class Forwarder {
 }  // namespace
 }  // namespace skep::forward
 
-// skep-log reports an early end.
+// skep-log reports an early end, and starts it again.
 int main(int count, char** arguments) {
-  if (count != 2 || chdir(arguments[1]) != 0) {
-    std::fputs("usage: skep-log-forward DIR\n", stderr);
+  if (count < 2 || count > 3 || chdir(arguments[1]) != 0) {
+    std::fputs("usage: skep-log-forward DIR [again]\n", stderr);
     return 2;
   }
   try {
-    skep::forward::Forwarder(skep::forward::read_settings()).run();
+    skep::forward::Forwarder forwarder(skep::forward::read_settings());
+    if (count == 3) forwarder.resume();
+    forwarder.run();
   } catch (const std::exception& failure) {
     std::fprintf(stderr, "skep-log-forward: %s\n", failure.what());
     return 1;

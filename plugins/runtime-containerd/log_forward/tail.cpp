@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "runtime-containerd/log_forward/forward.hpp"
 
@@ -9,11 +10,23 @@ namespace skep::forward {
 namespace {
 
 constexpr int kFilesMax = 1000;  // skep-log's limit
+constexpr int kMarkFd = 3;       // a file in memory, which skep-log keeps for us
+
+// A record and its place in a file. The inode wouldn't do: a deleted file's number is used again.
+struct Mark {
+  off_t begin = 0;
+  size_t size = 0;
+  size_t hash = 0;
+};
 
 }  // namespace
 
 std::string Tail::path(int number) const {
   return number == 0 ? name_ : name_ + "." + std::to_string(number);
+}
+
+Descriptor Tail::open_at(int number) const {
+  return Descriptor(open(path(number).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
 }
 
 bool Tail::is_at(int number) const {
@@ -23,9 +36,6 @@ bool Tail::is_at(int number) const {
 
 // None during a rotation. skep-log wakes us after it.
 Descriptor Tail::open_next() {
-  const auto open_at = [this](int number) {
-    return Descriptor(open(path(number).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-  };
   struct stat about {};
   if (file_ && fstat(file_.get(), &about) == 0 && about.st_nlink > 0) {
     for (int number = 1; number < kFilesMax; ++number) {
@@ -76,6 +86,33 @@ std::optional<std::string> Tail::next() {
   }
   const size_t begin = std::exchange(taken_, end + 1);
   return bytes_.substr(begin, end - begin);
+}
+
+void Tail::mark(const std::string& record) const {
+  const size_t read_since = bytes_.size() - taken_ + record.size() + 1;
+  const Mark sent{.begin = lseek(file_.get(), 0, SEEK_CUR) - static_cast<off_t>(read_since),
+                  .size = record.size(),
+                  .hash = std::hash<std::string>()(record)};
+  // After a failure the older mark holds, and a successor sends some lines twice.
+  [[maybe_unused]] const ssize_t written = pwrite(kMarkFd, &sent, sizeof sent, 0);
+}
+
+void Tail::resume() {
+  Mark sent;
+  if (pread(kMarkFd, &sent, sizeof sent, 0) != static_cast<ssize_t>(sizeof sent)) return;
+  std::string record(sent.size, ' ');
+  for (int number = 0; number < kFilesMax; ++number) {
+    Descriptor file = open_at(number);
+    struct stat about {};
+    if (pread(file.get(), record.data(), record.size(), sent.begin) != std::ssize(record) ||
+        std::hash<std::string>()(record) != sent.hash || fstat(file.get(), &about) != 0) {
+      continue;
+    }
+    lseek(file.get(), sent.begin + std::ssize(record) + 1, SEEK_SET);
+    file_ = std::move(file);
+    inode_ = about.st_ino;
+    return;
+  }
 }
 
 }  // namespace skep::forward

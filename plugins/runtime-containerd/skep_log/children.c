@@ -9,8 +9,10 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "log.h"
@@ -18,6 +20,9 @@
 enum { page_bytes = 4096, pipe_max_bytes = 1 << 30 };
 /* The container's removal waits for this. */
 enum { forwarder_patience_ms = 2000 };
+/* The pause before a restart doubles from 1 s to this. A longer run than this resets it. */
+enum { forwarder_pause_max_s = 32 };
+enum { forwarder_fd_mark = 3 }; /* kMarkFd in ../log_forward/tail.cpp */
 
 /* Returns whether the note fitted. A write as short as this is whole or fails. */
 static int note_dropped(int to, long long bytes) {
@@ -72,27 +77,64 @@ int relay_start(int64_t bytes) {
   return 0;
 }
 
-void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink) {
+static time_t monotonic_s(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec;
+}
+
+/* The child waits out the pause, so this process needs no timer. The container's end cuts it short. */
+static void forwarder_fork(struct forwarder* forwarder, const struct sink* sink) {
   int ends[2] = {-1, -1};
+  forwarder->forked_s = monotonic_s();
   forwarder->pid = pipe2(ends, O_CLOEXEC | O_NONBLOCK) == 0 ? fork() : -1;
   if (forwarder->pid == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     close(fd_stdout);
     close(fd_stderr);
-    if (dup2(ends[0], STDIN_FILENO) >= 0) execl(program, program, sink->directory, (char*)NULL);
+    close(ends[1]);
+    struct pollfd closed = {.fd = ends[0]};
+    poll(&closed, 1, forwarder->pause_s * 1000);
+    const char* again = forwarder->pause_s > 0 ? "again" : NULL;
+    if (dup2(ends[0], STDIN_FILENO) >= 0 && dup2(forwarder->mark, forwarder_fd_mark) >= 0) {
+      execl(forwarder->program, forwarder->program, sink->directory, again, (char*)NULL);
+    }
     _exit(1);
   }
   close(ends[0]);
   forwarder->wake = ends[1];
+  if (forwarder->pid < 0) close(ends[1]);
+}
+
+void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink) {
+  forwarder->program = program;
+  forwarder->mark = memfd_create("mark", MFD_CLOEXEC);
+  forwarder_fork(forwarder, sink);
 }
 
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink) {
+  if (forwarder->pid == 0) return;
   /* A full pipe means that it has been told often enough. */
-  if (forwarder->pid == 0 || write(forwarder->wake, "", 1) == 1 || errno == EAGAIN) return;
+  if (forwarder->pid > 0 && (write(forwarder->wake, "", 1) == 1 || errno == EAGAIN)) return;
+  const time_t lived_s = monotonic_s() - forwarder->forked_s - forwarder->pause_s;
+  if (forwarder->pid > 0) {
+    close(forwarder->wake);
+    kill(forwarder->pid, SIGKILL); /* so that the wait is short, whatever broke the pipe */
+    waitpid(forwarder->pid, NULL, 0);
+  } else if (lived_s < 0) {
+    return; /* the fork failed, and its pause isn't over */
+  }
   const int problem = sink_open_beside(sink, "problem", O_WRONLY | O_CREAT | O_TRUNC);
-  if (problem < 0) return;
-  if (dprintf(problem, "skep-log-forward has ended") > 0) forwarder->pid = 0;
-  close(problem);
+  if (problem >= 0) {
+    dprintf(problem, "skep-log-forward has ended");
+    close(problem);
+  }
+  if (forwarder->pause_s == 0 || lived_s > forwarder_pause_max_s) {
+    forwarder->pause_s = 1;
+  } else if (forwarder->pause_s < forwarder_pause_max_s) {
+    forwarder->pause_s *= 2;
+  }
+  forwarder_fork(forwarder, sink);
 }
 
 void forwarder_end(struct forwarder* forwarder) {

@@ -58,13 +58,18 @@ int relay_start(int64_t bytes);
 
 /* The child that sends the file's lines to a log server. */
 struct forwarder {
-  pid_t pid; /* 0: none */
-  int wake;  /* the pipe to its stdin */
+  const char* program;
+  pid_t pid;       /* 0: none is wanted; -1: the fork failed */
+  int wake;        /* the pipe to its stdin, while pid > 0; polls as an error once it has ended */
+  int mark;        /* a file in memory, in which it tells its successor how far it got */
+  int pause_s;     /* between its fork and its start; 0 for the first one */
+  time_t forked_s; /* on the monotonic clock */
 };
 
 /* Starts `program`. A failure shows in the next forwarder_wake(). */
 void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink);
-/* Tells it that the file has grown. If it is gone, writes that into the file "problem". */
+/* Tells it that the file has grown. If it is gone, writes that into the file "problem", and starts
+ * it again after a pause. */
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
 /* Gives it a short time to send the rest. It is killed when this process exits. */
 void forwarder_end(struct forwarder* forwarder);

@@ -86,12 +86,13 @@ int main(int count, char** arguments) {
   struct forwarder forwarder = {0};
   if (extras.forwarder) forwarder_start(&forwarder, extras.forwarder, &sink);
 
-  struct pollfd polled[2] = {{.fd = fd_stdout, .events = POLLIN},
-                             {.fd = fd_stderr, .events = POLLIN}};
+  struct pollfd polled[3] = {
+      {.fd = fd_stdout, .events = POLLIN}, {.fd = fd_stderr, .events = POLLIN}, {.fd = -1}};
   int ready = 0;
   while (polled[0].fd >= 0 || polled[1].fd >= 0) {
     const int begun = lines[0].length > 0 || lines[1].length > 0;
-    ready = poll(polled, 2, begun && ready != 0 ? silence_ms : -1);
+    polled[2].fd = forwarder.pid > 0 ? forwarder.wake : -1;
+    ready = poll(polled, 3, begun && ready != 0 ? silence_ms : -1);
     if (ready < 0) {
       if (errno == EINTR) continue;
       return 1;
