@@ -377,6 +377,9 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   if (trouble != runtime_status_.trouble) {
     if (health.healthy) base::log_info("agent", "runtime " + name + " is back");
     if (!health.healthy) base::log_warning("agent", trouble);
+    if (health.healthy) {
+      for (const auto& [id, task] : tasks_) task->note_runtime_recovery();
+    }
   }
   runtime_status_.trouble = trouble;
   if (!health.version.empty()) runtime_status_.version = name + " " + health.version;

@@ -133,6 +133,12 @@ void TaskController::unlist() {
   container_.changed().notify();
 }
 
+void TaskController::note_runtime_recovery() {
+  if (erased_ || trouble_.empty() || stored_.status.error != trouble_) return;
+  stored_.status.error.clear();
+  publish_status();
+}
+
 ContainerOwner::Intent TaskController::intent() const {
   if (!listed_) return Intent::discard;
   return stored_.assigned.task.wanted() ? Intent::run : Intent::stop;
@@ -461,6 +467,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   stored_.status.state = state;
   stored_.status.message = message;
   stored_.status.error = std::move(error);
+  trouble_.clear();
   delay_ = std::chrono::milliseconds(0);
   publish_status();
 }
@@ -469,6 +476,7 @@ void TaskController::trouble(const Error& error) {
   if (stored_.status.unhealthy) return warn(error);  // the status keeps the reason for its end
   std::string text = context_.runtime_problem();
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
+  trouble_ = text;
   if (text == stored_.status.error) return;
   stored_.status.error = std::move(text);
   publish_status();

@@ -57,6 +57,9 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
+  // Withdraws the error of a step that is being retried. The next try may take long: the runtime
+  // first undoes a create that its outage interrupted.
+  void note_runtime_recovery();
 
   const StoredTask& stored() const { return stored_; }
 
@@ -117,6 +120,7 @@ class TaskController final : private ContainerOwner {
   bool listed_ = true;
   bool erased_ = false;  // nothing is left on the node
   bool drained_ = false;
+  std::string trouble_;  // what trouble() last reported in the present state
   std::chrono::milliseconds delay_{0};
   base::MonoTime next_probe_report_;
 };

@@ -193,7 +193,12 @@ TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone
   CHECK(world.last(fresh).state == TaskState::preparing);
   CHECK(world.last(old).state == TaskState::running);
   world.runtime.end(World::id(old), 5);  // meanwhile, unseen
+  world.runtime.fills = true;  // the outage is no longer reported, although the create takes long
   world.runtime.set_away(false);
+  CHECK(world.until([&] { return world.last(fresh).error.empty(); }));
+  CHECK(world.last(fresh).state == TaskState::preparing);
+  world.runtime.fills = false;
+  world.runtime.changed.notify();
   CHECK(world.is(fresh, TaskState::running));
   CHECK(world.is(old, TaskState::failed));
   CHECK(world.last(old).error == "task: non-zero exit (5)");
