@@ -170,6 +170,28 @@ TEST_CASE_METHOD(CheckedNode, "an agent that lost its database goes on with the 
   CHECK(status().unhealthy);
 }
 
+TEST_CASE_METHOD(CheckedNode, "a check's output isn't shown while the node lacks the secrets") {
+  model::FileSpec secret;
+  secret.data = "hunter2";
+  task.files.emplace().emplace("id", std::make_shared<const model::FileSpec>(secret));
+  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
+  spec->container.secrets.push_back(
+      {.id = "id", .name = "key", .target = "key", .uid = "0", .gid = "0", .mode = 0400});
+  task.spec = spec;
+  own.retries = 100'000;
+  run();
+  fail_with("wrong key hunter2");
+  await_probes(2);
+  CHECK(shown().value().log.back().output == "wrong key ***");
+  restart();  // agent.db has no secrets
+  await_probes(2);
+  CHECK(shown().value().log.back().output ==
+        "(not shown until the node has the task's secrets again)");
+  assign();
+  await_probes(5);
+  CHECK(shown().value().log.back().output == "wrong key ***");
+}
+
 TEST_CASE_METHOD(CheckedNode, "a task runs at once if its check is disabled or has no command") {
   std::string warning;
   SECTION("disabled") {
