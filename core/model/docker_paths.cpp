@@ -85,6 +85,36 @@ std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
   return mounts;
 }
 
+const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePaths& paths) {
+  for (const Mount& folder : mounts) {
+    if (bound_path(folder) != "/run" && bound_path(folder) != "/var/run") continue;
+    const std::string place = clean_path(folder.target + "/docker.sock");
+    for (const Mount& inner : mounts) {
+      if (inner.source != paths.api_socket) continue;
+      const std::string target = clean_path(inner.target);
+      // In most images /var/run is a link to /run.
+      const bool is_linked = place == "/run/docker.sock" && target == "/var/run/docker.sock";
+      if (target == place || is_linked) return &folder;
+    }
+  }
+  return nullptr;
+}
+
+std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names) {
+  std::vector<Mount> parts(1);
+  parts.front().type = MountType::tmpfs;
+  parts.front().target = folder.target;
+  parts.front().read_only = folder.read_only;
+  parts.front().tmpfs = TmpfsOptions{.mode = 0755};
+  for (const std::string& name : names) {
+    Mount& part = parts.emplace_back(folder);
+    part.source += "/" + name;
+    part.target += "/" + name;
+    if (part.bind) part.bind->create_mountpoint = false;
+  }
+  return parts;
+}
+
 std::string docker_paths_warning(const TaskSpec& task) {
   for (const Mount& mount : task.container.mounts) {
     const std::string path = task.maps_docker_paths ? bound_path(mount) : "";

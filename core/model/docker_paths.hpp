@@ -36,6 +36,14 @@ bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before)
 // The task's mounts as the node makes them.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 
+// The bind of /run or /var/run in which the API's socket is to be mounted as docker.sock, or null.
+// `mounts` are from node_mounts(), and the result points into them.
+const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePaths& paths);
+
+// What replaces that bind if the node has no docker.sock: a tmpfs, and in it a bind of each of the
+// folder's entries `names`. The socket's mount point can then be made without writing to the node.
+std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names);
+
 // One sentence about a bind that doesn't get what it would from Docker; empty if there is none.
 std::string docker_paths_warning(const TaskSpec& task);
 

@@ -77,3 +77,20 @@ wait_until 30 inside runner 'test -S /var/run/docker.sock'
 docker stack rm files >/dev/null
 wait_until 30 docker volume rm -f files-1 files-2
 on 1 rm /run/docker.sock
+
+echo "== the socket inside a bind of /var/run, on a node without a docker.sock"
+on 1 mkdir -p /run/files
+for mode in true false; do
+  docker service create -d --name "files_nested_$mode" --stop-signal SIGKILL \
+    --mount "type=bind,src=/var/run,dst=/var/run,readonly=$mode" \
+    --mount type=bind,src=/var/run/docker.sock,dst=/var/run/docker.sock busybox:1.28.3 sleep 600 >/dev/null
+  wait_until 30 inside "nested_$mode" 'test -S /var/run/docker.sock'
+  wait_until 10 expect_match "bound one by one" docker service ps --no-trunc "files_nested_$mode"
+done
+on 1 test ! -e /run/docker.sock
+inside nested_false 'echo shared >/var/run/files/note'
+expect shared inside nested_true 'cat /var/run/files/note'
+expect_failure inside nested_true 'touch /var/run/files/new'
+expect_failure inside nested_true 'touch /var/run/new'
+docker service rm files_nested_true files_nested_false >/dev/null
+on 1 rm -r /run/files

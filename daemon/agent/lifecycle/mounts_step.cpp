@@ -3,13 +3,36 @@
 // A volume that another node may need is unmounted as soon as the container has stopped. The
 // container holds its volumes, so that nobody removes them, until it is removed itself.
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <filesystem>
+#include <functional>
+#include <memory>
 #include <set>
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/mounts.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
 namespace skep::agent {
 namespace {
+
+// The sorted names in the node's /run. Links are left out: a bind would follow them on the node.
+Status list_run_folder(const std::string& path, std::vector<std::string>* names) {
+  std::error_code error;
+  std::filesystem::directory_iterator entry(path, error);
+  for (; !error && entry != std::filesystem::directory_iterator(); entry.increment(error)) {
+    if (names->size() == model::kMountsMax) {
+      return fail(ErrorKind::invalid, path + " has too many entries to mount docker.sock in it");
+    }
+    std::error_code vanished;
+    if (!entry->is_symlink(vanished) && !vanished) {
+      names->push_back(entry->path().filename().string());
+    }
+  }
+  if (error) return fail(ErrorKind::unavailable, "can't list " + path + ": " + error.message());
+  std::ranges::sort(*names);
+  return {};
+}
 
 class MountsStep final : public ContainerStep {
  public:
@@ -19,8 +42,10 @@ class MountsStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     SKEP_CO_TRY(co_await check_binds());
+    std::vector<model::Mount> own = wanted();
+    SKEP_CO_TRY(co_await make_room_for_socket(&own));
     const std::vector<model::Mount> all =
-        with_image_volumes(wanted(), parse_image_config(container_.stored.image_config));
+        with_image_volumes(own, parse_image_config(container_.stored.image_config));
     for (const model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.type == model::MountType::volume) {
@@ -44,18 +69,43 @@ class MountsStep final : public ContainerStep {
   }
 
   std::string warning() const override {
-    const std::string volumes = container_.node.volumes.ignored_options(wanted());
+    std::string text = container_.node.volumes.ignored_options(wanted());
     const std::string binds = model::docker_paths_warning(container_.config.spec);
-    return volumes + (volumes.empty() || binds.empty() ? "" : "; ") + binds;
+    for (const std::string& more : {binds, split_warning_}) {
+      if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
+    }
+    return text;
   }
 
  private:
   // `inspect` goes on showing Docker's paths, by which programs recognise these binds.
   std::vector<model::Mount> wanted() const {
+    return model::node_mounts(container_.config.spec, node_paths());
+  }
+
+  model::NodePaths node_paths() const {
     const AgentOptions& options = container_.node.options;
-    return model::node_mounts(
-        container_.config.spec,
-        {options.api_socket, options.data_dir + "/logs", options.local_volumes});
+    return {options.api_socket, options.data_dir + "/logs", options.local_volumes};
+  }
+
+  // Otherwise the runtime would make the socket's mount point in the node's /run, or fail to.
+  asio::awaitable<Status> make_room_for_socket(std::vector<model::Mount>* mounts) {
+    split_warning_.clear();
+    const model::Mount* folder = model::bind_around_socket(*mounts, node_paths());
+    if (!folder) co_return Status();
+    const auto names = std::make_shared<std::vector<std::string>>();
+    std::function<Status()> list = [names, path = folder->source] {
+      return list_run_folder(path, names.get());
+    };
+    SKEP_CO_TRY(co_await container_.node.disk.run(std::move(list)));
+    if (std::ranges::count(*names, std::string("docker.sock")) > 0) co_return Status();
+    split_warning_ = "the node has no docker.sock, so the entries of " + folder->source +
+                     " are bound one by one: links and new entries aren't shared";
+    const std::vector<model::Mount> parts = model::split_bind(*folder, *names);
+    mounts->erase(mounts->begin() + (folder - mounts->data()));
+    // In front, so that a mount of the user's at the same target wins.
+    mounts->insert(mounts->begin(), parts.begin(), parts.end());
+    co_return Status();
   }
 
   asio::awaitable<Status> check_binds() {
@@ -78,6 +128,7 @@ class MountsStep final : public ContainerStep {
   }
 
   bool unmounted_ = false;
+  std::string split_warning_;
 };
 
 }  // namespace

@@ -48,6 +48,20 @@ TEST_CASE("binds of Docker's paths get skep's counterparts, or a warning") {
   CHECK(bound_on_node("/var/lib/docker", {{"skep.api", "host"}}) == "/var/lib/docker at /t. ");
 }
 
+TEST_CASE("only a bind of /run that holds the socket's mount point is split") {
+  const auto is_around = [](const char* source, const char* target, const char* socket_target) {
+    const std::vector<model::Mount> mounts = {
+        {.type = model::MountType::bind, .source = "/api", .target = socket_target},
+        {.type = model::MountType::bind, .source = source, .target = target}};
+    return model::bind_around_socket(mounts, {"/api", "/logs", "/volumes"}) == &mounts.back();
+  };
+  CHECK(is_around("/var/run/", "/var/run/", "/var/run/docker.sock"));
+  CHECK(is_around("/run", "/run", "/var/run/docker.sock"));
+  CHECK(is_around("/run", "/host", "/host/docker.sock"));
+  CHECK_FALSE(is_around("/run", "/host", "/var/run/docker.sock"));
+  CHECK_FALSE(is_around("/srv", "/var/run", "/var/run/docker.sock"));
+}
+
 // A manager with one service that binds the socket.
 struct SocketWorld : ApiWorld {
   explicit SocketWorld(const model::ServiceSpec& spec) {
