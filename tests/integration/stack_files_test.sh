@@ -24,6 +24,7 @@ services:
     command: sleep 600
     stop_signal: SIGKILL
     volumes: [/var/run/docker.sock:/var/run/docker.sock, /var/lib/docker/:/docker:ro]
+    deploy: {labels: [traefik.enable=true]}
   runner:
     <<: *monitor
     volumes: [/run/docker.sock:/var/run/docker.sock]
@@ -41,6 +42,9 @@ on 1 sh -c 'echo dockerd >/run/docker.sock'
 deploy
 wait_until 60 running 4
 before=$(containers)
+
+echo "== the leader logs the warnings that the client discards"
+wait_until 10 grep -q "service files_monitor: an update stops all tasks" "$SKEP_PLAYGROUND_DIR/$node/skepd.log"
 
 echo "== templates"
 wait_until 10 expect "files_db 02 $node" inside db.2 'cat /data/who'

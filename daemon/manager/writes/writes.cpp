@@ -4,10 +4,12 @@
 
 #include <algorithm>
 
+#include "core/model/service_warnings.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::manager {
 namespace {
@@ -69,6 +71,10 @@ struct Performer {
   }
   Result<std::string> operator()(const CreateService& write) {
     SKEP_TRY_ASSIGN(const model::ServiceId made, planner::create_service(draft, write.spec, ids));
+    // The API's answer has them too, but `docker stack deploy` discards those of a create.
+    for (const std::string& warning : model::service_warnings(write.spec, nullptr)) {
+      base::log_warning("manager", "service " + write.spec.name + ": " + warning);
+    }
     return made.str();
   }
   Result<std::string> operator()(const UpdateService& write) {
