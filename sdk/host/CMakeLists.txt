@@ -9,6 +9,9 @@ skep_library(skep_plugin_host_lib
     utf8.cpp wire.cpp worker_pool.cpp
   LINK skep_sdk skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
+# The helper needs none of these. In one unit with the rest, they would make it load OpenSSL.
+set_source_files_properties(helper.cpp note.cpp printed_lines.cpp spawner.cpp worker_pool.cpp
+  PROPERTIES UNITY_GROUP hosts)
 
 # The helper is kept small: our code is linked in, and it uses neither OpenSSL nor fmt. libstdc++ stays shared on
 # purpose: an exception that escapes a driver can be caught only by the copy that threw it.
