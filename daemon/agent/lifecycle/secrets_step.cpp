@@ -3,8 +3,10 @@
 // Nothing is written to a disk. The tmpfs outlives skepd, so a running container keeps its files
 // through a restart of the daemon. It goes when the container has ended.
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
 #include <functional>
 
+#include "core/model/files.hpp"
 #include "daemon/agent/containers/secret_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
@@ -44,7 +46,9 @@ class SecretsStep final : public ContainerStep {
  private:
   bool has_files() const {
     const model::ContainerSpec& spec = container_.config.spec.container;
-    return !spec.secrets.empty() || !spec.configs.empty();
+    return std::ranges::any_of(model::kFileKinds, [&](const model::FileKind* kind) {
+      return !(spec.*kind->references).empty();
+    });
   }
   std::string folder() const {
     return secrets_folder(container_.node.options) + "/" + container_.config.id;
