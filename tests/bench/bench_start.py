@@ -189,7 +189,7 @@ def start_with_files(engine, options):
 
     files = {"Secrets": [reference("Secret", "one"), reference("Secret", "two")], "Configs": [reference("Config", "site")]}
     seconds = [], []
-    for _ in range(3 * options.runs):  # the difference is small beside the noise
+    for _ in range(20 * options.runs):  # the difference is small beside the noise
         for with_files in random.sample((False, True), 2):
             template = {"ContainerSpec": {"Image": engine.image()} | (files if with_files else {}),
                         "Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]}}
@@ -305,6 +305,13 @@ def row(name, seconds, peer=None):
     print(f"{name:38} {spread(seconds):>24} {spread(peer) if peer else '-':>24} {ratio}  n={len(seconds)}")
 
 
+def median_difference(seconds, baseline):
+    """Milliseconds: the median of the differences within pairs, and the ends of its 95 % confidence interval."""
+    differences = sorted((one - other) * 1e3 for one, other in zip(seconds, baseline))
+    outside = max(0, int(len(differences) / 2 - 0.98 * len(differences) ** 0.5))  # by the sign test
+    return statistics.median(differences), differences[outside], differences[-1 - outside]
+
+
 def measure(options):
     engine = Engine(f"{DIR}/node1/skep.sock")
     for node in range(1, options.nodes + 1):
@@ -334,7 +341,7 @@ def measure(options):
     row("first good check to traffic (goal 100)", traffic)
     added = [(statistics.median(one) - statistics.median(plain)) * 1e3 for one in (present, absent)]
     print(f"an overlay adds {added[0]:.0f} ms (goal: at most 20), and {added[1]:.0f} ms to its first task on a node")
-    print(f"the files add {(statistics.median(with_files) - statistics.median(bare)) * 1e3:.1f} ms (goal: at most 5)")
+    print("the files add {:.1f} ms (95 %: {:.1f} to {:.1f}; goal: at most 5)".format(*median_difference(with_files, bare)))
     print(f"idle worker after {options.idle_minutes:g} min: PSS {pss / 1024:.1f} MiB, RSS {rss / 1024:.1f} MiB, "
           f"{count} processes (skepd and its helpers)")
     if added[0] > 20:
