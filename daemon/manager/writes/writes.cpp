@@ -4,10 +4,12 @@
 
 #include <algorithm>
 
+#include "core/model/service_warnings.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::manager {
 namespace {
@@ -69,6 +71,10 @@ struct Performer {
   }
   Result<std::string> operator()(const CreateService& write) {
     SKEP_TRY_ASSIGN(const model::ServiceId made, planner::create_service(draft, write.spec, ids));
+    // The API's answer has them too, but `docker stack deploy` discards those of a create.
+    for (const std::string& warning : model::service_warnings(write.spec, nullptr)) {
+      base::log_warning("manager", "service " + write.spec.name + ": " + warning);
+    }
     return made.str();
   }
   Result<std::string> operator()(const UpdateService& write) {
@@ -173,10 +179,11 @@ Status readable_by_all(const Write& write, const store::View& view) {
     if (create->ingress) SKEP_TRY(planner::ingress_is_replaceable(view));
     return planner::network_is_readable(view, create->spec);
   }
-  if (std::holds_alternative<CreateFile<model::Secret>>(write)) {
-    return planner::kind_is_readable(view, model::kSecrets);
-  }
-  return {};
+  const model::FileKind* created = nullptr;
+  model::each_file_type([&]<class File>() {
+    if (std::holds_alternative<CreateFile<File>>(write)) created = &model::kKindOf<File>;
+  });
+  return created ? planner::kind_is_readable(view, *created) : Status();
 }
 
 }  // namespace skep::manager

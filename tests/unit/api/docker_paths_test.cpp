@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/required_level.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -48,6 +48,20 @@ TEST_CASE("binds of Docker's paths get skep's counterparts, or a warning") {
   CHECK(bound_on_node("/var/lib/docker", {{"skep.api", "host"}}) == "/var/lib/docker at /t. ");
 }
 
+TEST_CASE("only a bind of /run that holds the socket's mount point is split") {
+  const auto is_around = [](const char* source, const char* target, const char* socket_target) {
+    const std::vector<model::Mount> mounts = {
+        {.type = model::MountType::bind, .source = "/api", .target = socket_target},
+        {.type = model::MountType::bind, .source = source, .target = target}};
+    return model::bind_around_socket(mounts, {"/api", "/logs", "/volumes"}) == &mounts.back();
+  };
+  CHECK(is_around("/var/run/", "/var/run/", "/var/run/docker.sock"));
+  CHECK(is_around("/run", "/run", "/var/run/docker.sock"));
+  CHECK(is_around("/run", "/host", "/host/docker.sock"));
+  CHECK_FALSE(is_around("/run", "/host", "/var/run/docker.sock"));
+  CHECK_FALSE(is_around("/srv", "/var/run", "/var/run/docker.sock"));
+}
+
 // A manager with one service that binds the socket.
 struct SocketWorld : ApiWorld {
   explicit SocketWorld(const model::ServiceSpec& spec) {
@@ -78,15 +92,15 @@ TEST_CASE("a service from 0.5 keeps the machine's socket until its container cha
   SocketWorld world(old);
   CHECK(world.update(R"("Mode":{"Replicated":{"Replicas":3}},)") == R"(200 {"Warnings":null})");
   CHECK((world.stored().task == old.task));
-  CHECK(model::required_level(world.stored()).managers == model::FeatureLevel::base);
+  CHECK(codec::required_level(world.stored()).managers == model::FeatureLevel::base);
 
   CHECK(world.update(R"("Labels":{"skep.api":"host"},)") == R"(200 {"Warnings":null})");
   CHECK((world.stored().task == old.task));
-  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::base);
+  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::base);
 
   CHECK_THAT(world.update("", R"("ForceUpdate":1,)"), Catch::Contains("now get skep's"));
   CHECK(world.stored().task.maps_docker_paths);
-  CHECK(model::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
+  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
 }
 
 TEST_CASE("the label skep.api changes the template, and has one value") {

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/required_level.hpp"
+#include "core/model/codec/required_level.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -40,7 +40,7 @@ TEST_CASE("environment, host name and mounts are expanded, and nothing else") {
                       VolumeOptions{.labels = slot, .driver = VolumeDriverConfig{"nfs", slot}}}},
   });
   CHECK(validate_service_spec(spec).has_value());
-  CHECK(required_level(spec).nodes == FeatureLevel::stacks);
+  CHECK(skep::codec::required_level(spec).nodes == FeatureLevel::stacks);
 
   ContainerSpec wanted = spec.task.container;
   wanted.env = {"A=" + task.service.str() + " " + task.node.str() + " " + task.id.str() + " " +
@@ -78,6 +78,9 @@ TEST_CASE("a manager refuses a template that is wrong, or whose result is") {
   CHECK(template_refusal(
             {.mounts = {{.source = R"({{index .Service.Labels "x"}})", .target = "/a"}}}) ==
         "Mounts: Source: the template expands to nothing");
+  Mount part{.source = "data", .target = "/a"};
+  part.volume = VolumeOptions{.subpath = R"({{index .Service.Labels "x"}})"};
+  CHECK(template_refusal({.mounts = {part}}) == "Mounts: Subpath: the template expands to nothing");
   CHECK(template_refusal({.env = std::vector<std::string>(3, "A={{range 9000}}{{end}}")}) ==
         "Env: A: template: line 1: it takes too many steps");
 }
