@@ -13,7 +13,7 @@ skep_library(skep_agent
     lifecycle/secrets_step.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
-    containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
+    containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     networks/balancer_swap.cpp networks/balancers.cpp

@@ -95,6 +95,8 @@ struct LogQuery {
   std::optional<uint64_t> tail;  // absent: all
   model::WallTime since;
   model::WallTime until;
+  // Called whenever a follower has been given all that a running container has written. Optional.
+  std::function<void()> caught_up{};
 };
 
 struct ExecConfig {

@@ -1,9 +1,8 @@
-// Tracks files by inode, reads in chunks, and keeps one inotify watch on the folder.
+// Tracks files by inode, reads in chunks, and watches the folder.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_reader.hpp"
 
 #include <fcntl.h>
-#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <zlib.h>
@@ -12,7 +11,6 @@
 #include <array>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
-#include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -39,14 +37,15 @@ using namespace asio::experimental::awaitable_operators;
 
 namespace {
 
-constexpr size_t kLogChunk = size_t{64} << 10;
+// Small, because `service logs` has a reader for each task, and each parses a chunk in its turn.
+constexpr size_t kLogChunk = size_t{16} << 10;
+constexpr off_t kTailBytesFirst = 4 << 10;      // where the search for the last lines begins
 constexpr size_t kRecordMax = size_t{1} << 20;  // longer ones are skipped as corrupt
 constexpr size_t kLineMax = size_t{1} << 20;    // longer lines are split into pieces
 constexpr size_t kStreams = 2;
 constexpr int kOpenTries = 10;
 constexpr std::chrono::milliseconds kWriterBehindMax{1000};
 constexpr std::chrono::milliseconds kWriterPollPeriod{20};
-constexpr std::chrono::milliseconds kFollowPollPeriod{5000};
 
 struct LogFile {
   std::string path;
@@ -211,6 +210,14 @@ class Reader {
     const std::vector<LogFile> files = log_files(folder_);
     if (files.empty()) return false;
     return open(files[back + 1 >= files.size() ? 0 : files.size() - 1 - back]);
+  }
+
+  // Leaves only the last `bytes` of the file to be read. Returns false if it is no longer than that,
+  // or compressed. The rest of a record that is cut isn't valid JSON, so it is skipped.
+  bool skip_to_last(off_t bytes) {
+    struct stat about {};
+    return !unpacked_ && fstat(file_->get(), &about) == 0 && about.st_size > bytes &&
+           lseek(file_->get(), about.st_size - bytes, SEEK_SET) > 0;
   }
 
   // A saved position. It stays valid even if the file is rotated away.
@@ -393,7 +400,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     uint64_t lines_before = 0;
   };
   const size_t files = log_files(folder).size();
-  for (size_t back = 0;; back = 2 * back + 1) {
+  off_t bytes = kTailBytesFirst;
+  for (size_t back = 0;;) {
     Choice choice(query);
     std::deque<Mark> marks;
     const auto mark = [&] {
@@ -407,55 +415,28 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
       co_return true;
     };
     if (!reader.open_back(back)) co_return 0;  // there is no log yet
+    const bool skipped = back == 0 && reader.skip_to_last(bytes);
     mark();
     Result<bool> read = co_await drain(reader, look, mark);
     if (!read) co_return fail(std::move(read).error());
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
-    // The file may start with one partial line per stream. Those don't count.
+    // What was read may start with one partial line per stream. Those don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
-    if (!enough && back + 1 < files) continue;
+    if (!enough && (skipped || back + 1 < files)) {
+      if (skipped) bytes *= 8;
+      if (!skipped) back = 2 * back + 1;
+      continue;
+    }
     reader.go_to(marks.front().place);
     co_return choice.count() - std::min(choice.count(), count) - marks.front().lines_before;
   }
 }
 
-// Watches the folder for changes. If it can't be watched (it was removed), waits run until their
-// timeouts.
-class FolderWatch {
- public:
-  FolderWatch(asio::any_io_executor loop, const std::string& folder) : loop_(loop), stream_(loop) {
-    Descriptor watch(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
-    if (!watch) return;
-    if (inotify_add_watch(watch.get(), folder.c_str(),
-                          IN_MODIFY | IN_CREATE | IN_MOVED_TO | IN_CLOSE_WRITE) < 0) {
-      return;
-    }
-    stream_.assign(dup(watch.get()));
-  }
-
-  asio::awaitable<void> changed() {
-    if (!stream_.is_open()) {
-      asio::steady_timer timer(loop_, kFollowPollPeriod);
-      co_await timer.async_wait(asio::as_tuple(asio::use_awaitable));
-      co_return;
-    }
-    co_await stream_.async_wait(asio::posix::stream_descriptor::wait_read,
-                                asio::as_tuple(asio::use_awaitable));
-    char runtime_status[4096];
-    while (read(stream_.native_handle(), runtime_status, sizeof runtime_status) > 0) {
-    }
-  }
-
- private:
-  asio::any_io_executor loop_;
-  asio::posix::stream_descriptor stream_;
-};
-
 // Like drain(), but continues until the container has exited.
 template <class Take>
 asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
-                                     const LogSource& source, Take take) {
-  FolderWatch watch(loop, source.folder);
+                                     const LogSource& source, const LogQuery& query, Take take) {
+  FolderWatch watch(source.watches, source.folder);
   std::optional<base::MonoTime> ended_at;
   if (!reader.is_open()) reader.open_next();  // needed to check for a writer
   while (true) {
@@ -466,6 +447,7 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
     if (!read) co_return fail(std::move(read).error());
     if (!*read) co_return false;
     if (!ended) {
+      if (query.caught_up) query.caught_up();
       // If the container exited while we delivered lines, no further notification will come.
       if (!source.ended()) co_await (watch.changed() || source.change());
       continue;
@@ -501,8 +483,8 @@ asio::awaitable<Status> read_log(asio::any_io_executor loop, LogSource source, L
     const bool go_on = co_await sink(line);
     co_return go_on;
   };
-  Result<bool> read =
-      query.follow ? co_await follow(loop, reader, source, give) : co_await drain(reader, give);
+  Result<bool> read = query.follow ? co_await follow(loop, reader, source, query, give)
+                                   : co_await drain(reader, give);
   if (!read) co_return fail(std::move(read).error());
   if (!*read) co_return Status();
   for (const LogLine& line : reader.unfinished()) {

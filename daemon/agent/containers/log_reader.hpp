@@ -13,8 +13,9 @@
 // first has `begins` set. So a line is delivered when it is complete, when it reaches that size, or
 // when the log ends.
 //
-// For a tail, lines are counted first and then read again, to avoid buffering them. Without follow,
-// the caller gets the log as of the request, plus at most one chunk.
+// For a tail, lines are counted first and then read again, to avoid buffering them. The count starts
+// near the end, and further back each time that it finds too few. Without follow, the caller gets
+// the log as of the request, plus at most one chunk.
 //
 // Note that the log can grow after the container exits, because the writer process lags slightly. A
 // follower therefore continues, for a limited time, until the file has no writer (detected with a
@@ -25,10 +26,12 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "core/model/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/containers/folder_watch.hpp"
 
 namespace skep::agent {
 
@@ -37,6 +40,7 @@ struct LogSource {
   std::function<bool()> ended;  // called on the loop: has writing finished?
   // Waits for the next change to the state that `ended` checks.
   std::function<boost::asio::awaitable<void>()> change;
+  std::shared_ptr<FolderWatch::Shared> watches;  // required to follow
 };
 
 // The path of the current file in a container's log folder: ID-json.log, as in Docker, or json.log

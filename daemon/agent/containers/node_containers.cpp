@@ -119,6 +119,7 @@ asio::awaitable<Status> NodeContainers::logs(
     return !now || now->state == ContainerState::exited || now->state == ContainerState::dead;
   };
   source.change = [this, full] { return table_.changed(full); };
+  source.watches = watches_;
   co_return co_await read_log(loop_, std::move(source), query, std::move(sink));
 }
 

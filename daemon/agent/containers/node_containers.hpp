@@ -11,6 +11,7 @@
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"
+#include "daemon/agent/containers/folder_watch.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -67,6 +68,8 @@ class NodeContainers final : public Containers {
   async::CoroutineGroup& background_;
   std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
   std::deque<std::string> exec_order_;  // oldest first, for eviction
+  const std::shared_ptr<FolderWatch::Shared> watches_ =
+      std::make_shared<FolderWatch::Shared>(loop_);
   const std::shared_ptr<const bool> alive_ = std::make_shared<const bool>(true);
 };
 

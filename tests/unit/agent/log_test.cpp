@@ -68,6 +68,7 @@ struct Reading {
     source.folder = folder.path;
     source.ended = [this] { return ended; };
     source.change = [this] { return change.changed(); };
+    source.watches = watches;
     LogSink sink = [this](const LogLine& got) -> boost::asio::awaitable<bool> {
       text += got.text;
       longest = std::max(longest, got.text.size());
@@ -82,14 +83,17 @@ struct Reading {
                           });
   }
   bool until(const std::function<bool()>& fact) {
-    for (int i = 0; i < 400 && !fact(); ++i) {
+    // By steps, not by time, so that a slow machine fails nothing.
+    for (int steps = 0, idle = 0; steps < 10'000 && idle < 400 && !fact(); ++steps) {
       loop.restart();
-      loop.run_one_for(std::chrono::milliseconds(25));
+      if (loop.run_one_for(std::chrono::milliseconds(25)) == 0) ++idle;
     }
     return fact();
   }
   boost::asio::io_context loop{1};
   async::Signal change;
+  std::shared_ptr<FolderWatch::Shared> watches =
+      std::make_shared<FolderWatch::Shared>(loop.get_executor());
   std::function<void()> taken;  // called after each line
   std::string text;
   size_t longest = 0;
@@ -172,6 +176,34 @@ TEST_CASE("a follower continues across rotations and stops when the container ex
   reading.change.notify();
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.text == "a\nb\nc\nd\ne\n");
+}
+
+TEST_CASE("a follower says when it has caught up, and outlasts another watch of its folder") {
+  const Folder folder;
+  folder.append("json.log", line(1, "a"));
+  bool caught_up = false;
+  LogQuery query;
+  query.follow = true;
+  query.caught_up = [&] { caught_up = true; };
+  Reading reading(folder, query);
+  REQUIRE(reading.until([&] { return caught_up; }));
+  CHECK(reading.text == "a\n");
+  { const FolderWatch other(reading.watches, folder.path); }
+  folder.append("json.log", line(2, "b"));
+  REQUIRE(reading.until([&] { return reading.text == "a\nb\n"; }));
+  reading.ended = true;
+  reading.change.notify();
+  REQUIRE(reading.until([&] { return reading.done; }));
+}
+
+TEST_CASE("a short tail doesn't read the whole file") {
+  const Folder folder;
+  folder.append("json.log", "");
+  fs::resize_file(folder.path + "/json.log", uintmax_t{1} << 32);  // a hole
+  for (int i = 0; i < 200; ++i) folder.append("json.log", line(1, std::to_string(i)));
+  Reading reading(folder, {.tail = 2});
+  REQUIRE(reading.until([&] { return reading.done; }));
+  CHECK(reading.text == "198\n199\n");
 }
 
 // Regression: the command kept running until the container was removed.
