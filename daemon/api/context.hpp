@@ -16,6 +16,7 @@
 #include "daemon/api/image_lookups.hpp"
 #include "daemon/api/large_read.hpp"
 #include "daemon/api/options.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::drivers {
@@ -36,6 +37,8 @@ struct Context {
   ReadPool& reads;
   const Options& options;
   ImageLookups image_lookups{};
+  // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
+  async::BlockingWork kernel_reads{2};
 };
 
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,
@@ -68,6 +71,10 @@ std::span<const Route> node_routes();
 std::span<const Route> service_routes();
 std::span<const Route> task_routes();
 std::span<const Route> container_routes();
+std::span<const Route> service_log_routes();
+std::span<const Route> node_log_routes();
+std::span<const Route> stats_routes();
+std::span<const Route> service_stats_routes();
 std::span<const Route> exec_routes();
 std::span<const Route> image_routes();
 std::span<const Route> event_routes();

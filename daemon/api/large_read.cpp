@@ -49,6 +49,13 @@ class Pieces {
 }  // namespace
 
 struct ReadPool::Turns {
+  // Counts a caller until it has its turn, or is cancelled.
+  struct Waiter {
+    explicit Waiter(Turns& all) : count(++all.waiting) {}
+    ~Waiter() { --count; }
+    size_t& count;
+  };
+
   explicit Turns(asio::any_io_executor loop) : freed(std::move(loop)) {}
   size_t taken = 0;
   size_t waiting = 0;
@@ -58,12 +65,10 @@ struct ReadPool::Turns {
 ReadPool::ReadPool(asio::any_io_executor loop)
     : turns_(std::make_shared<Turns>(std::move(loop))), work_(kReadThreads) {}
 
-// Handlers are never cancelled, so `waiting` always comes down again.
 asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
-  ReadPool::Turns& turns = *context.reads.turns_;
-  ++turns.waiting;
-  while (turns.taken == ReadPool::kTurnsMax) co_await turns.freed.changed();
-  --turns.waiting;
+  const std::shared_ptr<ReadPool::Turns> turns = context.reads.turns_;
+  const ReadPool::Turns::Waiter waiter(*turns);
+  while (turns->taken == ReadPool::kTurnsMax) co_await turns->freed.changed();
   co_return LargeRead(context);
 }
 

@@ -3,19 +3,13 @@
 //
 // `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <cctype>
-#include <charconv>
 #include <nlohmann/json.hpp>
 
-#include "core/model/time_text.hpp"
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
-#include "daemon/api/http/framing.hpp"
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/logs/log_format.hpp"
 
 namespace skep::api {
 namespace {
@@ -119,84 +113,25 @@ asio::awaitable<Result<Response>> inspect_container(Context& context, const Requ
   co_return Response::json(container_to_json(*container));
 }
 
-Result<agent::LogQuery> parse_log_query(const Context& context, const Request& request) {
-  agent::LogQuery query;
-  query.out = request.query_flag("stdout");
-  query.err = request.query_flag("stderr");
-  if (!query.out && !query.err) {
-    return fail(ErrorKind::invalid,
-                "Bad parameters: you must choose at least one stream (stdout, stderr)");
-  }
-  query.follow = request.query_flag("follow");
-  const std::string_view tail = request.query_value("tail");
-  // As in Docker, a non-numeric tail means all lines.
-  uint64_t lines = 0;
-  const auto [end, error] = std::from_chars(tail.data(), tail.data() + tail.size(), lines);
-  if (error == std::errc() && end == tail.data() + tail.size()) query.tail = lines;
-  const model::WallTime now = context.options.now();
-  SKEP_TRY_ASSIGN(query.since, time_query(request, "since", now));
-  SKEP_TRY_ASSIGN(query.until, time_query(request, "until", now));
-  return query;
-}
-
-struct LogFormat {
-  bool tty = false;
-  bool timestamps = false;
-  bool details = false;
-};
-
-// As in a URL's query, which is how Docker's clients decode a line's attributes.
-std::string query_escaped(std::string_view text) {
-  std::string out;
-  for (const unsigned char c : text) {
-    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
-    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
-  }
-  return out;
-}
-
-std::string log_bytes(const agent::LogLine& line, LogFormat format) {
-  std::string text;
-  if (format.timestamps && line.begins) text = model::time_text_nine(line.time) + " ";
-  if (format.details && line.begins) {
-    std::string pairs;
-    for (const auto& [name, value] : line.attrs) {
-      pairs += (pairs.empty() ? "" : ",") + query_escaped(name) + "=" + query_escaped(value);
-    }
-    text += pairs + " ";
-  }
-  text += line.text;
-  return format.tty ? text : framed(line.is_stderr, text);
-}
-
 // A separate coroutine. The references point into the frame of the handler, which waits for it.
 asio::awaitable<void> send_logs(Context& context, const std::string& id,
                                 const agent::LogQuery& query, LogFormat format,
                                 Exchange& exchange) {
   const auto sink = [&exchange, format](const agent::LogLine& line) -> asio::awaitable<bool> {
-    return exchange.write(log_bytes(line, format));
+    const std::string prefix = line.begins ? format.prefix(line.time, log_details(line.attrs)) : "";
+    return exchange.write(format.bytes(line.is_stderr, prefix + line.text));
   };
   const Status read = co_await context.containers.logs(id, query, sink);
-  if (read) co_return;
-  // The headers are already sent, so the error can only be reported as an extra stderr line.
-  std::string frame = framed(true, "error from daemon in stream: " + read.error().message + "\n");
-  co_await exchange.write(format.tty ? frame.substr(8) : std::move(frame));
+  if (!read) co_await exchange.write(format.failure(read.error().message));
 }
 
 asio::awaitable<Result<Response>> logs(Context& context, const Request& request,
                                        Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  SKEP_CO_TRY_ASSIGN(const agent::LogQuery query, parse_log_query(context, request));
-  if (container->log_driver.name == "none") {
-    co_return fail(ErrorKind::unimplemented,
-                   "container " + container->name + " keeps no logs: its log driver is none");
-  }
-  LogFormat format;
-  format.details = request.query_flag("details");
-  format.tty = container->spec.tty;
-  format.timestamps = request.query_flag("timestamps");
-  const std::string type = format.tty ? kRawStream : kMultiplexed;
-  if (!co_await exchange.begin_stream(200, type)) co_return Response::sent();
+  SKEP_CO_TRY_ASSIGN(const agent::LogQuery query, parse_log_query(request, context.options.now()));
+  SKEP_CO_TRY(check_keeps_logs(*container));
+  const LogFormat format(request, container->spec);
+  if (!co_await exchange.begin_stream(200, format.content_type())) co_return Response::sent();
   co_await exchange.until_gone(send_logs(context, container->id, query, format, exchange));
   co_return Response::sent();
 }

@@ -1,0 +1,98 @@
+// Parses and prints the query, and formats lines.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/logs/log_format.hpp"
+
+#include <fmt/format.h>
+
+#include <cctype>
+#include <charconv>
+
+#include "core/model/time_text.hpp"
+#include "daemon/api/http/framing.hpp"
+#include "daemon/api/time_query.hpp"
+
+namespace skep::api {
+namespace {
+
+// As in a URL's query.
+std::string detail_escaped(std::string_view text) {
+  std::string out;
+  for (const unsigned char c : text) {
+    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
+    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
+  }
+  return out;
+}
+
+}  // namespace
+
+Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime now) {
+  agent::LogQuery query;
+  query.out = request.query_flag("stdout");
+  query.err = request.query_flag("stderr");
+  if (!query.out && !query.err) {
+    return fail(ErrorKind::invalid,
+                "Bad parameters: you must choose at least one stream (stdout, stderr)");
+  }
+  query.follow = request.query_flag("follow");
+  const std::string_view tail = request.query_value("tail");
+  // As in Docker, a non-numeric tail means all lines.
+  uint64_t lines = 0;
+  const auto [end, error] = std::from_chars(tail.data(), tail.data() + tail.size(), lines);
+  if (error == std::errc() && end == tail.data() + tail.size()) query.tail = lines;
+  SKEP_TRY_ASSIGN(query.since, time_query(request, "since", now));
+  SKEP_TRY_ASSIGN(query.until, time_query(request, "until", now));
+  return query;
+}
+
+std::string log_query_text(const agent::LogQuery& query) {
+  std::string text =
+      fmt::format("stdout={}&stderr={}&follow={}", query.out, query.err, query.follow);
+  if (query.tail) text += "&tail=" + std::to_string(*query.tail);
+  if (query.since) text += "&since=" + model::time_text(query.since);
+  if (query.until) text += "&until=" + model::time_text(query.until);
+  return text;
+}
+
+std::string log_details(const model::Labels& attrs) {
+  std::string pairs;
+  for (const auto& [name, value] : attrs) {
+    pairs += (pairs.empty() ? "" : ",") + detail_escaped(name) + "=" + detail_escaped(value);
+  }
+  return pairs;
+}
+
+LogFormat::LogFormat(const Request& request, const model::ContainerSpec& spec)
+    : tty(spec.tty),
+      with_time(request.query_flag("timestamps")),
+      with_details(request.query_flag("details")) {}
+
+const char* LogFormat::content_type() const {
+  return tty ? kRawStream : kMultiplexed;
+}
+
+std::string LogFormat::prefix(model::WallTime time, const std::string& details) const {
+  std::string text;
+  if (with_time) text = model::time_text_nine(time) + " ";
+  if (with_details) text += details + " ";
+  return text;
+}
+
+std::string LogFormat::bytes(bool is_stderr, const std::string& text) const {
+  return tty ? text : framed(is_stderr, text);
+}
+
+std::string LogFormat::failure(const std::string& message) const {
+  if (tty) return "error from daemon in stream: " + message + "\n";
+  std::string frame = framed(true, message);
+  frame[0] = 3;  // the stream for the daemon's own errors
+  return frame;
+}
+
+Status check_keeps_logs(const agent::Container& container) {
+  if (container.log_driver.name != "none") return {};
+  return fail(ErrorKind::unimplemented,
+              "container " + container.name + " keeps no logs: its log driver is none");
+}
+
+}  // namespace skep::api

@@ -1,0 +1,119 @@
+// Finds the oldest line by a scan of the queues, and writes lines in batches.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/logs/log_merge.hpp"
+
+#include <boost/asio/this_coro.hpp>
+#include <chrono>
+#include <utility>
+
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr size_t kLogQueueBytesMax = 32 << 10;  // plus one line
+// Twice a queue, so that a node with a late clock and much to say can't starve the others.
+constexpr size_t kLogBatchBytesMax = 64 << 10;
+constexpr std::chrono::milliseconds kLogSourcesPeriod{500};
+
+size_t queued_bytes(const TaskLine& line) {
+  return sizeof line + line.text.size() + line.details.size();
+}
+
+}  // namespace
+
+asio::awaitable<void> LogMerge::Queue::push(TaskLine line) {
+  while (bytes_ >= kLogQueueBytesMax) co_await emptied_.changed();
+  append(std::move(line));
+}
+
+void LogMerge::Queue::append(TaskLine line) {
+  if (lines_.empty()) filled_.notify();
+  bytes_ += queued_bytes(line);
+  lines_.push_back(std::move(line));
+}
+
+void LogMerge::Queue::go_live() {
+  if (!std::exchange(live_, true)) filled_.notify();
+}
+
+void LogMerge::add(model::TaskId task, model::NodeId node, Source source) {
+  Queue& queue = queues_.emplace_back(loop_, filled_);
+  queue.live_ = history_ended_;
+  TaskLine problem;
+  problem.kind = TaskLine::Kind::problem;
+  problem.task = task;
+  problem.node = node;
+  sources_.start(run_source(queue, std::move(problem), std::move(source)));
+}
+
+asio::awaitable<void> LogMerge::run_source(Queue& queue, TaskLine problem, Source source) {
+  const Status outcome = co_await async::catching(source(queue));
+  if (!outcome) {
+    problem.text = outcome.error().message;
+    queue.append(std::move(problem));
+  }
+  queue.ended_ = true;
+  filled_.notify();
+}
+
+std::optional<TaskLine> LogMerge::take() {
+  queues_.remove_if([](const Queue& queue) { return queue.ended_ && queue.lines_.empty(); });
+  Queue* oldest = nullptr;
+  for (Queue& queue : queues_) {
+    if (queue.lines_.empty()) {
+      if (!queue.live_) return std::nullopt;
+    } else if (!oldest || queue.lines_.front().time < oldest->lines_.front().time) {
+      oldest = &queue;
+    }
+  }
+  TaskLine line;
+  if (!oldest) {
+    if (std::exchange(history_ended_, true)) return std::nullopt;
+    line.kind = TaskLine::Kind::history_end;
+    return line;
+  }
+  line = std::move(oldest->lines_.front());
+  oldest->lines_.pop_front();
+  const bool was_full = oldest->bytes_ >= kLogQueueBytesMax;
+  oldest->bytes_ -= queued_bytes(line);
+  if (was_full) oldest->emptied_.notify();
+  return line;
+}
+
+asio::awaitable<void> LogMerge::pump(LogFeed& feed, Exchange& exchange) {
+  while (true) {
+    const bool may_grow = co_await feed.add_sources(*this);
+    const bool had_sources = !queues_.empty();
+    if (!may_grow && !had_sources && history_ended_) break;
+    const base::MonoTime next_look = base::mono_time() + kLogSourcesPeriod;
+    do {
+      std::string bytes;
+      std::optional<TaskLine> line;
+      for (size_t taken = 0; taken < kLogBatchBytesMax && (line = take()).has_value();) {
+        taken += queued_bytes(*line);
+        feed.print(std::move(*line), &bytes);
+      }
+      if (!bytes.empty()) {
+        const bool is_there = co_await exchange.write(std::move(bytes));
+        if (!is_there) co_return;
+      } else if (queues_.empty() && (had_sources || !may_grow)) {
+        break;
+      } else if (!line) {
+        co_await filled_.changed_within(next_look - base::mono_time());
+      }
+    } while (base::mono_time() < next_look);
+  }
+  co_await exchange.write(feed.ending());
+}
+
+asio::awaitable<void> LogMerge::send(LogFeed& feed, Exchange& exchange) {
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  LogMerge merge(loop);
+  co_await exchange.until_gone(merge.pump(feed, exchange));
+  merge.sources_.cancel();
+  co_await merge.sources_.done();
+}
+
+}  // namespace skep::api

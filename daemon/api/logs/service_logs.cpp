@@ -1,0 +1,270 @@
+// The logs of a service or a task. The manager asks each node that has such tasks, once for all of
+// them (node_logs.cpp), and merges the answers.
+//
+// A node that can't answer holds nothing up. The stream names it in an error at its end, or in a line
+// of its own if it follows. A follower keeps looking at the store: it asks nodes that get a task, and
+// asks a lost node again, for the lines after the last one it got. It ends when its task has ended,
+// or its service is gone. See docs/decisions/0053.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "core/model/printable.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/logs/log_format.hpp"
+#include "daemon/api/logs/log_merge.hpp"
+#include "daemon/api/lookup.hpp"
+#include "daemon/api/remote/node_client.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::seconds kLogRetryPause{1};
+constexpr size_t kLogProblemsBytesMax = 4 << 10;  // of the error that names them all
+
+struct LogSubject {
+  model::ServiceId service;
+  model::TaskId task;  // none: all of its tasks
+};
+
+// A node's tasks that may have a log.
+struct LoggingTasks {
+  model::TaskId any;
+  uint64_t checksum = 0;  // of their ids
+  bool some_run = false;
+};
+
+struct LogSurvey {
+  std::map<model::NodeId, LoggingTasks> nodes;
+  bool is_over = true;  // no further task will write
+};
+
+// Linear in the service's tasks.
+LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
+  LogSurvey survey;
+  const auto visit = [&survey](const store::Row<model::Task>& task) {
+    if (!task->status.container || (task->status.container->pid == 0 && !task->ended())) return;
+    LoggingTasks& tasks = survey.nodes[task->node];
+    tasks.any = task->id;
+    tasks.checksum += task->id.bits.low;
+    tasks.some_run = tasks.some_run || !task->ended();
+  };
+  if (!subject.task) {
+    store.each_task_of_service(subject.service, visit);
+    survey.is_over = !store.service(subject.service);
+  } else if (const store::Row<model::Task> only = store.task(subject.task)) {
+    visit(only);
+    survey.is_over = only->ended() || !only->wanted();
+  }
+  return survey;
+}
+
+class ServiceLogFeed final : public LogFeed {
+ public:
+  ServiceLogFeed(Context& context, const Request& request, LogSubject subject,
+                 agent::LogQuery query, LogFormat format)
+      : context_(context),
+        request_(request),
+        subject_(subject),
+        query_(std::move(query)),
+        format_(format) {}
+
+  asio::awaitable<bool> add_sources(LogMerge& merge) override;
+  void print(TaskLine line, std::string* bytes) override;
+  std::string ending() override {
+    return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
+  }
+
+ private:
+  struct NodeProgress {
+    agent::LogQuery query;             // for the lines that it hasn't sent yet
+    std::optional<uint64_t> checksum;  // of its tasks when it was asked; absent if that failed
+    bool is_asked = false;
+    bool is_named = false;  // as missing
+    base::MonoTime retry_at;
+  };
+
+  asio::awaitable<Status> ask(model::NodeId node, LogMerge::Queue& queue);
+  asio::awaitable<Status> receive(model::NodeId node, LogMerge::Queue& queue);
+  bool may_show(const TaskLine& line, bool is_live) const;
+  void note_problem(const std::string& text);
+
+  Context& context_;
+  const Request& request_;
+  const LogSubject subject_;
+  agent::LogQuery query_;  // for the next new node
+  const LogFormat format_;
+  std::map<model::NodeId, NodeProgress> nodes_;
+  bool begun_ = false;
+  std::string problems_;
+};
+
+asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
+  const bool is_first = !std::exchange(begun_, true);
+  if (!is_first && !query_.follow) co_return false;
+  LogSurvey survey;
+  LargeRead read = co_await LargeRead::begin(context_);
+  const auto look = [&]() -> Status {
+    SKEP_TRY_ASSIGN(const store::View* store, read.store());
+    survey = survey_logs(*store, subject_);
+    return {};
+  };
+  const Status looked = co_await read.run(look);
+  if (!looked) {
+    note_problem(looked.error().message);
+    query_.follow = false;
+    co_return false;
+  }
+  for (const auto& [node, tasks] : survey.nodes) {
+    const auto [place, is_new] = nodes_.try_emplace(node);
+    NodeProgress& progress = place->second;
+    if (is_new) progress.query = query_;
+    if (progress.is_asked || progress.checksum == tasks.checksum) continue;
+    if (!is_new && !progress.checksum &&
+        (survey.is_over || base::mono_time() < progress.retry_at)) {
+      continue;
+    }
+    progress.is_asked = true;
+    progress.checksum = tasks.checksum;
+    // A container that never started would be followed for ever.
+    progress.query.follow = query_.follow && tasks.some_run;
+    merge.add(tasks.any, node,
+              [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });
+  }
+  query_.tail.reset();  // whatever a later task writes is new
+  co_return query_.follow && !survey.is_over;
+}
+
+// Fails only once for each outage of the node.
+asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue& queue) {
+  const Status outcome = co_await async::catching(receive(node, queue));
+  NodeProgress& progress = nodes_.at(node);
+  progress.is_asked = false;
+  if (outcome) co_return Status();
+  progress.checksum.reset();
+  progress.retry_at = base::mono_time() + kLogRetryPause;
+  if (std::exchange(progress.is_named, true)) co_return Status();
+  co_return outcome;
+}
+
+asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Queue& queue) {
+  NodeProgress& progress = nodes_.at(node);
+  NodeRequest wish;
+  wish.target = "/skep/v1/logs?service=" + subject_.service.str() + "&" +
+                log_query_text(progress.query) +
+                (subject_.task ? "&task=" + subject_.task.str() : std::string());
+  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
+                     co_await ask_node(context_, request_, node, std::move(wish)));
+  const std::string who = "node " + node.str();
+  const Status accepted = co_await reply->check();
+  if (!accepted) co_return fail(accepted.error().within(who));
+  TaskLineDecoder decoder;
+  bool is_live = false;
+  while (true) {
+    Result<std::optional<TaskLine>> next = decoder.next();
+    if (!next) co_return fail(next.error().within(who));
+    if (!next->has_value()) {
+      SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await reply->read());
+      if (!piece) co_return Status();
+      decoder.feed(*piece);
+      continue;
+    }
+    TaskLine& line = **next;
+    line.node = node;
+    progress.query.since = std::max(progress.query.since, line.time + model::Nanoseconds(1));
+    if (line.kind == TaskLine::Kind::history_end) {
+      progress.query.tail.reset();
+      progress.is_named = false;
+      is_live = true;
+      queue.go_live();
+    } else if (may_show(line, is_live)) {
+      co_await queue.push(std::move(line));
+    }
+  }
+}
+
+// A node speaks only for its own tasks. Docker's client fails on a line whose task it can't inspect,
+// so those are left out, unless the task may be newer than this manager's store.
+bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
+  const store::View* store = context_.control.store();
+  const store::Row<model::Task> task = store ? store->task(line.task) : nullptr;
+  return task ? task->node == line.node && task->service == subject_.service : is_live || !store;
+}
+
+void ServiceLogFeed::note_problem(const std::string& text) {
+  if (problems_.size() >= kLogProblemsBytesMax) return;
+  problems_ += (problems_.empty() ? "" : "; ") + text;
+  if (problems_.size() < kLogProblemsBytesMax) return;
+  problems_.resize(kLogProblemsBytesMax);
+  problems_ += " ...";
+}
+
+void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
+  if (line.kind == TaskLine::Kind::history_end) return;
+  if (line.kind == TaskLine::Kind::problem) {
+    const std::string text = model::printable(line.text);
+    if (!query_.follow) return note_problem(text);
+    line.time = context_.options.now();
+    line.text = "skep: the logs are incomplete: " + text;
+  }
+  // Another task's line may be next, and Docker's client needs the details before each piece.
+  if (!line.text.ends_with('\n')) line.text += '\n';
+  if (format_.with_details) {
+    if (!line.details.empty()) line.details += ',';
+    line.details += "com.docker.swarm.node.id=" + line.node.str() +
+                    ",com.docker.swarm.service.id=" + subject_.service.str() +
+                    ",com.docker.swarm.task.id=" + line.task.str();
+  }
+  *bytes += format_.bytes(line.kind != TaskLine::Kind::out,
+                          format_.prefix(line.time, line.details) + line.text);
+}
+
+// Clients choose between frames and raw bytes by `spec`, whatever older tasks had.
+asio::awaitable<Result<Response>> send_cluster_logs(Context& context, const Request& request,
+                                                    Exchange& exchange, LogSubject subject,
+                                                    store::Row<model::ServiceSpec> spec) {
+  if (!spec) co_return fail(ErrorKind::internal, "the service's spec is missing");
+  SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
+  if (query.follow && query.until) {
+    co_return fail(ErrorKind::invalid, "the logs of tasks can't be followed until a time");
+  }
+  const LogFormat format(request, spec->task.container);
+  ServiceLogFeed feed(context, request, subject, std::move(query), format);
+  const bool begun = co_await exchange.begin_stream(200, format.content_type());
+  if (begun) co_await LogMerge::send(feed, exchange);
+  co_return Response::sent();
+}
+
+asio::awaitable<Result<Response>> send_service_logs(Context& context, const Request& request,
+                                                    Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
+                     find_service(*store, request.parameter("id")));
+  const LogSubject subject{service->id, model::TaskId()};
+  co_return co_await send_cluster_logs(context, request, exchange, subject,
+                                       store->spec_of(*service));
+}
+
+asio::awaitable<Result<Response>> send_task_logs(Context& context, const Request& request,
+                                                 Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
+                     find_task(*store, request.parameter("id")));
+  const LogSubject subject{task->service, task->id};
+  co_return co_await send_cluster_logs(context, request, exchange, subject, store->spec_of(*task));
+}
+
+}  // namespace
+
+std::span<const Route> service_log_routes() {
+  static const Route routes[] = {
+      {"GET", "/services/{id}/logs", &send_service_logs, Role::read, Fresh::required},
+      {"GET", "/tasks/{id}/logs", &send_task_logs, Role::read, Fresh::required},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

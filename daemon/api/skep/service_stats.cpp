@@ -1,0 +1,149 @@
+// What each service uses, for `skep stats`. GET /skep/v1/stats/node measures this node's containers
+// for half a second. GET /skep/v1/stats asks the nodes that run tasks, and adds their answers up:
+//
+//   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": ["node ... is down"]}
+//
+// A node answers with the value of "Services" alone. Traffic counts from each task's start.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <utility>
+
+#include "daemon/api/context.hpp"
+#include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/usage/container_usage.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::milliseconds kServiceStatsInterval{500};
+constexpr size_t kNodesMeasuredAtOnce = 32;
+constexpr size_t kNodeStatsBytesMax = 256 << 10;  // a thousand services
+
+using ServiceSums = std::map<std::string, ContainerUsage::Counters>;  // by name
+
+void add_task_usage(const ContainerUsage& before, ContainerUsage now, double seconds,
+                    ContainerUsage::Counters& sums) {
+  const uint64_t busy_ns = now.cpu_ns - std::min(before.cpu_ns, now.cpu_ns);
+  sums["Nodes"] = 1;
+  sums["Tasks"] += 1;
+  sums["NanoCPUs"] += static_cast<uint64_t>(static_cast<double>(busy_ns) / seconds);
+  sums["MemoryBytes"] += now.active_memory_bytes();
+  sums["Pids"] += now.pids;
+  for (auto& [name, counters] : now.networks) {
+    sums["ReceivedBytes"] += counters["rx_bytes"];
+    sums["SentBytes"] += counters["tx_bytes"];
+  }
+  for (const ContainerUsage::Disk& disk : now.disks) {
+    sums["ReadBytes"] += disk.read_bytes;
+    sums["WrittenBytes"] += disk.written_bytes;
+  }
+}
+
+asio::awaitable<Result<Response>> measure_services(Context& context, const Request&, Exchange&) {
+  const std::vector<std::shared_ptr<const agent::Container>> containers = context.containers.list();
+  std::map<std::string, std::pair<base::MonoTime, ContainerUsage>> first;  // by container
+  ServiceSums services;
+  const auto measure = [&] {
+    for (const std::shared_ptr<const agent::Container>& container : containers) {
+      const auto name = container->labels.find("com.docker.swarm.service.name");
+      if (name == container->labels.end()) continue;
+      const base::MonoTime time = base::mono_time();
+      const std::optional<ContainerUsage> usage = read_container_usage(*container);
+      if (!usage) continue;
+      const auto [before, is_first] = first.try_emplace(container->id, time, *usage);
+      if (is_first) continue;
+      const std::chrono::duration<double> passed = time - before->second.first;
+      add_task_usage(before->second.second, *usage, passed.count(), services[name->second]);
+    }
+    return Status();
+  };
+  for (int reading = 0; reading < 2; ++reading) {
+    if (reading > 0) co_await async::sleep_for(kServiceStatsInterval);
+    SKEP_CO_TRY(co_await context.kernel_reads.run(measure));
+  }
+  const nlohmann::json json = services;
+  co_return Response::json(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+struct ClusterStats {
+  std::set<model::NodeId> to_ask;
+  ServiceSums services;
+  std::vector<std::string> missing;
+};
+
+Status add_node_stats(const std::string& body, ServiceSums& sums) {
+  const nlohmann::json services = nlohmann::json::parse(body, nullptr, false);
+  if (!services.is_object()) return fail(ErrorKind::internal, "its statistics are malformed");
+  for (const auto& service : services.items()) {
+    for (const auto& field : service.value().items()) {
+      if (!field.value().is_number_unsigned()) continue;
+      sums[service.key()][field.key()] += field.value().get<uint64_t>();
+    }
+  }
+  return {};
+}
+
+asio::awaitable<Status> ask_node_stats(Context& context, const Request& request, model::NodeId node,
+                                       ServiceSums& sums) {
+  NodeRequest wish;
+  wish.target = "/skep/v1/stats/node";
+  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
+                     co_await ask_node(context, request, node, std::move(wish)));
+  Status outcome = co_await reply->check();
+  if (outcome) {
+    SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kNodeStatsBytesMax));
+    outcome = add_node_stats(body, sums);
+  }
+  if (!outcome) co_return fail(outcome.error().within("node " + node.str()));
+  co_return Status();
+}
+
+asio::awaitable<void> gather_stats(Context& context, const Request& request, ClusterStats& stats) {
+  while (!stats.to_ask.empty()) {
+    const model::NodeId node = stats.to_ask.extract(stats.to_ask.begin()).value();
+    const Status asked = co_await ask_node_stats(context, request, node, stats.services);
+    if (!asked) stats.missing.push_back(asked.error().message);
+  }
+}
+
+asio::awaitable<Result<Response>> sum_services(Context& context, const Request& request,
+                                               Exchange&) {
+  ClusterStats stats;
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto choose_nodes = [&] {
+    store->each_task([&](const store::Row<model::Task>& task) {
+      const bool has_begun = task->status.container && task->status.container->pid != 0;
+      if (has_begun && task->wanted() && !task->ended()) stats.to_ask.insert(task->node);
+    });
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(choose_nodes));
+  async::CoroutineGroup askers(context.loop.get_executor());
+  for (size_t i = 0; i < kNodesMeasuredAtOnce && !stats.to_ask.empty(); ++i) {
+    askers.start(gather_stats(context, request, stats));
+  }
+  co_await askers.done();
+  nlohmann::json json;
+  json["Services"] = stats.services;
+  json["Missing"] = stats.missing;
+  co_return Response::json(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+}  // namespace
+
+std::span<const Route> service_stats_routes() {
+  static const Route routes[] = {
+      {"GET", "/skep/v1/stats", &sum_services, Role::read, Fresh::required},
+      {"GET", "/skep/v1/stats/node", &measure_services, Role::read},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,56 @@
+// What a container uses and which processes it has, read from its cgroup (v1 or v2) and from /proc.
+//
+// The cgroup is found through the container's first process, and counts only if its path names the
+// container. So a process id that was reused can't show another container's numbers. The runtime's
+// own `stats` isn't used: it has three numbers, and Docker's clients need the page cache, the limit
+// and the traffic too. Everything here blocks on the kernel. [any thread]
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/containers/containers.hpp"
+
+namespace skep::api {
+
+// Counters run from the container's start. What the kernel doesn't count is zero.
+struct ContainerUsage {
+  using Counters = std::map<std::string, uint64_t>;
+  struct Disk {
+    uint64_t major_number = 0;
+    uint64_t minor_number = 0;
+    uint64_t read_bytes = 0;
+    uint64_t written_bytes = 0;
+  };
+
+  uint64_t cpu_ns = 0;
+  uint64_t cpu_user_ns = 0;
+  uint64_t cpu_kernel_ns = 0;
+  uint64_t periods = 0;  // of the CPU limit
+  uint64_t throttled_periods = 0;
+  uint64_t throttled_ns = 0;
+  uint64_t memory_bytes = 0;  // with the page cache
+  uint64_t memory_bytes_max = UINT64_MAX;
+  Counters memory;  // memory.stat
+  uint64_t pids = 0;
+  std::vector<Disk> disks;
+  // By interface, with Docker's names ("rx_bytes"). Empty on the host's network.
+  std::map<std::string, Counters> networks;
+
+  // Without the page cache that the kernel would drop first, as Docker's clients show it.
+  uint64_t active_memory_bytes() const;
+};
+
+// Both return nullopt if the container has no process, or no cgroup of its own. `root` is put before
+// each path; tests set it.
+std::optional<ContainerUsage> read_container_usage(const agent::Container& container,
+                                                   const std::string& root = "");
+std::optional<std::set<int64_t>> read_container_pids(const agent::Container& container,
+                                                     const std::string& root = "");
+
+}  // namespace skep::api
