@@ -24,7 +24,7 @@ skep_library(skep_playground
 
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
-  SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp output/table.cpp
+  SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/log_line.cpp output/progress.cpp output/table.cpp
     output/task_history.cpp output/format.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
@@ -55,7 +55,7 @@ skep_library(skep_cli_commands
     commands/plugin_inspect.cpp commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
     commands/service_edit.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_ca.cpp commands/swarm_lock.cpp
-    commands/system.cpp commands/task_rows.cpp commands/volumes.cpp output/converge.cpp output/terminal.cpp
+    commands/stats.cpp commands/system.cpp commands/task_rows.cpp commands/volumes.cpp output/converge.cpp output/terminal.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin
   PRIVATE_LINK nlohmann_json::nlohmann_json OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")

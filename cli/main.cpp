@@ -28,6 +28,7 @@ int main(int argc, char** argv) {
   add_plugin_commands(root, session);
   add_inspect_commands(root, session);
   add_event_commands(root, session);
+  add_stats_command(root, session);
   add_image_commands(root, session);
 
   add_container_list(root, "ps", session);
@@ -42,9 +43,9 @@ int main(int argc, char** argv) {
   add_inspect_of(containers, "container", session);
 
   const std::string of_containers =
-      "attach commit cp create diff export pause port rename restart run start stats top unpause "
+      "attach commit cp create diff export pause port rename restart run start top unpause "
       "update";
-  containers.leave_to_docker(of_containers + " prune");
+  containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +
                        " build builder buildx checkpoint compose context history import "
                        "load login logout manifest push save search stack system tag trust");

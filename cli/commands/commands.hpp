@@ -31,6 +31,7 @@ void add_container_commands(Command parent, const Session& session);  // stop, k
 void add_container_list(Command parent, std::string_view name, const Session& session);
 void add_log_command(Command parent, const Session& session);
 void add_service_logs(const Command& group, const Session& session);  // service logs
+void add_stats_command(Command root, const Session& session);
 void add_exec_command(Command parent, const Session& session);
 void add_image_commands(Command root, const Session& session);  // images, pull, rmi, image ...
 

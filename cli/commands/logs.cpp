@@ -1,14 +1,17 @@
 // `skep logs` and `skep service logs`: the output of containers, stdout and stderr kept apart.
 //
 // A container sends raw bytes if it has a terminal, and frames otherwise. We inspect it to find
-// out.
+// out. A service's lines come with their task's ids, which we turn into names.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
+#include <map>
 #include <nlohmann/json.hpp>
 
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/commands/task_rows.hpp"
+#include "cli/output/log_line.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
@@ -18,6 +21,7 @@ struct LogOptions {
   bool follow = false;
   bool timestamps = false;
   bool details = false;
+  bool raw = false;  // services only
   std::optional<std::string> since;
   std::optional<std::string> until;
   std::optional<std::string> tail;
@@ -56,15 +60,16 @@ void write_log(OutputStream stream, std::string_view bytes) {
   std::fflush(file);
 }
 
-Status copy_logs(const Daemon& daemon, const std::string& path, bool framed) {
+Status copy_logs(const Daemon& daemon, const std::string& path, bool framed,
+                 const FramedStream::Sink& sink) {
   FramedStream frames;
   Status broken;
   SKEP_TRY(daemon.stream(path, [&](std::string_view chunk) {
     if (!framed) {
-      write_log(OutputStream::standard_output, chunk);
+      sink(OutputStream::standard_output, chunk);
       return true;
     }
-    broken = frames.feed(chunk, write_log);
+    broken = frames.feed(chunk, sink);
     return broken.has_value();
   }));
   SKEP_TRY(broken);
@@ -80,18 +85,73 @@ Result<int> container_logs(const LogOptions& options, const std::string& name,
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   const std::string path = "/containers/" + url_escape(name);
   SKEP_TRY_ASSIGN(const Json container, daemon.get(path + "/json"));
-  SKEP_TRY(copy_logs(daemon, path + "/logs" + query, !flag_at(container, "/Config/Tty")));
+  SKEP_TRY(
+      copy_logs(daemon, path + "/logs" + query, !flag_at(container, "/Config/Tty"), write_log));
   return 0;
 }
+
+// Prints "web.1.TASK@NODE    | text". The daemon ends every line, and sends one line at a time.
+class ServiceLogPrinter {
+ public:
+  ServiceLogPrinter(const Daemon& daemon, const LogOptions& options)
+      : daemon_(daemon), options_(options), names_(daemon, /*resolve=*/true) {}
+
+  void feed(OutputStream stream, std::string_view bytes) {
+    for (size_t end; (end = bytes.find('\n')) != std::string_view::npos;) {
+      begun_ += bytes.substr(0, end + 1);
+      bytes.remove_prefix(end + 1);
+      write_log(stream, shown(begun_));
+      begun_.clear();
+    }
+    begun_ += bytes;
+  }
+
+ private:
+  std::string shown(const std::string& text) {
+    const std::optional<ServiceLogLine> line = parse_service_log_line(text);
+    if (!line) return text;
+    std::string& origin = origins_[line->task];
+    if (origin.empty()) {
+      const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task));
+      origin = (task ? names_.task(*task) : names_.service(line->service)) + "." +
+               short_id(line->task) + "@" + names_.node(line->node);
+    }
+    return line->time + origin + "    | " + (options_.details ? line->details + " " : "") +
+           line->text;
+  }
+
+  const Daemon& daemon_;
+  const LogOptions& options_;
+  TaskNames names_;
+  std::map<std::string, std::string> origins_;  // by task
+  std::string begun_;
+};
 
 Result<int> service_logs(const LogOptions& options, const std::string& name,
                          const Session& session) {
   SKEP_TRY_ASSIGN(const std::string query, options.query());
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  const std::string path = "/services/" + url_escape(name);
-  SKEP_TRY_ASSIGN(const Json service, daemon.get(path));
-  const bool tty = flag_at(service, "/Spec/TaskTemplate/ContainerSpec/TTY");
-  SKEP_TRY(copy_logs(daemon, path + "/logs" + query, !tty));
+  std::string path = "/services/" + url_escape(name);
+  Result<Json> subject = daemon.get(path);
+  if (!subject && subject.error().kind == ErrorKind::not_found) {
+    path = "/tasks/" + url_escape(name);
+    subject = daemon.get(path);
+  }
+  if (!subject) {
+    if (subject.error().kind != ErrorKind::not_found) return fail(subject.error());
+    return fail(ErrorKind::not_found, "no such task or service: " + name);
+  }
+  const bool tty = flag_at(*subject, "/Spec/TaskTemplate/ContainerSpec/TTY") ||
+                   flag_at(*subject, "/Spec/ContainerSpec/TTY");
+  path += "/logs" + query;
+  if (options.raw) {
+    SKEP_TRY(copy_logs(daemon, path, !tty, write_log));
+    return 0;
+  }
+  ServiceLogPrinter printer(daemon, options);
+  SKEP_TRY(
+      copy_logs(daemon, path + "&details=1", !tty,
+                [&](OutputStream stream, std::string_view bytes) { printer.feed(stream, bytes); }));
   return 0;
 }
 
@@ -108,11 +168,11 @@ void add_log_command(Command parent, const Session& session) {
 }
 
 void add_service_logs(const Command& group, const Session& session) {
-  const Command command = group.command("logs", "Fetch the logs of a service",
-                                        {.usage = "SERVICE", .min = 1, .max = 1});
-  command.hide();  // the daemon answers 501
+  const Command command = group.command("logs", "Fetch the logs of a service or task",
+                                        {.usage = "SERVICE|TASK", .min = 1, .max = 1});
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
+  command.flag("--raw", options.raw, "Do not put the task and node before each line");
   command.run([&](const Words& words) { return service_logs(options, words[0], session); });
 }
 

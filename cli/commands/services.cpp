@@ -160,6 +160,7 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
     SKEP_TRY_ASSIGN(const std::string filters, task_filters(options.filters, "service", ids));
     SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?filters=" + filters));
     SKEP_TRY(print_tasks(daemon, tasks, options));
+    if (!options.quiet && !options.format) print_last_failures(daemon, tasks, options);
   }
   if (!missing.empty()) return fail(ErrorKind::not_found, missing);
   return 0;

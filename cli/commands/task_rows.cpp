@@ -2,49 +2,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/task_rows.hpp"
 
-#include <map>
+#include <algorithm>
+#include <cstdio>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
+#include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/task_history.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/printable.hpp"
 #include "core/model/time_text.hpp"
 
 namespace skep::cli {
 namespace {
-
-// Caches service and node names. A removed object is shown by its id.
-class Names {
- public:
-  Names(const Daemon& daemon, bool resolve) : daemon_(daemon), resolve_(resolve) {}
-
-  std::string service(const std::string& id) { return name("/services/", id, "/Spec/Name"); }
-  std::string node(const std::string& id) { return name("/nodes/", id, "/Description/Hostname"); }
-
- private:
-  std::string name(const std::string& kind, const std::string& id, std::string_view path) {
-    if (!resolve_ || id.empty()) return id;
-    const auto [place, added] = known_.try_emplace(kind + id, id);
-    if (!added) return place->second;
-    if (const Result<Json> object = daemon_.get(kind + url_escape(id))) {
-      const std::string found = text_at(*object, path);
-      if (!found.empty()) place->second = found;
-    }
-    return place->second;
-  }
-
-  const Daemon& daemon_;
-  bool resolve_;
-  std::map<std::string, std::string> known_;
-};
-
-std::string task_name(const Json& task, Names& names) {
-  const std::string service = names.service(text_at(task, "/ServiceID"));
-  const Json& slot = value_at(task, "/Slot");
-  return service + "." + (slot.is_number() ? compact(slot) : text_at(task, "/NodeID"));
-}
 
 std::string title(std::string word) {
   if (!word.empty() && word[0] >= 'a' && word[0] <= 'z') word[0] = static_cast<char>(word[0] - 32);
@@ -77,7 +50,35 @@ std::string task_ports(const Json& task) {
   return out;
 }
 
+// Stdout and stderr together.
+Result<std::string> last_output(const Daemon& daemon, const Json& task) {
+  const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
+  SKEP_TRY_ASSIGN(const Response response, daemon.client().call(Method::get, path));
+  if (flag_at(task, "/Spec/ContainerSpec/TTY")) return response.body;
+  std::string text;
+  SKEP_TRY(FramedStream().feed(response.body,
+                               [&text](OutputStream, std::string_view bytes) { text += bytes; }));
+  return text;
+}
+
 }  // namespace
+
+std::string TaskNames::name(const std::string& kind, const std::string& id, std::string_view path) {
+  if (!resolve_ || id.empty()) return id;
+  const auto [place, added] = known_.try_emplace(kind + id, id);
+  if (!added) return place->second;
+  if (const Result<Json> object = daemon_.get(kind + url_escape(id))) {
+    const std::string found = text_at(*object, path);
+    if (!found.empty()) place->second = found;
+  }
+  return place->second;
+}
+
+std::string TaskNames::task(const Json& object) {
+  const Json& slot = value_at(object, "/Slot");
+  return service(text_at(object, "/ServiceID")) + "." +
+         (slot.is_number() ? compact(slot) : text_at(object, "/NodeID"));
+}
 
 void TaskListOptions::declare(const Command& command) {
   command.flag("-q,--quiet", quiet, "Only display task IDs");
@@ -89,12 +90,11 @@ void TaskListOptions::declare(const Command& command) {
 
 Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOptions& options) {
   const bool truncate = !options.no_trunc;
-  Names names(daemon, !options.no_resolve);
+  TaskNames names(daemon, !options.no_resolve);
   std::vector<TaskLine> lines;
   for (size_t i = 0; i < tasks.size(); ++i) {
-    lines.push_back({.name = task_name(tasks[i], names),
-                     .created_at = text_at(tasks[i], "/CreatedAt"),
-                     .index = i});
+    lines.push_back(
+        {.name = names.task(tasks[i]), .created_at = text_at(tasks[i], "/CreatedAt"), .index = i});
   }
   // History marks would be noise in a custom format.
   arrange(lines, options.format.value_or("table").starts_with("table") ? HistoryMark::branch
@@ -122,6 +122,35 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
                                        {"ERROR", "Error"},
                                        {"PORTS", "Ports"}};
   return print_listing(columns, rows, {.quiet = options.quiet, .format = options.format});
+}
+
+void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options) {
+  constexpr size_t kLineCharactersMax = 200;
+  const auto end_of = [](const Json& task) {
+    return model::time_or_unset(text_at(task, "/Status/Timestamp"));
+  };
+  std::map<std::string, const Json*> latest;  // by service
+  for (const Json& task : tasks) {
+    if (text_at(task, "/Status/State") != "failed") continue;
+    const Json*& known = latest[text_at(task, "/ServiceID")];
+    if (!known || end_of(*known) < end_of(task)) known = &task;
+  }
+  std::fflush(stdout);
+  TaskNames names(daemon, !options.no_resolve);
+  for (const auto& [service, task] : latest) {
+    const Result<std::string> output = last_output(daemon, *task);
+    if (output && output->empty()) continue;
+    std::string text = "\nLast lines of the failed task " + names.task(*task) + "." +
+                       short_id(text_at(*task, "/ID")) + ":\n";
+    std::istringstream lines(output ? *output : "(" + output.error().message + ")");
+    for (std::string line; std::getline(lines, line);) {
+      if (line.ends_with('\r')) line.pop_back();
+      std::ranges::replace(line, '\t', ' ');
+      line = model::printable(line);
+      text += "  " + (options.no_trunc ? line : ellipsis(line, kLineCharactersMax)) + "\n";
+    }
+    std::fputs(text.c_str(), stderr);
+  }
 }
 
 Result<std::string> task_filters(const Words& filters, const std::string& key,

@@ -2,13 +2,32 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "cli/client/daemon.hpp"
 #include "cli/grammar/grammar.hpp"
 
 namespace skep::cli {
+
+// Caches service and node names. A removed object is shown by its id.
+class TaskNames {
+ public:
+  TaskNames(const Daemon& daemon, bool resolve) : daemon_(daemon), resolve_(resolve) {}
+
+  std::string service(const std::string& id) { return name("/services/", id, "/Spec/Name"); }
+  std::string node(const std::string& id) { return name("/nodes/", id, "/Description/Hostname"); }
+  std::string task(const Json& object);  // "web.1"
+
+ private:
+  std::string name(const std::string& kind, const std::string& id, std::string_view path);
+
+  const Daemon& daemon_;
+  bool resolve_;
+  std::map<std::string, std::string> known_;
+};
 
 struct TaskListOptions {
   bool quiet = false;
@@ -22,6 +41,10 @@ struct TaskListOptions {
 
 // Prints the tasks of `tasks` (an API list).
 Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
+
+// For each service among `tasks`, prints the last lines of the task that failed last, or why they
+// can't be read. They go to stderr, so that stdout has the same table as docker's.
+void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
 
 // Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
 // ("service" or "node").
