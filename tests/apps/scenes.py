@@ -10,11 +10,13 @@ until the next one, or requests hang and fail (traefik 7373, 7886, 11252).
 SPDX-License-Identifier: Apache-2.0
 """
 import os
+import re
+import subprocess
 import sys
 import time
 
 from images import push
-from playground import NODES, PREFIX, Reality, container_id, playground, wait_until
+from playground import NODES, PREFIX, Reality, container_id, folder, playground, wait_until
 from stack import (ENTRANCE, HAS_TRAEFIK, PORT, SERVICES, VARIABLES, Visitor, deploy, docker, run_in, show_state, tasks,
                    wait_until_serving)
 from traffic import address_of, converged, differs, expect, get, replicas, wait_for_nodes
@@ -176,6 +178,21 @@ def an_update_of_the_database_keeps_its_data():
     expect("the old server's exit code", docker("inspect -f {{.State.ExitCode}}", old.hostname, node=old.node), "0")
     expect("replaced services", replaced_since(before), {"site_db"})
     visitor.expect_notes_kept()
+
+
+@scene
+def a_crashing_database_is_diagnosed_from_a_manager():
+    """A mistyped setting. The task fails on a worker, again and again, and the manager's `service logs` says why."""
+    def logs():
+        said = subprocess.run(["docker", "-H", f"unix://{folder(1)}/skep.sock", "service", "logs", "broken"], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60).stdout
+        reason = rf'^broken\.1\.(\w+)@{PREFIX}2 +\| .*FATAL: +unrecognized configuration parameter "max_conections"$'
+        return len(set(re.findall(reason, said, re.M))) < 2 and f"got {said!r}"
+
+    docker("service create -d --name broken --constraint node.labels.rack==2 --restart-delay 100ms --restart-max-attempts 1 "
+           "--no-healthcheck --env POSTGRES_PASSWORD=x postgres:1 postgres -c max_conections=50")
+    wait_until(90, "the reason, from the first task and from its replacement", logs)
+    docker("service rm broken")
 
 
 @scene
