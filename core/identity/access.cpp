@@ -16,6 +16,7 @@ constexpr uint32_t kLarge = 4 * 1024 * 1024;  // all of a node's data
 constexpr uint32_t kSessionRequest = 128 * 1024;
 // A snapshot chunk plus its metadata, which includes the group's members.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
+constexpr uint32_t kTunnelMessage = 65 * 1024;  // one piece, and its ticket
 
 }  // namespace
 
@@ -32,7 +33,8 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::leave, "Leave", Access::worker, kSmall, kSmall},
       {Method::renew_certificate, "RenewCertificate", Access::worker, kCertificate, kCertificate},
       {Method::managers, "Managers", Access::worker, kSmall, kCertificate},
-      {Method::logs, "Logs", Access::worker, kLarge, kLarge},
+      {Method::tunnel, "Tunnel", Access::worker, kSmall, kTunnelMessage},
+      {Method::tunnel_data, "TunnelData", Access::worker, kTunnelMessage, kSmall},
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},
@@ -40,6 +42,7 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::join_raft, "JoinRaft", Access::manager, kCertificate, kLarge},
       {Method::write, "Write", Access::manager, kLarge, kLarge},
       {Method::get_config, "GetConfig", Access::manager, kSmall, kLarge},
+      {Method::open_tunnel, "OpenTunnel", Access::manager, kSmall, kSmall},
   };
   return methods;
 }

@@ -28,7 +28,8 @@ enum class Method : uint16_t {
   leave = 15,
   renew_certificate = 16,
   managers = 17,
-  logs = 18,
+  tunnel = 18,
+  tunnel_data = 19,
   raft = 30,
   snapshot = 31,
   forward = 32,
@@ -36,6 +37,7 @@ enum class Method : uint16_t {
   join_raft = 34,
   write = 35,
   get_config = 36,
+  open_tunnel = 37,
 };
 
 // In order of increasing privilege: each level includes the previous one.

@@ -6,6 +6,9 @@
 #include <openssl/rand.h>
 
 #include <array>
+#include <charconv>
+#include <cinttypes>
+#include <cstdio>
 
 namespace skep::agent {
 namespace {
@@ -43,6 +46,22 @@ Result<std::string> random_hex_id() {
     return fail(ErrorKind::internal, "the system's random generator gave nothing");
   }
   return hex(bytes.data(), bytes.size());
+}
+
+Result<std::string> new_exec_id(model::NodeId node) {
+  SKEP_TRY_ASSIGN(const std::string random, random_hex_id());
+  std::array<char, 33> digits{};
+  std::snprintf(digits.data(), digits.size(), "%016" PRIx64 "%016" PRIx64, node.bits.high,
+                node.bits.low);
+  return random.substr(0, 32) + digits.data();
+}
+
+model::NodeId node_of_exec(std::string_view id) {
+  model::NodeId node;
+  if (id.size() != 2 * kDigestBytes) return node;
+  std::from_chars(id.data() + 32, id.data() + 48, node.bits.high, 16);
+  std::from_chars(id.data() + 48, id.data() + 64, node.bits.low, 16);
+  return node;
 }
 
 }  // namespace skep::agent

@@ -1,8 +1,8 @@
 // Ids of 64 hex digits, as container tools expect.
 //
 // A task's container id is the SHA-256 of the task id. A task therefore always finds its container,
-// even if the agent crashed between requesting it and persisting that. Execs and other objects with
-// no cluster-wide name get a random id.
+// even if the agent crashed between requesting it and persisting that. Other objects get a random id.
+// Half of an exec's id is its node's, so any manager can tell where it runs, and keeps no list.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,5 +21,10 @@ std::string container_id_of(model::TaskId task);
 
 // 64 hex digits from the operating system's random source. Errors: internal if that is unavailable.
 Result<std::string> random_hex_id();
+
+// The id of a new exec on `node`, which may be none. Errors: as random_hex_id().
+Result<std::string> new_exec_id(model::NodeId node);
+// The node of such an id. For other text: none, or a node that doesn't exist.
+model::NodeId node_of_exec(std::string_view id);
 
 }  // namespace skep::agent

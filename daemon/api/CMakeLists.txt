@@ -1,4 +1,4 @@
-# The Engine API. Beast is in http/connection.cpp alone, RE2 in filters.cpp.
+# The Engine API. Beast is in http/connection.cpp and remote/node_client.cpp, RE2 in filters.cpp.
 find_package(nlohmann_json REQUIRED)
 find_package(fmt REQUIRED)
 # Avoid pkg-config: it adds -pthread, which conflicts with the precompiled headers.
@@ -13,8 +13,9 @@ skep_library(skep_api
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
     http/stream.cpp
+    remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
-  LINK skep_drivers skep_rpc skep_store skep_model Threads::Threads
+  LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
     ${SKEP_RE2} skep_async skep_base fmt::fmt)
 

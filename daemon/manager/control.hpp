@@ -25,6 +25,7 @@
 #include "daemon/manager/writes/writes.hpp"
 #include "daemon/netcheck/report.hpp"
 #include "daemon/storage/nameless_file.hpp"
+#include "daemon/transport/tunnel.hpp"
 
 namespace skep::manager {
 
@@ -138,9 +139,18 @@ class Control {
   // Errors: those of the write's request in core/planner.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
-  // Makes these nodes audit their networks and start repairs. A non-manager reports only on itself.
-  // Errors: unavailable without a leader.
-  virtual asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) = 0;
+  // Opens a tunnel on which `node` serves its Engine API for `principal`. Any node can open one to
+  // itself. Errors don't name the node: unavailable if it is down, not connected or too old, if it
+  // doesn't dial within 5 s, without a leader, or with too many tunnels; not_found.
+  virtual asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(
+      model::NodeId node, model::Principal principal) = 0;
+  // Sets who serves the tunnels to this node. While nobody does, they are closed.
+  virtual void serve_tunnels(transport::TunnelHandler handler) = 0;
+
+  // Audits this node's networks and starts repairs. Returns within ten seconds.
+  virtual asio::awaitable<netcheck::NodeReport> audit_networks() = 0;
+  // Opens a new session with the leader, which then sends this node its whole state again.
+  virtual void renew_session() = 0;
 
   // Called on the loop with each commit's changes. Returns an id for unsubscribing.
   struct ClusterEvent {

@@ -78,10 +78,6 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
 asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller caller,
                                                             std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::ForwardRequest>(payload));
-  if (request.has_network_check()) {
-    if (queue_.leading()) SKEP_CO_TRY(require_manager(queue_.store(), caller));
-    co_return co_await checker_.forwarded_check(request.network_check());
-  }
   SKEP_CO_TRY_ASSIGN(Asked asked, read_write(request));
   const Alive alive = alive_;
   co_await leader_.finish_election();
@@ -123,6 +119,15 @@ asio::awaitable<Result<std::string>> GroupHandlers::get_config(transport::Caller
   rpc::GetConfigReply reply;
   codec::encode(*config, reply.mutable_config());
   co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> GroupHandlers::open_tunnel(transport::Caller caller,
+                                                                std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::OpenTunnelRequest>(payload));
+  if (!queue_.leading()) co_return fail(ErrorKind::unavailable, "the leader has changed");
+  SKEP_CO_TRY(require_manager(queue_.store(), caller));
+  SKEP_CO_TRY(dispatcher_.order_tunnel(caller.identity->node, request));
+  co_return std::string();
 }
 
 asio::awaitable<Result<std::string>> GroupHandlers::join_raft(transport::Caller caller,

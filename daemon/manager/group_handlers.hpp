@@ -12,7 +12,7 @@
 
 #include <string>
 
-#include "daemon/manager/dispatch/network_check.hpp"
+#include "daemon/manager/dispatch/dispatcher.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 
 namespace skep::manager {
@@ -21,22 +21,24 @@ class GroupHandlers {
  public:
   // The references must stay valid until `alive` expires.
   GroupHandlers(Queue& queue, const Roster& roster, Peers& peers, LeaderClient& leader,
-                NetworkChecker& checker, Alive alive)
+                Dispatcher& dispatcher, Alive alive)
       : queue_(queue),
         roster_(roster),
         peers_(peers),
         leader_(leader),
-        checker_(checker),
+        dispatcher_(dispatcher),
         alive_(std::move(alive)) {}
 
   // Raft and Snapshot: passes a batch of messages to raft.
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
-  // A write or network check that a follower sends to the leader. It isn't forwarded again.
+  // A write that a follower sends to the leader. It isn't forwarded again.
   asio::awaitable<Result<std::string>> forward(transport::Caller caller, std::string payload);
   // A write that is sent to any manager.
   asio::awaitable<Result<std::string>> write(transport::Caller caller, std::string payload);
   // A linearizable read of one config.
   asio::awaitable<Result<std::string>> get_config(transport::Caller caller, std::string payload);
+  // Makes a node dial the caller. Errors: unavailable on a follower.
+  asio::awaitable<Result<std::string>> open_tunnel(transport::Caller caller, std::string payload);
   // Gives the calling node a raft id.
   asio::awaitable<Result<std::string>> join_raft(transport::Caller caller, std::string payload);
   // Lists the managers. Workers may call this too.
@@ -47,7 +49,7 @@ class GroupHandlers {
   const Roster& roster_;
   Peers& peers_;
   LeaderClient& leader_;
-  NetworkChecker& checker_;
+  Dispatcher& dispatcher_;
   Alive alive_;
 };
 

@@ -13,7 +13,7 @@
 #include "daemon/manager/consensus/peers.hpp"
 #include "daemon/manager/consensus/roster.hpp"
 #include "daemon/manager/dispatch/dispatcher.hpp"
-#include "daemon/manager/dispatch/network_check.hpp"
+#include "daemon/manager/dispatch/tunnels.hpp"
 #include "daemon/manager/group_handlers.hpp"
 #include "daemon/manager/routes.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
@@ -170,9 +170,11 @@ void Manager::build_components(asio::io_context& loop) {
                                            options_.credentials, alive_);
   authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, limits_, ids_, alive_);
   dispatcher_ = std::make_unique<Dispatcher>(loop, *queue_, *roster_, limits_, ids_, local, alive_);
-  checker_ = std::make_unique<NetworkChecker>(*queue_, *dispatcher_, *leader_, alive_);
-  group_ = std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *checker_, alive_);
-  add_routes(*server_, *authority_, *dispatcher_, *group_, alive_);
+  tunnels_ = std::make_unique<Tunnels>(loop.get_executor(), *queue_, *dispatcher_, *leader_, ids_,
+                                       local.id);
+  group_ =
+      std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *dispatcher_, alive_);
+  add_routes(*server_, *authority_, *dispatcher_, *group_, *tunnels_, alive_);
 }
 
 Manager::~Manager() {
@@ -185,6 +187,7 @@ void Manager::stop() {
   trouble_ = Error{ErrorKind::cancelled, "the daemon is stopping"};
   readiness_.notify();
   if (dispatcher_) dispatcher_->stop("the manager is stopping");
+  if (tunnels_) tunnels_->cut(model::NodeId(), "this manager is stopping");
   if (members_) members_->stop();
   if (queue_) queue_->stop();
   peers_->stop();
@@ -213,8 +216,9 @@ asio::awaitable<Status> Manager::fresh() {
   return leader_->fresh();
 }
 
-asio::awaitable<Result<netcheck::Reports>> Manager::check_networks(netcheck::NodeChoice nodes) {
-  return checker_->check_networks(std::move(nodes));
+asio::awaitable<Result<transport::OwnedTunnel>> Manager::open_tunnel(model::NodeId node,
+                                                                     model::Principal principal) {
+  return tunnels_->open(node, std::move(principal));
 }
 
 bool Manager::has_session(model::NodeId node) const {
@@ -297,6 +301,9 @@ void Manager::on_applied(const store::Applied& applied) {
       if (!node->after) {
         limits_.forget(node->before->id);
         server_->disconnect(node->before->id, "this node was removed from the cluster");
+      } else if (node->after->status.state == model::NodeState::down) {
+        // The kernel of a frozen node keeps its connections alive.
+        tunnels_->cut(node->after->id, "the node is down");
       }
     }
     if (const auto event = event_of(change, queue_->store(), applied.time)) events_(*event);

@@ -11,7 +11,7 @@
 //   CertificateAuthority   certificates for joining and renewing nodes
 //   Dispatcher             the nodes' sessions; its FailureDetector declares nodes down
 //   NodeLimits             how often each node may call those two
-//   NetworkChecker         `skep net check`
+//   Tunnels                connections to the nodes' Engine APIs
 //   GroupHandlers          calls from other managers
 //
 // Everything runs on the daemon's loop.
@@ -39,9 +39,9 @@ class Dispatcher;
 class GroupHandlers;
 class LeaderClient;
 class Members;
-class NetworkChecker;
 class Peers;
 class Roster;
+class Tunnels;
 
 struct ManagerOptions {
   std::string log_path;  // raft.db
@@ -108,9 +108,9 @@ class Manager {
   asio::awaitable<Result<std::string>> write(Write write);
   // Waits until the store has everything committed before the call. Errors: unavailable.
   asio::awaitable<Status> fresh();
-  // Returns a report for each of these nodes, including unresponsive ones, within 15 s. Errors:
-  // unavailable if the leader is unreachable.
-  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes);
+  // See Control::open_tunnel().
+  asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
+                                                              model::Principal principal);
   // The leader's node id, or none if unknown.
   model::NodeId leader() const;
   // This manager's raft id, and whether its vote counts.
@@ -157,7 +157,7 @@ class Manager {
   std::unique_ptr<LeaderClient> leader_;
   std::unique_ptr<CertificateAuthority> authority_;
   std::unique_ptr<Dispatcher> dispatcher_;
-  std::unique_ptr<NetworkChecker> checker_;
+  std::unique_ptr<Tunnels> tunnels_;
   std::unique_ptr<GroupHandlers> group_;
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;

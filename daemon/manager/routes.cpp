@@ -4,6 +4,7 @@
 
 #include "daemon/manager/certificate_authority.hpp"
 #include "daemon/manager/dispatch/dispatcher.hpp"
+#include "daemon/manager/dispatch/tunnels.hpp"
 #include "daemon/manager/group_handlers.hpp"
 
 namespace skep::manager {
@@ -27,7 +28,8 @@ auto while_alive(const Alive& alive, Object& object,
 }  // namespace
 
 void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
-                Dispatcher& dispatcher, GroupHandlers& group, const Alive& alive) {
+                Dispatcher& dispatcher, GroupHandlers& group, Tunnels& tunnels,
+                const Alive& alive) {
   using identity::Method;
   const auto unary = [&](Method method, auto& object, auto handler) {
     server.handle(method, while_alive(alive, object, handler));
@@ -53,14 +55,21 @@ void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
   unary(Method::get_config, group, &GroupHandlers::get_config);
   unary(Method::join_raft, group, &GroupHandlers::join_raft);
   unary(Method::managers, group, &GroupHandlers::managers);
+  unary(Method::open_tunnel, group, &GroupHandlers::open_tunnel);
+  stream(Method::tunnel, tunnels, &Tunnels::attach);
 
-  const auto messages = [alive, &group](const transport::Caller& caller,
-                                        const std::string& payload) -> Result<std::string> {
-    if (alive.expired()) return manager_stopping();
-    return group.take_messages(caller, payload);
+  const auto prompt = [&](Method method, auto& object, auto handler) {
+    server.handle_promptly(
+        method,
+        [alive, target = &object, handler](const transport::Caller& caller,
+                                           const std::string& payload) -> Result<std::string> {
+          if (alive.expired()) return manager_stopping();
+          return (target->*handler)(caller, payload);
+        });
   };
-  server.handle_promptly(Method::raft, messages);
-  server.handle_promptly(Method::snapshot, messages);
+  prompt(Method::raft, group, &GroupHandlers::take_messages);
+  prompt(Method::snapshot, group, &GroupHandlers::take_messages);
+  prompt(Method::tunnel_data, tunnels, &Tunnels::take_message);
 }
 
 }  // namespace skep::manager

@@ -12,9 +12,10 @@ namespace skep::manager {
 class CertificateAuthority;
 class Dispatcher;
 class GroupHandlers;
+class Tunnels;
 
 // Registers all methods. Once `alive` has expired, calls fail without touching these objects.
 void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
-                Dispatcher& dispatcher, GroupHandlers& group, const Alive& alive);
+                Dispatcher& dispatcher, GroupHandlers& group, Tunnels& tunnels, const Alive& alive);
 
 }  // namespace skep::manager

@@ -26,7 +26,8 @@ Node::Node(asio::io_context& loop, base::Config config)
       lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
-      control_(state_, addresses_, host_, manager_, subscribers_, lifecycle_, lock_, recovery_) {}
+      control_(state_, addresses_, host_, manager_, session_, subscribers_, lifecycle_, lock_,
+               recovery_) {}
 
 Node::~Node() = default;
 

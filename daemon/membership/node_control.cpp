@@ -11,12 +11,13 @@
 namespace skep::membership {
 
 NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
-                         ManagerHost& manager, EventSubscribers& subscribers, Lifecycle& lifecycle,
-                         SwarmLock& lock, Recovery& recovery)
+                         ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
+                         Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery)
     : state_(state),
       addresses_(addresses),
       host_(host),
       manager_(manager),
+      session_(session),
       subscribers_(subscribers),
       lifecycle_(lifecycle),
       lock_(lock),
@@ -135,10 +136,23 @@ asio::awaitable<Status> NodeControl::update_cluster(uint64_t version, model::Clu
   co_return Status{};
 }
 
-asio::awaitable<Result<netcheck::Reports>> NodeControl::check_networks(netcheck::NodeChoice nodes) {
-  if (manager_.running()) co_return co_await manager_->check_networks(std::move(nodes));
-  netcheck::NodeReport own = co_await host_.agent().check_networks();
-  co_return netcheck::Reports{std::move(own)};
+asio::awaitable<Result<transport::OwnedTunnel>> NodeControl::open_tunnel(
+    model::NodeId node, model::Principal principal) {
+  if (node == membership().node) co_return session_.open_own_tunnel(std::move(principal));
+  SKEP_CO_TRY(manager_.require());
+  co_return co_await manager_->open_tunnel(node, std::move(principal));
+}
+
+void NodeControl::serve_tunnels(transport::TunnelHandler handler) {
+  session_.serve_tunnels(std::move(handler));
+}
+
+asio::awaitable<netcheck::NodeReport> NodeControl::audit_networks() {
+  return host_.agent().check_networks();
+}
+
+void NodeControl::renew_session() {
+  session_.reconnect("a manager has asked for a new session");
 }
 
 uint64_t NodeControl::subscribe(std::function<void(const ClusterEvent&)> sink) {

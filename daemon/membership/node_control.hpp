@@ -23,8 +23,8 @@ namespace asio = boost::asio;
 class NodeControl final : public manager::Control {
  public:
   NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
-              ManagerHost& manager, EventSubscribers& subscribers, Lifecycle& lifecycle,
-              SwarmLock& lock, Recovery& recovery);
+              ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
+              Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery);
 
   manager::Membership membership() const override;
   const store::Store* store() const override;
@@ -41,7 +41,11 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
                                          manager::TokenRotation rotate) override;
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
-  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice nodes) override;
+  asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
+                                                              model::Principal principal) override;
+  void serve_tunnels(transport::TunnelHandler handler) override;
+  asio::awaitable<netcheck::NodeReport> audit_networks() override;
+  void renew_session() override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;
 
@@ -50,6 +54,7 @@ class NodeControl final : public manager::Control {
   const AddressBook& addresses_;
   TaskHost& host_;
   ManagerHost& manager_;
+  NodeSession& session_;
   EventSubscribers& subscribers_;
   Lifecycle& lifecycle_;
   SwarmLock& lock_;

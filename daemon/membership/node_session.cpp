@@ -72,6 +72,16 @@ void NodeSession::update_description() {
   if (session_) session_->describe(host_.description());
 }
 
+void NodeSession::reconnect(const std::string& why) {
+  if (session_) session_->reconnect(why);
+}
+
+transport::OwnedTunnel NodeSession::open_own_tunnel(model::Principal principal) {
+  auto ends = transport::local_tunnel(loop_);
+  if (tunnel_handler_) tunnel_handler_(std::move(ends.second), std::move(principal));
+  return std::move(ends.first);
+}
+
 asio::awaitable<void> NodeSession::announce_leave() {
   if (!connected()) co_return;
   const Status told = co_await session_->leave();
@@ -98,7 +108,9 @@ agent::SessionEvents NodeSession::session_events() {
     host_.agent().assign(wanted);
   };
   events.on_networks = [this](const agent::NetworkChanges& news) { host_.agent().take(news); };
-  events.check_networks = [this] { return host_.agent().check_networks(); };
+  events.on_tunnel = [this](transport::OwnedTunnel tunnel, model::Principal principal) {
+    if (tunnel_handler_) tunnel_handler_(std::move(tunnel), std::move(principal));
+  };
   events.on_node = [this](const model::Node& row) {
     state_.member()->row = row;
     loops_.role.wake();

@@ -42,6 +42,12 @@ class NodeSession {
   // These do nothing without an open session.
   void report(std::vector<agent::TaskReport> reports);
   void update_description();
+  void reconnect(const std::string& why);
+
+  // See Control::serve_tunnels().
+  void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }
+  // Opens a tunnel to this node. It needs no session.
+  transport::OwnedTunnel open_own_tunnel(model::Principal principal);
 
   // Tells the managers that the node leaves the cluster. Best effort.
   asio::awaitable<void> announce_leave();
@@ -64,6 +70,7 @@ class NodeSession {
   ManagerHost& manager_;
   ReconcileLoops& loops_;
   async::Signal answered_;  // a manager accepted or rejected the node
+  transport::TunnelHandler tunnel_handler_;
   std::unique_ptr<agent::AgentSession> session_;
 };
 

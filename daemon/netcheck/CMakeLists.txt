@@ -1,2 +1,2 @@
-# Network check results, shared by the agent, the manager and the API. No I/O.
+# Network check results, shared by the agent and the API. No I/O.
 skep_library(skep_netcheck SOURCES drift_log.cpp view_digest.cpp LINK skep_endpoints skep_model)

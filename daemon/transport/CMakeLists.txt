@@ -11,4 +11,4 @@ skep_library(skep_rpc
   SOURCES address.cpp connection.cpp connection_slots.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
   LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads
   PRIVATE_LINK skep_async)
-skep_library(skep_transport SOURCES join.cpp network_report.cpp topic_pages.cpp LINK skep_rpc PRIVATE_LINK skep_async)
+skep_library(skep_transport SOURCES join.cpp topic_pages.cpp tunnel.cpp LINK skep_rpc PRIVATE_LINK skep_async)

@@ -113,7 +113,7 @@ void Connection::schedule_write() {
   });
 }
 
-asio::awaitable<Status> Connection::send_wait(rpc::Frame frame) {
+asio::awaitable<Status> Connection::wait_for_room() {
   while (!closed() && queued_bytes_ > kSendWaitBytes) {
     boost::system::error_code code;
     co_await drained_.async_wait(asio::redirect_error(asio::use_awaitable, code));
@@ -123,6 +123,11 @@ asio::awaitable<Status> Connection::send_wait(rpc::Frame frame) {
     }
   }
   if (closed()) co_return fail(reason());
+  co_return Status{};
+}
+
+asio::awaitable<Status> Connection::send_wait(rpc::Frame frame) {
+  SKEP_CO_TRY(co_await wait_for_room());
   send(frame);
   co_return Status{};
 }

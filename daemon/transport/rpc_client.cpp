@@ -347,6 +347,13 @@ void RpcClient::notify(Method method, std::string payload) {
   state_->notify(method, std::move(payload));
 }
 
+asio::awaitable<Status> RpcClient::notify_when_ready(Method method, std::string payload) {
+  const std::shared_ptr<State> state = state_;
+  SKEP_CO_TRY(co_await state->connection->wait_for_room());
+  state->notify(method, std::move(payload));
+  co_return Status{};
+}
+
 asio::awaitable<Status> RpcClient::open_stream(Method method, std::string payload, OnItem on_item) {
   const std::shared_ptr<State> state = state_;
   const Result<std::string> end =

@@ -48,6 +48,8 @@ class RpcClient {
   // Sends a one-way call; neither delivery nor the response is reported. Does nothing on a closed
   // connection. Sending faster than the peer reads eventually closes the connection.
   void notify(Method method, std::string payload);
+  // Like notify(), but first waits while much is queued. Errors: the reason why it has closed.
+  asio::awaitable<Status> notify_when_ready(Method method, std::string payload);
   // Returns when the stream ends: with success, the server's error, or an error from on_item (which
   // ends the stream).
   using OnItem = std::function<Status(std::string item)>;

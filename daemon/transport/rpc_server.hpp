@@ -38,7 +38,7 @@ struct ServerOptions {
   SlotLimits anonymous = {.total = 256, .per_source = 128, .stale_after = std::chrono::seconds(5)};
   // By node. A manager needs a few connections to each other manager.
   SlotLimits members = {.total = 16'384, .per_source = 256, .guaranteed = 8, .stale_after = {}};
-  // A worker needs one or two, and each can hold 20 MiB of frames.
+  // A worker needs two or three, and each can hold 20 MiB of frames.
   size_t connections_per_worker = 8;
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds anonymous_life{60'000};  // a join takes seconds

@@ -27,14 +27,16 @@ static_assert(same_number(rpc::METHOD_GET_ROOT, Method::get_root) &&
               same_number(rpc::METHOD_LEAVE, Method::leave) &&
               same_number(rpc::METHOD_RENEW_CERTIFICATE, Method::renew_certificate) &&
               same_number(rpc::METHOD_MANAGERS, Method::managers) &&
-              same_number(rpc::METHOD_LOGS, Method::logs) &&
+              same_number(rpc::METHOD_TUNNEL, Method::tunnel) &&
+              same_number(rpc::METHOD_TUNNEL_DATA, Method::tunnel_data) &&
               same_number(rpc::METHOD_RAFT, Method::raft) &&
               same_number(rpc::METHOD_SNAPSHOT, Method::snapshot) &&
               same_number(rpc::METHOD_FORWARD, Method::forward) &&
               same_number(rpc::METHOD_READ_INDEX, Method::read_index) &&
               same_number(rpc::METHOD_JOIN_RAFT, Method::join_raft) &&
               same_number(rpc::METHOD_WRITE, Method::write) &&
-              same_number(rpc::METHOD_GET_CONFIG, Method::get_config));
+              same_number(rpc::METHOD_GET_CONFIG, Method::get_config) &&
+              same_number(rpc::METHOD_OPEN_TUNNEL, Method::open_tunnel));
 
 }  // namespace
 

@@ -53,7 +53,9 @@ Result<std::string> NodeContainers::exec_create(ExecConfig config) {
     return fail(ErrorKind::conflict, "container " + row->id + " is not running");
   }
   if (config.argv.empty()) return fail(ErrorKind::invalid, "No exec command specified");
-  SKEP_TRY_ASSIGN(std::string id, random_hex_id());
+  const auto label = row->labels.find("com.docker.swarm.node.id");
+  const auto node = label == row->labels.end() ? std::nullopt : model::NodeId::parse(label->second);
+  SKEP_TRY_ASSIGN(std::string id, new_exec_id(node.value_or(model::NodeId())));
   SKEP_TRY(forget_old_execs());
   config.container_id = row->id;
   auto exec = std::make_shared<ExecProgress>(loop_);

@@ -3,4 +3,5 @@ skep_library(skep_session
   SOURCES session.cpp
           assignment_state.cpp
           status_queue.cpp
+          tunnel_dialer.cpp
   LINK skep_async skep_transport skep_identity skep_raft skep_base skep_codec skep_model)

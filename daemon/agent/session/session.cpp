@@ -20,11 +20,11 @@
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/agent/session/status_queue.hpp"
+#include "daemon/agent/session/tunnel_dialer.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/join.hpp"
-#include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/rpc_client.hpp"
 
@@ -94,7 +94,6 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     base::MonoTime began = base::mono_time();
     model::NodeTrust told;        // the trust last reported to this manager
     std::optional<Error> reason;  // why this side closed it
-    uint64_t network_check = 0;   // the last one requested
     bool redial = false;          // it was closed to open a new session at the same manager
 
     bool open() const { return client->open(); }
@@ -117,7 +116,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
         random(options.seed),
         renewal(options.credentials.life, options.credentials.draw),
         pause(options.pause_min),
-        pause_wake(loop) {}
+        pause_wake(loop),
+        tunnels(std::make_shared<TunnelDialer>(loop, events.on_tunnel, events.warn)) {}
 
   asio::awaitable<void> run();
   void begin_attempt();
@@ -138,7 +138,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> statuses(LinkPtr link);
   asio::awaitable<void> renewals(LinkPtr link);
   asio::awaitable<Status> renew(LinkPtr link);
-  asio::awaitable<void> answer_network_check(LinkPtr link);
+  transport::ClientOptions client_options() const;
+  void open_tunnel(const rpc::TunnelOrder& order);
   Status adopt(transport::NodeCredentials fresh);
   void take_trust(const LinkPtr& link, const rpc::SessionItem& item);
   void compare_with_wanted(std::chrono::milliseconds delay);
@@ -173,6 +174,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::optional<model::Issuer> wanted_issuer;
   milliseconds pause;
   async::Signal pause_wake;
+  std::shared_ptr<TunnelDialer> tunnels;
   StatusQueue queue;
   LinkPtr current;                          // the link whose session stands
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
@@ -221,11 +223,16 @@ void AgentSession::State::begin_attempt() {
   spawn(attempt(address));
 }
 
-asio::awaitable<void> AgentSession::State::attempt(std::string address) {
+transport::ClientOptions AgentSession::State::client_options() const {
   transport::ClientOptions dial;
   dial.root_pem = options.credentials.root_pem;
   dial.credentials = options.credentials;
   dial.cluster = options.credentials.identity.cluster;
+  return dial;
+}
+
+asio::awaitable<void> AgentSession::State::attempt(std::string address) {
+  transport::ClientOptions dial = client_options();
   dial.connect_timeout = options.connect_timeout;
   const model::NodeRole role = options.credentials.identity.role;
   Result<std::unique_ptr<RpcClient>> client =
@@ -295,7 +302,6 @@ asio::awaitable<void> AgentSession::State::session_stream(LinkPtr link) {
   codec::encode(options.description, request.mutable_description());
   link->told = trust();
   codec::encode(link->told, request.mutable_trust());
-  request.set_checks_networks(static_cast<bool>(events.check_networks));
   std::string payload = request.SerializeAsString();
   RpcClient::OnItem on_item = [this, link](const std::string& item) {
     return take_session_item(link, item);
@@ -327,10 +333,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   }
   if (node) wanted_role = node->role;
   take_trust(link, item);
-  if (item.network_check() > link->network_check) {
-    link->network_check = item.network_check();
-    spawn(answer_network_check(link));
-  }
+  for (const rpc::TunnelOrder& order : item.tunnels()) open_tunnel(order);
   if (node && events.on_node && !stopped) events.on_node(*node);
   return {};
 }
@@ -585,16 +588,18 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
   }
 }
 
-asio::awaitable<void> AgentSession::State::answer_network_check(LinkPtr link) {
-  if (stopped || !events.check_networks) co_return;
-  rpc::StatusRequest request;
-  request.set_session(link->session);
-  request.set_network_check(link->network_check);
-  const netcheck::NodeReport report = co_await events.check_networks();
-  transport::encode_report(report, request.mutable_network_report());
-  const Result<std::string> answer =
-      co_await link->client->call(Method::status, request.SerializeAsString(), kStatusDeadline);
-  if (!answer) log("the report on the networks was lost: " + answer.error().message);
+// The address comes from the list of managers, so no other node is ever dialled.
+void AgentSession::State::open_tunnel(const rpc::TunnelOrder& order) {
+  if (stopped || !events.on_tunnel) return;
+  const auto manager = std::ranges::find_if(options.managers, [&](const ManagerAddress& known) {
+    return codec::encode_id(known.node) == order.manager();
+  });
+  const std::optional<model::Role> role = model::parse_role(order.role());
+  if (manager == options.managers.end() || !role) {
+    return warn("can't open a tunnel: its manager or its role is unknown to this node");
+  }
+  tunnels->open({order.ticket(), manager->node, manager->address, client_options(),
+                 model::Principal{order.principal(), *role}});
 }
 
 void AgentSession::State::reconnect(const std::string& why) {
@@ -610,6 +615,7 @@ void AgentSession::State::reconnect(const std::string& why) {
 void AgentSession::State::stop() {
   if (stopped) return;
   stopped = true;
+  tunnels->stop();
   pause_wake.notify();
   for (const auto& [address, link] : attempts) {
     if (link) link->close(Error{ErrorKind::cancelled, "this agent is stopping"});
@@ -643,6 +649,10 @@ void AgentSession::describe(model::NodeDescription description) {
   if (description == state_->options.description) return;
   state_->options.description = std::move(description);
   state_->reconnect("this node's description has changed");
+}
+
+void AgentSession::reconnect(const std::string& why) {
+  state_->reconnect(why);
 }
 
 bool AgentSession::connected() const {

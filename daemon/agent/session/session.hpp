@@ -39,8 +39,8 @@
 #include "core/raft/forced_group.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/base/clock.hpp"
-#include "daemon/netcheck/report.hpp"
 #include "daemon/transport/call.hpp"
+#include "daemon/transport/tunnel.hpp"
 
 namespace skep::agent {
 
@@ -69,9 +69,8 @@ struct SessionOptions {
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkChanges&)> on_networks;
-  // Called when the leader requests `skep net check`. If empty, the node reports that it can't
-  // answer.
-  std::function<asio::awaitable<netcheck::NodeReport>()> check_networks;
+  // Receives each tunnel that a manager has asked for. If empty, none is opened.
+  transport::TunnelHandler on_tunnel;
   // Receives the node's row at the start of each session and when its role or availability changes.
   std::function<void(const model::Node&)> on_node;
   // Receives the list of managers when it changes. The callback should persist it.
@@ -106,6 +105,8 @@ class AgentSession {
   void report(std::vector<TaskReport> reports);
   // A changed description is sent by opening a new session on a new connection.
   void describe(model::NodeDescription description);
+  // Opens a new session, which begins with the full state.
+  void reconnect(const std::string& why);
 
   bool connected() const;
 

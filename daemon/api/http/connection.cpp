@@ -1,4 +1,4 @@
-// HTTP/1.1 on one stream. This is the only file that uses Beast, and only to parse and print.
+// HTTP/1.1 on one stream. Beast is used only to parse and print.
 //
 // A request is routed and its permission is checked as soon as its header is complete. Only then is
 // the body read, completely (up to the route's limit), before the handler runs. Bytes after the body
@@ -105,6 +105,7 @@ class HttpConnection final : public Connection, public Exchange {
   asio::awaitable<bool> send(Response response);
   asio::awaitable<void> end_stream();
   asio::awaitable<void> run_then_wait(asio::awaitable<void> work);
+  asio::awaitable<void> wait_until_abandoned();
   std::string head_text(http::response<http::empty_body>& message) const;
 
   const std::unique_ptr<Stream> stream_;
@@ -324,10 +325,17 @@ asio::awaitable<void> HttpConnection::run_then_wait(asio::awaitable<void> work) 
   co_await stream_->wait_until_gone();
 }
 
+// The last input of a client that has left is still passed on, but not if nobody takes it.
+asio::awaitable<void> HttpConnection::wait_until_abandoned() {
+  co_await stream_->wait_until_gone();
+  asio::steady_timer deadline(context_.loop, kLingerMax);
+  co_await deadline.async_wait(asio::use_awaitable);
+}
+
 asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> output,
                                                        asio::awaitable<void> input) {
   using namespace asio::experimental::awaitable_operators;
-  co_await (std::move(output) || run_then_wait(std::move(input)));
+  co_await (std::move(output) || run_then_wait(std::move(input)) || wait_until_abandoned());
 }
 
 }  // namespace

@@ -12,6 +12,7 @@ namespace skep::api {
 
 inline constexpr char kMultiplexed[] = "application/vnd.docker.multiplexed-stream";
 inline constexpr char kRawStream[] = "application/vnd.docker.raw-stream";
+inline constexpr char kDaemonErrorStream = 3;  // the client prints its text as an error, and fails
 
 inline std::string framed(bool is_stderr, std::string_view bytes) {
   const size_t size = bytes.size();

@@ -27,6 +27,8 @@ struct Request {
   std::map<std::string, std::string> parameters;  // of the route: {id}, {name}
   // Query, unescaped, in order; a name may repeat.
   std::vector<std::pair<std::string, std::string>> query;
+  std::string query_text;  // as sent
+  std::string node;        // NODE of the prefix "/skep/v1/nodes/NODE/engine"; usually empty
   // X-Registry-Auth as sent. Empty if anonymous, nullopt if absent.
   std::optional<std::string> registry_auth;
   bool wants_upgrade = false;
@@ -76,7 +78,7 @@ class Exchange {
   virtual asio::awaitable<bool> write_raw(std::string bytes) = 0;
 
   // Runs `work` and cancels it if the client disconnects. Always waits for `work` to finish, and
-  // returns true if it wasn't cancelled. Call only after begin_stream, within the handler.
+  // returns true if it wasn't cancelled. Call only within the handler, and not after hijack.
   virtual asio::awaitable<bool> until_gone(asio::awaitable<void> work) = 0;
   // The same for hijacked connections: runs both, and cancels `input` when `output` finishes.
   virtual asio::awaitable<void> until_first_ends(asio::awaitable<void> output,

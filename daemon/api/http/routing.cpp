@@ -8,6 +8,7 @@
 #include <exception>
 
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/remote/forwarding.hpp"
 
 namespace skep::api {
 namespace {
@@ -48,6 +49,16 @@ Status take_version_prefix(std::string_view& path, Request& request) {
   path.remove_prefix(2 + first.size());
   request.minor_version = asked->minor;
   return {};
+}
+
+// Strips "/skep/v1/nodes/NODE/engine" from the front of `path` and records the node.
+void take_node_prefix(std::string_view& path, Request& request) {
+  constexpr std::string_view kBefore = "/skep/v1/nodes/";
+  constexpr std::string_view kAfter = "/engine/";
+  const size_t end = std::min(path.find('/', kBefore.size()), path.size());
+  if (!path.starts_with(kBefore) || !path.substr(end).starts_with(kAfter)) return;
+  request.node = unescape(path.substr(kBefore.size(), end - kBefore.size()), false).value_or("");
+  if (!request.node.empty()) path.remove_prefix(end + kAfter.size() - 1);
 }
 
 std::vector<std::string_view> split(std::string_view path) {
@@ -152,8 +163,10 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
   target = path_and_query(target);
   const size_t question = std::min(target.find('?'), target.size());
   std::string_view path = target.substr(0, question);
+  take_node_prefix(path, request);
   SKEP_TRY(take_version_prefix(path, request));
-  SKEP_TRY(parse_query(target.substr(std::min(question + 1, target.size())), request));
+  request.query_text = target.substr(std::min(question + 1, target.size()));
+  SKEP_TRY(parse_query(request.query_text, request));
   request.path = std::string(path);
   std::vector<std::string> segments;
   for (const std::string_view segment : split(path)) {
@@ -180,6 +193,10 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
   try {
+    Result<std::optional<Response>> forwarded =
+        co_await forward_request(route, context, request, exchange);
+    if (!forwarded) co_return error_response(forwarded.error());
+    if (*forwarded) co_return std::move(**forwarded);
     if (waits_for_leader(route, context.control)) {
       const Status fresh = co_await context.control.fresh();
       if (!fresh && route.fresh == Fresh::required) {

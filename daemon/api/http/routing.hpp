@@ -31,7 +31,8 @@ class Dispatcher {
   std::vector<Pattern> patterns_;
 };
 
-// Runs the handler of an admitted request. Never throws and always returns a response.
+// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp). Never throws
+// and always returns a response.
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange);
 

@@ -16,6 +16,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/http/connection.hpp"
 #include "daemon/api/http/routing.hpp"
+#include "daemon/api/remote/tunnel_stream.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -110,6 +111,13 @@ Status ApiServer::serve(int listener) {
   if (error) return fail(ErrorKind::internal, "accept on the API socket: " + error.message());
   own.release();
   async::spawn(impl_->loop.get_executor(), impl_->accept());
+  impl_->context.control.serve_tunnels(
+      [this](transport::OwnedTunnel tunnel, model::Principal principal) {
+        if (impl_->connections.size() >= kConnectionsMax) return;  // closes it
+        async::spawn(
+            impl_->loop.get_executor(),
+            impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)), std::move(principal)));
+      });
   return {};
 }
 
@@ -120,6 +128,7 @@ asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Pr
 void ApiServer::stop() {
   if (impl_->stopped) return;
   impl_->stopped = true;
+  impl_->context.control.serve_tunnels(nullptr);
   error_code ignored;  // nothing is left to do if closing fails
   impl_->acceptor.close(ignored);
   impl_->events.end_readers();

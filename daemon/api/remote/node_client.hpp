@@ -33,7 +33,7 @@ class NodeReply {
   virtual std::string header(std::string_view name) const = 0;
   // The body's next piece, of 1 byte to 64 KiB, or nullopt at its end. Pieces don't follow the
   // node's writes. Waits as long as the node lives. One call at a time. Errors: unavailable, naming
-  // the node, if the body breaks off or the node stops answering for 10 s.
+  // the node, if the body breaks off or the node is declared down.
   virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
   // The rest of the body, within 15 s. Errors: those of read(); too_large beyond `bytes_max`.
   virtual asio::awaitable<Result<std::string>> read_all(size_t bytes_max) = 0;
@@ -52,5 +52,12 @@ class NodeReply {
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
                                                              model::NodeId node,
                                                              NodeRequest request);
+
+// Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
+// on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node live.
+// Of the node's header only the content type is kept. Errors: those of ask_node().
+asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
+                                                model::NodeId node, std::string path,
+                                                Exchange& exchange);
 
 }  // namespace skep::api

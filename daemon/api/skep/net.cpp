@@ -1,21 +1,17 @@
-// skep's own endpoints for network diagnostics. Both are POST, because they trigger repairs.
+// skep's own endpoints for network diagnostics. All are POST, because they trigger repairs.
 //
-//   POST /skep/v1/net/check             {"nodes": [{"id", "name", "findings": [FINDING..]}..]}
+//   POST /skep/v1/net/check             {"nodes": [REPORT..]}; on a manager, of all nodes
+//   POST /skep/v1/net/audit             this node's REPORT (net_check.hpp)
+//   POST /skep/v1/session/renew         makes this node fetch its whole state again
 //   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
 //
-// FINDING is {"network", "text", "state": "present" | "repaired" | "unchecked", "age_ms"}.
 // OUTCOME is "arrives", "leaves", "fails" or "uncertain".
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/context.hpp"
+#include "daemon/api/skep/net_check.hpp"
 #include "daemon/api/skep/net_trace.hpp"
-
-namespace skep::netcheck {
-NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::present, "present"},
-                                              {Finding::State::repaired, "repaired"},
-                                              {Finding::State::unchecked, "unchecked"}})
-}  // namespace skep::netcheck
 
 namespace skep::api {
 
@@ -31,24 +27,27 @@ std::string net_text(const nlohmann::json& body) {
   return body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
 }
 
-std::string report_text(const netcheck::NodeReport& report) {
-  auto findings = nlohmann::json::array();
-  for (const netcheck::Finding& one : report.findings) {
-    findings.push_back({{"network", one.network},
-                        {"text", one.text},
-                        {"state", one.state},
-                        {"age_ms", one.age.count()}});
-  }
-  return net_text({{"id", report.node ? report.node.str() : ""},
-                   {"name", report.name},
-                   {"findings", std::move(findings)}});
+asio::awaitable<Result<Response>> net_audit(Context& context, const Request&, Exchange&) {
+  const netcheck::NodeReport report = co_await context.control.audit_networks();
+  co_return Response::json(report_to_json(report));
 }
 
-asio::awaitable<Result<Response>> net_check(Context& context, const Request&, Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(netcheck::Reports reports,
-                     co_await context.control.check_networks(netcheck::NodeChoice()));
+asio::awaitable<Result<Response>> renew_session(Context& context, const Request&, Exchange&) {
+  context.control.renew_session();
+  co_return Response::empty(204);
+}
+
+asio::awaitable<Result<Response>> net_check(Context& context, const Request& request,
+                                            Exchange& exchange) {
+  netcheck::Reports reports;
+  if (context.control.store()) {
+    const netcheck::NodeChoice all;
+    SKEP_CO_TRY_ASSIGN(reports, co_await check_nodes(context, request, all));
+  } else {
+    reports.push_back(co_await context.control.audit_networks());
+  }
   const auto select = [&] {
-    List list = list_of(std::move(reports), &report_text);
+    List list = list_of(std::move(reports), &report_to_json);
     list.opening = R"({"nodes":[)";
     list.closing = "]}";
     return list;
@@ -68,7 +67,7 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
   };
   SKEP_CO_TRY(co_await read.run(follow));
   if (trace.outcome != Trace::Outcome::fails) {
-    SKEP_CO_TRY_ASSIGN(const auto reports, co_await context.control.check_networks(trace.nodes));
+    SKEP_CO_TRY_ASSIGN(const auto reports, co_await check_nodes(context, request, trace.nodes));
     add_findings(trace, reports);
   }
   co_return Response::json(net_text({{"steps", trace.steps}, {"outcome", trace.outcome}}));
@@ -79,6 +78,8 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
 std::span<const Route> net_routes() {
   static const Route routes[] = {
       {"POST", "/skep/v1/net/check", &net_check, Role::read, Fresh::required},
+      {"POST", "/skep/v1/net/audit", &net_audit, Role::read},
+      {"POST", "/skep/v1/session/renew", &renew_session, Role::admin},
       {"POST", "/skep/v1/net/trace", &net_trace, Role::read, Fresh::required}};
   return routes;
 }

@@ -16,11 +16,12 @@
 #include "core/planner/requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
-#include "daemon/transport/network_report.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
 namespace {
+
+constexpr size_t kTunnelOrdersMax = 512;  // unsent, for one node; they fit into one item
 
 bool changes_trust(const store::Replaced<model::Cluster>& change) {
   if (!change.before || !change.after) return false;
@@ -56,19 +57,6 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
   return fail(ErrorKind::too_large, "this node's description (engine labels, drivers) has " +
                                         std::to_string(bytes) + " bytes; the limit is " +
                                         std::to_string(kDescriptionBytesMax));
-}
-
-// The session keeps the report, so an oversized one is replaced by a single finding.
-Result<netcheck::NodeReport> read_network_report(rpc::NetworkReport sent) {
-  escape(sent.mutable_name());
-  for (rpc::NetworkFinding& finding : *sent.mutable_findings()) {
-    escape(finding.mutable_network());
-    escape(finding.mutable_text());
-  }
-  if (sent.ByteSizeLong() <= kNetworkReportBytesMax) return transport::decode_report(sent);
-  netcheck::NodeReport report;
-  report.findings.push_back({"", "too much to list: see this node's log"});
-  return report;
 }
 
 // Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
@@ -125,7 +113,8 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));
   auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
-  session->checks_networks = request.checks_networks();
+  const auto row_stream = std::make_shared<int>();
+  session->row_stream = row_stream;
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
   // The manager's own node connects over loopback, so use its advertised address.
@@ -214,13 +203,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     if (alive.expired()) co_return manager_stopping();
   }
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
-  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
-  if (request.network_check() > session->checks_answered) {
-    SKEP_CO_TRY_ASSIGN(session->network_report, read_network_report(request.network_report()));
-    session->checks_answered = std::min(request.network_check(), session->checks_asked);
-    session->check_signal.notify();
-  }
-  if (request.network_check() != 0) co_return rpc::StatusReply().SerializeAsString();
+  SKEP_CO_TRY(session_of(caller, request.session()));
   SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
                      read_reports(request, node, warnings_));
   Queue::Request report = [this, node, reports = std::move(reports)](store::Draft& draft) {
@@ -262,6 +245,22 @@ asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller,
   detector_.forget(node);
   end_session(node, "the node left the cluster");
   co_return rpc::LeaveReply().SerializeAsString();
+}
+
+Status Dispatcher::order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request) {
+  SKEP_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
+  const std::shared_ptr<Session> session = find_session(node);
+  if (!session || session->row_stream.expired()) {
+    return fail(ErrorKind::unavailable, "the node isn't connected to the leader");
+  }
+  if (session->tunnel_orders.size() >= kTunnelOrdersMax) {
+    return fail(ErrorKind::unavailable, "the node doesn't read what the leader sends");
+  }
+  rpc::TunnelOrder order = request.order();
+  order.set_manager(codec::encode_id(manager));
+  session->tunnel_orders.push_back(order.SerializeAsString());
+  session->node_changed();
+  return {};
 }
 
 std::shared_ptr<Session> Dispatcher::find_session(model::NodeId node) const {

@@ -20,6 +20,10 @@
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/limited_log.hpp"
 
+namespace skep::rpc {
+class OpenTunnelRequest;
+}
+
 namespace skep::manager {
 
 class Dispatcher {
@@ -38,13 +42,15 @@ class Dispatcher {
                                       transport::ItemSink& sink);
   // Renews the node's lease.
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
-  // Commits task status, or accepts the answer to a network check.
+  // Commits task status.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Marks the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
 
+  // Tells a node to dial `manager` (tunnels.hpp). Errors: unavailable if the node can't be told.
+  Status order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request);
   // The node's current session, or null.
   std::shared_ptr<Session> find_session(model::NodeId node) const;
 

@@ -18,9 +18,8 @@
 
 namespace skep::manager {
 
-// Encoded sizes. A typical description or report has less than 1 KiB.
+// Encoded. A typical description has less than 1 KiB.
 inline constexpr size_t kDescriptionBytesMax = 32 * 1024;
-inline constexpr size_t kNetworkReportBytesMax = 256 * 1024;
 // In one status call. An agent sends at most 2000.
 inline constexpr int kStatusUpdatesMax = 10'000;
 

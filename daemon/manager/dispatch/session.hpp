@@ -7,13 +7,14 @@
 #pragma once
 
 #include <boost/asio/io_context.hpp>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/manager/dispatch/assignments.hpp"
-#include "daemon/netcheck/report.hpp"
 
 namespace skep::manager {
 
@@ -23,8 +24,7 @@ struct Session {
         id(std::move(session_id)),
         feed(node_id),
         row_signal(loop.get_executor()),
-        task_signal(loop.get_executor()),
-        check_signal(loop.get_executor()) {}
+        task_signal(loop.get_executor()) {}
 
   void node_changed() {
     row_dirty = true;
@@ -42,7 +42,6 @@ struct Session {
   }
   void end(std::string why) {
     ended = std::move(why);
-    check_signal.notify();
     row_signal.notify();
     task_signal.notify();
   }
@@ -58,13 +57,8 @@ struct Session {
   std::optional<std::string> ended;  // why
   async::Signal row_signal;
   async::Signal task_signal;
-
-  // See network_check.cpp.
-  bool checks_networks = false;
-  uint64_t checks_asked = 0;
-  uint64_t checks_answered = 0;
-  netcheck::NodeReport network_report;  // the last answer
-  async::Signal check_signal;
+  std::weak_ptr<int> row_stream;           // expires when the node no longer reads that stream
+  std::vector<std::string> tunnel_orders;  // serialised, for its next item
 };
 
 }  // namespace skep::manager

@@ -23,7 +23,10 @@ std::string SessionItems::next(Session& session, size_t session_count) const {
   session.row_dirty = false;
   rpc::SessionItem item;
   item.set_session(session.id);
-  item.set_network_check(session.checks_asked);
+  for (const std::string& order : std::exchange(session.tunnel_orders, {})) {
+    const bool parsed = item.add_tunnels()->ParseFromString(order);
+    SKEP_ASSERT(parsed, "the dispatcher has serialised the order");
+  }
   item.set_generation(queue_.member().identity().generation.value);
   if (const store::Row<model::Node> node = queue_.store().node(session.node)) {
     codec::encode(*node, item.mutable_node());

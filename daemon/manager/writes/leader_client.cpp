@@ -145,12 +145,12 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
   co_return reply.result();
 }
 
-asio::awaitable<Result<std::string>> LeaderClient::forward(std::string payload,
+asio::awaitable<Result<std::string>> LeaderClient::forward(Method method, std::string payload,
                                                            milliseconds deadline) {
   const std::string address = roster_.leader_address();
   if (address.empty()) co_return fail(ErrorKind::unavailable, "the swarm has no leader");
   const std::shared_ptr<Forwarder> forwarder = forwarder_;
-  co_return co_await forwarder->call(address, Method::forward, std::move(payload), deadline);
+  co_return co_await forwarder->call(address, method, std::move(payload), deadline);
 }
 
 // Abandons calls to a previous leader, which never responds if it is partitioned. While no leader

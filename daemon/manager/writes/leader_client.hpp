@@ -40,9 +40,9 @@ class LeaderClient {
   asio::awaitable<void> finish_election();
   // One attempt at a write on this manager. Errors: as write(); unavailable on a follower.
   asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id);
-  // One Forward call to the leader. Errors: unavailable if no other manager is known to lead;
+  // One call to the leader. Errors: unavailable if no other manager is known to lead;
   // those of Forwarder::call().
-  asio::awaitable<Result<std::string>> forward(std::string payload,
+  asio::awaitable<Result<std::string>> forward(identity::Method method, std::string payload,
                                                std::chrono::milliseconds deadline);
 
   // Call when raft's leader may have changed: pending requests are retried at once.

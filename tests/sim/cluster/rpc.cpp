@@ -285,6 +285,11 @@ void RpcClient::notify(Method method, std::string payload) {
   state_->send([=](sim::cluster::ServerEnd& end) { end.serve(0, method, payload); });
 }
 
+asio::awaitable<Status> RpcClient::notify_when_ready(Method method, std::string payload) {
+  notify(method, std::move(payload));
+  co_return Status{};
+}
+
 asio::awaitable<Status> RpcClient::open_stream(Method method, std::string payload, OnItem on_item) {
   SKEP_CO_TRY(co_await sim::cluster::call_server(state_, method, std::move(payload),
                                                  std::move(on_item), std::chrono::hours(24)));

@@ -67,9 +67,16 @@ class FakeControl final : public manager::Control {
     SKEP_CO_TRY(Status(cluster_.network_removal));
     co_return "";
   }
-  asio::awaitable<Result<netcheck::Reports>> check_networks(netcheck::NodeChoice) override {
-    co_return fail(not_here());
+  asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
+                                                              model::Principal) override {
+    if (!cluster_.open_tunnel) co_return fail(not_here());
+    co_return cluster_.open_tunnel(node);
   }
+  void serve_tunnels(transport::TunnelHandler) override {}
+  asio::awaitable<netcheck::NodeReport> audit_networks() override {
+    co_return netcheck::NodeReport();
+  }
+  void renew_session() override {}
   uint64_t subscribe(std::function<void(const ClusterEvent&)>) override { return 1; }
   void unsubscribe(uint64_t) override {}
 
@@ -103,7 +110,9 @@ class FakeContainers final : public agent::Containers {
   explicit FakeContainers(const ApiWorld& world) : world_(world) {}
 
   std::vector<Found> list() const override { return world_.containers; }
-  Result<Found> find(std::string_view) const override { return fail(not_here()); }
+  Result<Found> find(std::string_view reference) const override {
+    return fail(ErrorKind::not_found, "No such container: " + std::string(reference));
+  }
   asio::awaitable<Result<bool>> stop(std::string, std::string,
                                      std::optional<model::Nanoseconds>) override {
     co_return fail(not_here());

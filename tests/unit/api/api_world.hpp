@@ -55,6 +55,7 @@ struct FakeCluster {
   Status network_removal;                                      // the answer to removing one
   model::NetworkSpec created_network;
   model::ServiceSpec updated_service;
+  std::function<Result<transport::OwnedTunnel>(model::NodeId)> open_tunnel;
 };
 
 class ApiWorld {

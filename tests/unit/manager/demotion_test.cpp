@@ -25,11 +25,10 @@ TEST_CASE_METHOD(ManagerFixture,
   CHECK(failed_with(ErrorKind::not_found, call(client, Method::get_config, read)));
 
   put_node(2, Role::worker);
-  rpc::ForwardRequest check;
-  check.mutable_network_check();
   const auto write = numbered_write(1, CreateFile<model::Config>{{.name = "a", .data = "b"}});
   CHECK(failed_with(ErrorKind::denied, call(client, Method::get_config, read)));
-  CHECK(failed_with(ErrorKind::denied, call(client, Method::forward, check)));
+  CHECK(
+      failed_with(ErrorKind::denied, call(client, Method::open_tunnel, rpc::OpenTunnelRequest())));
   CHECK(failed_with(ErrorKind::denied, call(client, Method::forward, write)));
   CHECK(failed_with(ErrorKind::denied, call(client, Method::write, write)));
   CHECK(failed_with(ErrorKind::denied, call(client, Method::join_raft, rpc::JoinRaftRequest())));

@@ -25,24 +25,10 @@ struct HostileWorker : ManagerFixture {
   Result<std::string> open_session(const Client& client, const std::string& hostname = "x") {
     rpc::SessionRequest request;
     request.mutable_description()->set_hostname(hostname);
-    request.set_checks_networks(true);
     SKEP_TRY_ASSIGN(const std::string bytes, first_item(client, Method::session, request));
     rpc::SessionItem item;
     REQUIRE(item.ParseFromString(bytes));
     return item.session();
-  }
-  // Answers a network check with one finding, and gives the text that the manager reports.
-  std::string reported(const std::string& finding) {
-    std::optional<Result<netcheck::Reports>> reports;
-    asio::co_spawn(
-        loop, manager->check_networks({id(2)}),
-        [&](std::exception_ptr, Result<netcheck::Reports> all) { reports = std::move(all); });
-    auto request = in_session<rpc::StatusRequest>();
-    request.set_network_check(1);
-    request.mutable_network_report()->add_findings()->set_text(finding);
-    // An answer that comes before the question is ignored. The check has a deadline of its own.
-    while (!reports) REQUIRE(call(worker, Method::status, request));
-    return reports->value().at(0).findings.at(0).text;
   }
   template <class Request>
   Request in_session() const {
@@ -102,19 +88,12 @@ TEST_CASE_METHOD(HostileWorker, "a status call with too many updates is refused"
   CHECK(failed_with(ErrorKind::too_large, call(worker, Method::status, request)));
 }
 
-TEST_CASE_METHOD(HostileWorker, "an oversized network report isn't kept") {
-  CHECK(reported(std::string(1 << 20, 'x')).starts_with("too much to list"));
-}
-
 TEST_CASE_METHOD(HostileWorker, "a worker can't forge lines in the lists that users read") {
   const std::string forged = "a\nb\x1b[2J";
   const std::string escaped = "a\\nb\\x1b[2J";
   SECTION("its description") {
     REQUIRE(open_session(worker, forged));
     CHECK(row(2)->description.hostname == escaped);
-  }
-  SECTION("a network report") {
-    CHECK(reported(forged) == escaped);
   }
   SECTION("a task's status") {
     model::ServiceSpec spec{.name = "web"};

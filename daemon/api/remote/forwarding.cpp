@@ -1,0 +1,155 @@
+// A forwarded request names the container by its full id, so the node looks up nothing else.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/remote/forwarding.hpp"
+
+#include <charconv>
+#include <nlohmann/json.hpp>
+#include <tuple>
+
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/api/lookup.hpp"
+#include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/task_views.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr size_t kIdPrefixMin = 6;
+constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
+
+// "web.2", or for a global service "agent.NODE" with a node's id or name.
+Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::string_view reference) {
+  store::Row<model::Task> best;
+  const size_t dot = reference.find('.');
+  const auto service = store.service_by_name(reference.substr(0, dot));
+  if (dot == std::string_view::npos || !service) return best;
+  const std::string_view word = reference.substr(dot + 1);
+  model::Slot slot;
+  const auto number = std::from_chars(word.data(), word.data() + word.size(), slot.number);
+  if (number.ec != std::errc() || number.ptr != word.data() + word.size()) {
+    const Result<store::Row<model::Node>> node = find_node(store, word);
+    if (!node && node.error().kind == ErrorKind::not_found) return best;
+    if (!node) return fail(node.error());
+    slot = model::Slot((*node)->id);
+  }
+  const auto rank = [](const model::Task& task) {
+    const bool runs = task.status.state == model::TaskState::running;
+    return std::tuple(runs && task.wanted(), runs || task.ended(), task.meta.created_at);
+  };
+  store.each_task_of_slot(service->id, slot, [&](const store::Row<model::Task>& task) {
+    if (task->status.container && (!best || rank(*task) > rank(*best))) best = task;
+  });
+  return best;
+}
+
+// `path` is "/containers/NAME" or "/containers/NAME/...".
+std::string with_container_id(std::string_view path, const std::string& id) {
+  size_t end = 0;
+  for (int segment = 0; segment < 2; ++segment) {
+    end = std::min(path.find('/', path.find_first_not_of('/', end)), path.size());
+  }
+  return "/containers/" + id + std::string(path.substr(end));
+}
+
+// `docker inspect TASK` asks for a container first, and scripts expect a task's members in the
+// answer. So it has both. Go ignores case and would take the task's ID for the container's Id.
+asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Request& request,
+                                                    store::Row<model::Task> task,
+                                                    std::string path) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const store::Row<model::Task> present = store->task(task->id);
+  if (!present) co_return fail(ErrorKind::not_found, "No such container: " + task->id.str());
+  nlohmann::ordered_json members =
+      nlohmann::ordered_json::parse(docker_json::task_to_json(TaskViews(*store).of(*present)));
+  members.erase("ID");
+  NodeRequest inspect;
+  inspect.target = std::move(path);
+  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
+                     co_await ask_node(context, request, task->node, inspect));
+  SKEP_CO_TRY(co_await reply->check());
+  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kInspectBytesMax));
+  co_return Response::json(body.substr(0, body.rfind('}')) + "," + members.dump().substr(1));
+}
+
+asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& context,
+                                                                  const std::string& reference) {
+  // Without a leader, this manager's rows are still the best guess.
+  if (context.control.leader()) std::ignore = co_await context.control.fresh();
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  store::Row<model::Task> task;
+  const auto search = [&]() -> Status {
+    SKEP_TRY_ASSIGN(task, find_container_task(*store, reference));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(search));
+  co_return task;
+}
+
+}  // namespace
+
+Result<store::Row<model::Task>> find_container_task(const store::View& store,
+                                                    std::string_view reference) {
+  if (reference.starts_with('/')) reference.remove_prefix(1);
+  SKEP_TRY_ASSIGN(store::Row<model::Task> found, task_in_slot(store, reference));
+  if (found || reference.size() < kIdPrefixMin) return found;
+  const Result<store::Row<model::Task>> by_task = find_task(store, reference);
+  if (by_task) found = *by_task;
+  bool several = !by_task && by_task.error().kind != ErrorKind::not_found;
+  if (reference.find_first_not_of("0123456789abcdef") == std::string_view::npos) {
+    store.each_task([&](const store::Row<model::Task>& task) {
+      // A node can report any id, so the true one decides. It is too slow to compute for all.
+      const auto& container = task->status.container;
+      if (!container || !container->container_id.starts_with(reference)) return;
+      if (!agent::container_id_of(task->id).starts_with(reference)) return;
+      several = several || (found && found->id != task->id);
+      found = task;
+    });
+  }
+  if (several) {
+    return fail(ErrorKind::invalid,
+                "Multiple IDs found with provided prefix: " + std::string(reference));
+  }
+  if (found && !store.node(found->node)) found = nullptr;
+  return found;
+}
+
+asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& route,
+                                                                 Context& context,
+                                                                 const Request& request,
+                                                                 Exchange& exchange) {
+  std::optional<Response> answer;
+  model::NodeId node;
+  std::string path = request.path;
+  const store::View* rows = context.control.store();
+  if (!request.node.empty()) {
+    SKEP_CO_TRY(need_store(context));
+    SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> named, find_node(*rows, request.node));
+    node = named->id;
+  } else if (rows && route.pattern.starts_with("/exec/{id}")) {
+    node = agent::node_of_exec(request.parameter("id"));
+    if (!rows->node(node) || node == context.control.membership().node) co_return answer;
+  } else if (rows && route.pattern.starts_with("/containers/{id}")) {
+    const std::string& reference = request.parameter("id");
+    const auto local = context.containers.find(reference);
+    if (local || local.error().kind != ErrorKind::not_found) co_return answer;
+    SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
+                       co_await locate_container(context, reference));
+    if (!task) co_return answer;
+    const std::string id = agent::container_id_of(task->id);
+    node = task->node;
+    // This node would forward such a request to itself forever.
+    if (node == context.control.membership().node && !context.containers.find(id)) co_return answer;
+    path = with_container_id(path, id);
+    if (route.pattern.ends_with("/json") && task->id.str().starts_with(reference)) {
+      SKEP_CO_TRY_ASSIGN(answer, co_await inspect_with_task(context, request, task, path));
+      co_return answer;
+    }
+  } else {
+    co_return answer;
+  }
+  SKEP_CO_TRY_ASSIGN(answer, co_await relay_to_node(context, request, node, path, exchange));
+  co_return answer;
+}
+
+}  // namespace skep::api

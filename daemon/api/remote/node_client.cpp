@@ -1,0 +1,288 @@
+// HTTP/1.1 on a tunnel, one request each. Beast only parses.
+//
+// A worker may be compromised, so its answer is input like any other. Its header and its chunk
+// lines are limited, and a redirect is refused: some clients would repeat the request, with their
+// own rights, at any path of the manager.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/remote/node_client.hpp"
+
+#include <fmt/format.h>
+
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/http/basic_dynamic_body.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <limits>
+#include <nlohmann/json.hpp>
+
+#include "core/model/printable.hpp"
+#include "daemon/api/http/framing.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::seconds kNodeAnswerLimit{15};  // a node gives up on its drivers after 10 s
+constexpr size_t kReplyLinesMax = 16 * 1024;          // bytes of a header, or of a chunk's line
+constexpr size_t kReplyHeldMax = 256 * 1024;          // bytes of a small body, or of a frame
+
+// "node web-1"
+std::string node_noun(const Context& context, model::NodeId node) {
+  const store::View* store = context.control.store();
+  const store::Row<model::Node> row = store ? store->node(node) : nullptr;
+  const bool named = row && !row->description.hostname.empty();
+  return "node " + (named ? row->description.hostname : node.str());
+}
+
+template <class T>
+asio::awaitable<Result<T>> in_time(asio::awaitable<Result<T>> work, std::string node) {
+  using namespace asio::experimental::awaitable_operators;
+  asio::steady_timer deadline(co_await asio::this_coro::executor, kNodeAnswerLimit);
+  auto first = co_await (std::move(work) || deadline.async_wait(asio::use_awaitable));
+  if (first.index() == 0) co_return std::move(std::get<0>(first));
+  co_return fail(ErrorKind::unavailable, node + ": no answer within 15 s");
+}
+
+class TunnelReply final : public NodeReply {
+ public:
+  explicit TunnelReply(std::string node) : node_(std::move(node)) {
+    parser_.header_limit(kReplyLinesMax);
+    parser_.body_limit(std::numeric_limits<uint64_t>::max());
+  }
+
+  // Opens the tunnel, sends the request and reads the header. `fields` are further header lines.
+  asio::awaitable<Status> send(Context& context, const Request& asker, model::NodeId node,
+                               std::string_view method, std::string_view target,
+                               std::string_view fields, std::string_view body);
+
+  int status() const override { return static_cast<int>(parser_.get().result_int()); }
+  std::string header(std::string_view name) const override {
+    return std::string(parser_.get()[boost::beast::string_view(name.data(), name.size())]);
+  }
+  asio::awaitable<Result<std::optional<std::string>>> read() override;
+  asio::awaitable<Result<std::string>> read_all(size_t bytes_max) override {
+    return in_time(read_rest(bytes_max), node_);
+  }
+  asio::awaitable<Status> check() override;
+
+  // Whether the node has taken over the connection. read() then gives its bytes as they are.
+  bool hijacked() const { return status() == 101 || parser_.need_eof(); }
+  bool is_small() const {
+    return parser_.is_done() || parser_.content_length().value_or(UINT64_MAX) <= kReplyHeldMax;
+  }
+  transport::Tunnel& tunnel() { return *tunnel_; }
+  tl::unexpected<Error> broken(const std::string& why) const {
+    return fail(ErrorKind::unavailable, node_ + ": " + why);
+  }
+
+ private:
+  // Gives the parser the next part of the answer.
+  asio::awaitable<Status> advance();
+  asio::awaitable<Result<std::string>> read_rest(size_t bytes_max);
+
+  const std::string node_;
+  transport::OwnedTunnel tunnel_;
+  std::string input_;
+  size_t parsed_ = 0;  // bytes of input_
+  // Unlike a string, this body reserves nothing for the length that the node announces.
+  boost::beast::http::response_parser<
+      boost::beast::http::basic_dynamic_body<boost::beast::flat_buffer>>
+      parser_;
+};
+
+asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker,
+                                          model::NodeId node, std::string_view method,
+                                          std::string_view target, std::string_view fields,
+                                          std::string_view body) {
+  Result<transport::OwnedTunnel> opened =
+      co_await context.control.open_tunnel(node, asker.principal);
+  if (!opened) co_return fail(opened.error().within(node_));
+  tunnel_ = std::move(*opened);
+  parser_.skip(method == "HEAD");
+  const std::string head = fmt::format(
+      "{} {} HTTP/1.1\r\nHost: skep\r\nConnection: close\r\n{}Content-Length: {}\r\n\r\n", method,
+      target, fields, body.size());
+  // After a failed write the node may still have answered, and otherwise the read fails too.
+  Status written = co_await tunnel_->write(head);
+  if (written) written = co_await tunnel_->write(body);
+  while (!parser_.is_header_done()) SKEP_CO_TRY(co_await advance());
+  const int kind = status() / 100;
+  if (kind == 2 || kind == 4 || kind == 5 || status() == 101 || status() == 304) co_return Status();
+  co_return broken(fmt::format("it answered with the status {}", status()));
+}
+
+asio::awaitable<Status> TunnelReply::advance() {
+  while (true) {
+    if (parsed_ < input_.size()) {
+      boost::system::error_code error;
+      parsed_ += parser_.put(asio::const_buffer(&input_[parsed_], input_.size() - parsed_), error);
+      if (!error) co_return Status();
+      if (error != boost::beast::http::error::need_more ||
+          input_.size() - parsed_ > kReplyLinesMax) {
+        co_return broken("its answer isn't HTTP");
+      }
+    }
+    const Result<std::optional<std::string>> more = co_await tunnel_->read();
+    if (!more) co_return broken(more.error().message);
+    if (!*more) co_return broken("its answer broke off");
+    input_.erase(0, std::exchange(parsed_, 0));
+    input_ += **more;
+  }
+}
+
+asio::awaitable<Result<std::optional<std::string>>> TunnelReply::read() {
+  std::optional<std::string> piece;
+  if (hijacked()) {
+    if (parsed_ < input_.size()) {
+      piece = input_.substr(std::exchange(parsed_, input_.size()));
+      co_return piece;
+    }
+    Result<std::optional<std::string>> raw = co_await tunnel_->read();
+    if (!raw) co_return broken(raw.error().message);
+    co_return raw;
+  }
+  boost::beast::flat_buffer& body = parser_.get().body();
+  while (body.size() == 0 && !parser_.is_done()) SKEP_CO_TRY(co_await advance());
+  const size_t count = std::min(body.size(), transport::Tunnel::kPieceBytes);
+  if (count > 0) piece.emplace(static_cast<const char*>(body.cdata().data()), count);
+  body.consume(count);
+  co_return piece;
+}
+
+asio::awaitable<Result<std::string>> TunnelReply::read_rest(size_t bytes_max) {
+  std::string all;
+  while (true) {
+    SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await read());
+    if (!piece) co_return all;
+    if (piece->size() > bytes_max - all.size()) {
+      co_return fail(ErrorKind::too_large,
+                     fmt::format("{}: its answer is larger than {} bytes", node_, bytes_max));
+    }
+    all += *piece;
+  }
+}
+
+asio::awaitable<Status> TunnelReply::check() {
+  if (status() < 400) co_return Status();
+  SKEP_CO_TRY_ASSIGN(const std::string body, co_await read_all(kReplyLinesMax));
+  const nlohmann::json json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
+  const auto message = json.find("message");
+  const bool told = message != json.end() && message->is_string();
+  co_return fail(error_kind_from_http(status()),
+                 model::printable(told ? message->get<std::string>() : body));
+}
+
+// The length of the whole frames at the start of `bytes`.
+size_t whole_frames_length(std::string_view bytes) {
+  size_t whole = 0;
+  while (bytes.size() - whole >= 8) {
+    size_t length = 0;
+    for (const char byte : bytes.substr(whole + 4, 4)) {
+      length = length << 8 | static_cast<unsigned char>(byte);
+    }
+    if (length > bytes.size() - whole - 8) break;
+    whole += 8 + length;
+  }
+  return whole;
+}
+
+// Docker's client takes a cut connection for the end of the output, and an exec without an exit code
+// for a success. So only whole frames are passed on, and a break is reported in an error frame.
+asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
+  const bool has_frames = reply.header("Content-Type") == kMultiplexed;
+  std::string held;
+  while (true) {
+    Result<std::optional<std::string>> piece = co_await reply.read();
+    if (piece && !*piece) co_return;
+    if (held.size() > kReplyHeldMax) piece = reply.broken("a frame of its output is too long");
+    if (!piece) {
+      std::string last = "\r\n" + piece.error().message + "\r\n";
+      if (has_frames) {
+        last = framed(/*is_stderr=*/true, piece.error().message);
+        last[0] = kDaemonErrorStream;
+      }
+      co_await exchange.write_raw(std::move(last));
+      co_return;
+    }
+    std::string ready = held.empty() ? std::move(**piece) : std::move(held) + **piece;
+    const size_t whole = has_frames ? whole_frames_length(ready) : ready.size();
+    held = ready.substr(whole);
+    ready.resize(whole);
+    if (!co_await exchange.write_raw(std::move(ready))) co_return;
+  }
+}
+
+// The node ends the output. Until then, input that it no longer takes is dropped.
+asio::awaitable<void> relay_input(transport::Tunnel& tunnel, Exchange& exchange) {
+  Status written;
+  while (const std::optional<std::string> bytes = co_await exchange.read_raw()) {
+    if (written) written = co_await tunnel.write(*bytes);
+  }
+  tunnel.end_output();
+}
+
+asio::awaitable<void> relay_body(TunnelReply& reply, Exchange& exchange) {
+  while (true) {
+    Result<std::optional<std::string>> piece = co_await reply.read();
+    if (!piece) exchange.abort();
+    if (!piece || !*piece) co_return;
+    if (!co_await exchange.write(std::move(**piece))) co_return;
+  }
+}
+
+asio::awaitable<void> keep_outcome(asio::awaitable<Status> work, Status& outcome) {
+  outcome = co_await std::move(work);
+}
+
+}  // namespace
+
+asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
+                                                             model::NodeId node,
+                                                             NodeRequest request) {
+  const std::string noun = node_noun(context, node);
+  auto reply = std::make_unique<TunnelReply>(noun);
+  asio::awaitable<Status> sending =
+      reply->send(context, asker, node, request.method, request.target, "", request.body);
+  SKEP_CO_TRY(co_await in_time(std::move(sending), noun));
+  co_return std::unique_ptr<NodeReply>(std::move(reply));
+}
+
+asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
+                                                model::NodeId node, std::string path,
+                                                Exchange& exchange) {
+  if (request.minor_version) path = fmt::format("/v1.{}{}", *request.minor_version, path);
+  if (!request.query_text.empty()) path += "?" + request.query_text;
+  std::string fields = request.wants_upgrade ? "Upgrade: tcp\r\n" : "";
+  if (request.registry_auth) {
+    const bool anonymous = request.registry_auth->empty();  // "e30=" is {} in base64
+    fields += "X-Registry-Auth: " + (anonymous ? "e30=" : *request.registry_auth) + "\r\n";
+  }
+  TunnelReply reply(node_noun(context, node));
+  Status sent;
+  asio::awaitable<Status> sending =
+      reply.send(context, request, node, request.method, path, fields, request.body);
+  if (!co_await exchange.until_gone(keep_outcome(std::move(sending), sent))) {
+    co_return Response::sent();
+  }
+  if (!sent) co_return fail(sent.error());
+
+  const std::string type = reply.header("Content-Type");
+  if (reply.hijacked()) {
+    if (!co_await exchange.hijack(type)) co_return Response::sent();
+    co_await exchange.until_first_ends(relay_output(reply, exchange),
+                                       relay_input(reply.tunnel(), exchange));
+  } else if (reply.is_small()) {
+    Response response;
+    response.status = reply.status();
+    response.content_type = type;
+    SKEP_CO_TRY_ASSIGN(response.body, co_await reply.read_all(kReplyHeldMax));
+    co_return response;
+  } else if (co_await exchange.begin_stream(reply.status(), type)) {
+    co_await exchange.until_gone(relay_body(reply, exchange));
+  }
+  co_return Response::sent();
+}
+
+}  // namespace skep::api

@@ -1,0 +1,204 @@
+// The store is read before the nodes are asked and after they have answered. Only a topic that
+// stayed the same, and that the node had to follow both times, can contradict.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/skep/net_check.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "core/model/printable.hpp"
+#include "daemon/api/remote/node_client.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/netcheck/view_digest.hpp"
+
+namespace skep::netcheck {
+// An unknown word reads as the first.
+NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unchecked"},
+                                              {Finding::State::present, "present"},
+                                              {Finding::State::repaired, "repaired"}})
+}  // namespace skep::netcheck
+
+namespace skep::api {
+namespace {
+
+using netcheck::Finding;
+
+constexpr size_t kNodesAskedAtOnce = 128;
+constexpr std::chrono::seconds kAllNodesLimit{20};
+constexpr size_t kReportBytesMax = 256 * 1024;  // of one node; usually less than 1 KiB
+constexpr size_t kReportsBytesMax = 64 << 20;   // of all nodes
+
+struct NodeCheck {
+  netcheck::NodeReport report;
+  std::set<endpoints::Topic> own_topics;  // the networks of its tasks, before it was asked
+  bool contradicts = false;
+};
+
+struct ClusterCheck {
+  Context& context;
+  Request asker;
+  std::vector<NodeCheck> nodes;
+  size_t bytes = 0;
+};
+
+std::set<endpoints::Topic> topics_of_tasks(const store::View& store, model::NodeId node) {
+  std::set<endpoints::Topic> topics;
+  store.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+    for (const model::NetworkAddress& address : task->addresses) topics.insert(address.network);
+  });
+  return topics;
+}
+
+// Clients print a node's text as it is, so it must not forge lines or control the terminal.
+Status read_report(const std::string& text, netcheck::NodeReport& into) {
+  std::vector<Finding> findings;
+  netcheck::ViewDigests views;
+  try {
+    const nlohmann::json json = nlohmann::json::parse(text);
+    for (const nlohmann::json& one : json.at("findings")) {
+      findings.push_back({model::printable(one.at("network").get<std::string>()),
+                          model::printable(one.at("text").get<std::string>()),
+                          one.at("state").get<Finding::State>(),
+                          std::chrono::milliseconds(one.at("age_ms").get<uint32_t>())});
+    }
+    if (json.contains("views")) {
+      for (const auto& view : json.at("views").items()) {
+        const auto topic = model::NetworkId::parse(view.key());
+        if (topic) views[*topic] = view.value().get<uint64_t>();
+      }
+    }
+  } catch (const nlohmann::json::exception&) {
+    return fail(ErrorKind::invalid, "the node's report can't be read");
+  }
+  into.findings = std::move(findings);
+  into.views = std::move(views);
+  return {};
+}
+
+asio::awaitable<Result<std::string>> post_to_node(ClusterCheck& check, model::NodeId node,
+                                                  const char* target) {
+  NodeRequest request;
+  request.method = "POST";
+  request.target = target;
+  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
+                     co_await ask_node(check.context, check.asker, node, request));
+  SKEP_CO_TRY(co_await reply->check());
+  co_return co_await reply->read_all(kReportBytesMax);
+}
+
+// The node's name has a column of its own.
+void note_unchecked(netcheck::NodeReport& report, const std::string& why) {
+  const std::string noun = "node " + report.name + ": ";
+  report.findings.push_back(
+      {"", why.substr(why.starts_with(noun) ? noun.size() : 0), Finding::State::unchecked});
+}
+
+asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
+  const Result<std::string> text =
+      co_await post_to_node(check, node.report.node, "/skep/v1/net/audit");
+  node.report.findings.clear();
+  if (!text) co_return note_unchecked(node.report, text.error().message);
+  check.bytes += text->size();
+  Status read = fail(ErrorKind::too_large, "too much to list: run the check on this node");
+  if (check.bytes <= kReportsBytesMax) read = read_report(*text, node.report);
+  if (!read) note_unchecked(node.report, read.error().message);
+}
+
+asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
+  if (!node.contradicts) co_return;
+  const Result<std::string> done =
+      co_await post_to_node(check, node.report.node, "/skep/v1/session/renew");
+  if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
+}
+
+using NodeStep = asio::awaitable<void> (*)(ClusterCheck&, NodeCheck&);
+
+asio::awaitable<void> step_through(ClusterCheck& check, NodeStep step, size_t& next) {
+  while (next < check.nodes.size()) co_await step(check, check.nodes[next++]);
+}
+
+// Runs `step` for all nodes, many at a time, until the time is up.
+asio::awaitable<void> for_all_nodes(ClusterCheck& check, NodeStep step) {
+  async::CoroutineGroup group(check.context.loop.get_executor());
+  size_t next = 0;
+  for (size_t i = 0; i < std::min(kNodesAskedAtOnce, check.nodes.size()); ++i) {
+    group.start(step_through(check, step, next));
+  }
+  co_await group.done_by(base::mono_time() + kAllNodesLimit);
+  group.cancel();
+  co_await group.done();
+}
+
+// Every node follows the directory and the ingress topic.
+void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
+                   NodeCheck& node) {
+  const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);
+  for (const auto& [topic, digest] : digests.before) {
+    if (!digests.contradict(node.report.views, topic)) continue;
+    const store::Row<model::Network> network = topic ? store.network(topic) : nullptr;
+    const bool is_own = node.own_topics.contains(topic) && own_now.contains(topic);
+    if (network && !network->ingress && !is_own) continue;
+    const std::string what = network ? "services and tasks" : "nodes and networks";
+    node.report.findings.push_back({network ? network->spec.name : "",
+                                    "the node's list of " + what + " differs from the store"});
+    node.contradicts = true;
+  }
+  node.report.views.clear();
+}
+
+asio::awaitable<Status> read_fresh_store(Context& context,
+                                         const std::function<void(const store::View&)>& work) {
+  SKEP_CO_TRY(co_await context.control.fresh());
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto run = [&] {
+    work(*store);
+    return Status();
+  };
+  co_return co_await read.run(run);
+}
+
+}  // namespace
+
+std::string report_to_json(const netcheck::NodeReport& report) {
+  nlohmann::json json = {{"id", report.node ? report.node.str() : ""},
+                         {"name", report.name},
+                         {"findings", nlohmann::json::array()}};
+  for (const Finding& one : report.findings) {
+    json["findings"].push_back({{"network", one.network},
+                                {"text", one.text},
+                                {"state", one.state},
+                                {"age_ms", one.age.count()}});
+  }
+  for (const auto& [topic, digest] : report.views) json["views"][topic.str()] = digest;
+  // Text from drivers may not be valid UTF-8.
+  return json.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
+}
+
+asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const Request& asker,
+                                                       netcheck::NodeChoice nodes) {
+  ClusterCheck check{context, asker};
+  netcheck::StoreDigests digests;
+  const std::function<void(const store::View&)> before = [&](const store::View& store) {
+    digests.before = netcheck::digests_of(store);
+    store.each_node([&](const store::Row<model::Node>& row) {
+      if (!nodes.empty() && !nodes.contains(row->id)) return;
+      check.nodes.push_back(
+          {{row->id, row->description.hostname}, topics_of_tasks(store, row->id)});
+      note_unchecked(check.nodes.back().report, "the node didn't answer in time");
+    });
+  };
+  const std::function<void(const store::View&)> after = [&](const store::View& store) {
+    digests.after = netcheck::digests_of(store);
+    for (NodeCheck& node : check.nodes) compare_views(store, digests, node);
+  };
+  SKEP_CO_TRY(co_await read_fresh_store(context, before));
+  co_await for_all_nodes(check, &audit_node);
+  SKEP_CO_TRY(co_await read_fresh_store(context, after));
+  check.asker.principal.role = Role::admin;  // the repair is this manager's decision
+  co_await for_all_nodes(check, &repair_view);
+  netcheck::Reports reports;
+  for (NodeCheck& node : check.nodes) reports.push_back(std::move(node.report));
+  co_return reports;
+}
+
+}  // namespace skep::api
