@@ -16,6 +16,8 @@ int main(int argc, char** argv) {
   root.text("-H,--host", session.host, "string",
             "Daemon socket to connect to (default SKEP_HOST, then DOCKER_HOST, then "
             "unix:///run/skep/skep.sock)");
+  root.text("--node", session.node, "string",
+            "Have the daemon, a manager, send the command to this node");
   add_system_commands(root, session);
   add_swarm_commands(root, session);
   add_snapshot_commands(root, session);

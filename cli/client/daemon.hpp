@@ -22,6 +22,8 @@ class Daemon {
  public:
   // `host` as given by --host. Does not connect.
   static Result<Daemon> open(const std::optional<std::string>& host);
+  // The daemon of another node (an id or a name), reached through this one.
+  Daemon on_node(std::string_view node) const { return Daemon(client_.on_node(node)); }
 
   // Each sends one request and returns the response body as JSON, or null if it is empty. `path`
   // must be escaped.
@@ -60,7 +62,11 @@ class Daemon {
 // State shared by the commands: the daemon's address, known once the arguments are parsed.
 struct Session {
   std::optional<std::string> host;
-  Result<Daemon> daemon() const { return Daemon::open(host); }
+  std::optional<std::string> node;
+  Result<Daemon> daemon() const {
+    return Daemon::open(host).map(
+        [&](const Daemon& own) { return node ? own.on_node(*node) : own; });
+  }
 };
 
 // Deletes each of `names` under `path` ("/services") and prints the names of those that are gone.

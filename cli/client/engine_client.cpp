@@ -189,6 +189,12 @@ Result<EngineClient> EngineClient::open(std::string_view address) {
   return client;
 }
 
+EngineClient EngineClient::on_node(std::string_view node) const {
+  EngineClient client = *this;
+  client.path_prefix_ = "/skep/v1/nodes/" + url_escape(node) + "/engine";
+  return client;
+}
+
 Result<Response> EngineClient::request(Method method, std::string_view path, std::string_view body,
                                        const RequestOptions& options) const {
   return stream(method, path, body, options, ChunkSink());
@@ -199,7 +205,7 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   const EasyHandle handle(curl_easy_init(), &curl_easy_cleanup);
   if (!handle) return fail(ErrorKind::internal, "libcurl could not be started");
   const HeaderList headers = header_list(body, options);
-  const std::string url = base_url_ + std::string(path);
+  const std::string url = base_url_ + path_prefix_ + std::string(path);
   Exchange exchange{.handle = handle.get()};
   if (sink) exchange.sink = &sink;
 

@@ -68,6 +68,10 @@ class EngineClient {
   Result<Response> call(Method method, std::string_view path, std::string_view body = {},
                         const RequestOptions& options = {}) const;
 
+  // A client whose requests the daemon forwards to this node.
+  EngineClient on_node(std::string_view node) const;
+  // What precedes every path: empty, unless the client is from on_node().
+  const std::string& path_prefix() const { return path_prefix_; }
   // As it was given, for messages.
   const std::string& address() const { return address_; }
 
@@ -77,6 +81,7 @@ class EngineClient {
   std::string address_;
   std::string base_url_;     // http://host:port, or http://localhost for a Unix socket
   std::string socket_path_;  // empty for TCP
+  std::string path_prefix_;
 };
 
 // Succeeds for a 1xx to 3xx response. Otherwise returns the daemon's message ({"message": ...}),

@@ -1,7 +1,9 @@
-// The containers of one node: ps, stop, kill, rm, wait.
+// Containers: ps, stop, kill, rm, wait.
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
 #include <cstdio>
 #include <functional>
+#include <future>
 #include <nlohmann/json.hpp>
 
 #include "cli/clock.hpp"
@@ -16,6 +18,7 @@ namespace {
 struct ContainerListOptions {
   ListingOptions listing;
   bool all = false;
+  bool all_nodes = false;
   bool latest = false;
   bool no_trunc = false;
   std::optional<int64_t> last;
@@ -68,6 +71,38 @@ Json row_of(const Json& container, bool truncate) {
           {"Labels", labels}};
 }
 
+// Appends the rows of every node, each with its field Node. Returns a line for each node that gave none.
+Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path, bool truncate,
+                                   std::vector<Json>& rows) {
+  constexpr size_t kNodesAtOnce = 32;
+  SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
+  std::string failures;
+  for (size_t first = 0; first < nodes.size(); first += kNodesAtOnce) {
+    std::vector<std::future<Result<Json>>> answers;
+    for (size_t i = first; i < std::min(first + kNodesAtOnce, nodes.size()); ++i) {
+      const Daemon node = daemon.on_node(text_at(nodes[i], "/ID"));
+      answers.push_back(std::async(std::launch::async, [node, &path] { return node.get(path); }));
+    }
+    for (size_t i = 0; i < answers.size(); ++i) {
+      const std::string name = text_at(nodes[first + i], "/Description/Hostname");
+      const Result<Json> containers = answers[i].get();
+      if (!containers) {
+        failures +=
+            (failures.empty() ? "" : "\n") + name + " isn't listed. " + containers.error().message;
+        continue;
+      }
+      for (const Json& container : *containers) {
+        rows.push_back(row_of(container, truncate));
+        rows.back()["Node"] = name;
+      }
+    }
+  }
+  std::stable_sort(rows.begin(), rows.end(), [](const Json& a, const Json& b) {
+    return natural_less(text_at(a, "/Node"), text_at(b, "/Node"));
+  });
+  return failures;
+}
+
 Result<int> list(const ContainerListOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
@@ -75,13 +110,20 @@ Result<int> list(const ContainerListOptions& options, const Session& session) {
   if (options.all) path += "&all=1";
   const int64_t limit = options.latest ? 1 : options.last.value_or(-1);
   if (limit > 0) path += "&limit=" + std::to_string(limit);
-  SKEP_TRY_ASSIGN(const Json containers, daemon.get(path));
-  std::vector<Json> rows;
-  for (const Json& container : containers) rows.push_back(row_of(container, !options.no_trunc));
-  const std::vector<Column> columns = {
+  std::vector<Column> columns = {
       {"CONTAINER ID", "ID"}, {"IMAGE", "Image"}, {"COMMAND", "Command"}, {"CREATED", "RunningFor"},
       {"STATUS", "Status"},   {"PORTS", "Ports"}, {"NAMES", "Names"}};
+  std::vector<Json> rows;
+  std::string failures;
+  if (options.all_nodes) {
+    columns.push_back({"NODE", "Node"});
+    SKEP_TRY_ASSIGN(failures, list_all_nodes(daemon, path, !options.no_trunc, rows));
+  } else {
+    SKEP_TRY_ASSIGN(const Json containers, daemon.get(path));
+    for (const Json& container : containers) rows.push_back(row_of(container, !options.no_trunc));
+  }
   SKEP_TRY(print_listing(columns, rows, options.listing));
+  if (!failures.empty()) return fail(ErrorKind::unavailable, failures);
   return 0;
 }
 
@@ -173,6 +215,7 @@ void add_container_list(Command parent, std::string_view name, const Session& se
   if (name == "ls") command.alias("list").alias("ps");
   ContainerListOptions& options = command.own<ContainerListOptions>();
   command.flag("-a,--all", options.all, "Show all containers (default shows just running)");
+  command.flag("--all-nodes", options.all_nodes, "Show the containers of all nodes");
   command.flag("-q,--quiet", options.listing.quiet, "Only display container IDs");
   command.flag("-l,--latest", options.latest, "Show the latest created container");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");

@@ -87,9 +87,10 @@ Status attach(const Daemon& daemon, const ExecOptions& options, const std::strin
     SKEP_TRY_ASSIGN(window_file, window_change_file());
   }
   const Json body = {{"Detach", false}, {"Tty", options.tty}};
-  SKEP_TRY_ASSIGN(
-      HijackedConnection connection,
-      HijackedConnection::open(daemon.client().address(), exec_path + "/start", compact(body)));
+  SKEP_TRY_ASSIGN(HijackedConnection connection,
+                  HijackedConnection::open(daemon.client().address(),
+                                           daemon.client().path_prefix() + exec_path + "/start",
+                                           compact(body)));
   if (options.tty) send_size(daemon, exec_path);
   FramedStream frames;
   HijackedConnection::Pump pump;
