@@ -80,6 +80,19 @@ def images_and_mounts_are_honoured():
 
 
 @scene
+def the_database_is_dumped_and_restored_from_another_node():
+    def psql(database, *words, stdin=None):
+        return docker(f"exec -i site_db.1 psql -U postgres -v ON_ERROR_STOP=1 -At -d {database}", *words, stdin=stdin or "")
+
+    psql("postgres", "-c", "CREATE DATABASE original", "-c", "CREATE DATABASE restored")
+    psql("original", "-c", "CREATE TABLE lines AS SELECT n, md5(n::text) AS text FROM generate_series(1, 100000) n")
+    psql("restored", stdin=docker("exec site_db.1 pg_dump -U postgres original") + "\n")
+    digest = ("-c", "SELECT count(*), md5(string_agg(text, '' ORDER BY n)) FROM lines")
+    expect("the restored table", psql("restored", *digest), "100000|" + psql("original", *digest).split("|")[1])
+    psql("postgres", "-c", "DROP DATABASE original", "-c", "DROP DATABASE restored")
+
+
+@scene
 def reports_about_docker_do_not_hold_here():
     """Each check failed once. Numbers name the public reports."""
     share = f"{VARIABLES['BACKUPS']}/share"

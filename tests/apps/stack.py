@@ -20,9 +20,9 @@ SERVICES = ("site_db", "site_cache", "site_app", "site_proxy")
 VARIABLES = {"PROXY_TAG": "1", "APP_TAG": "1", "DB_TAG": "1", "BACKUPS": f"{folder(2)}/backups"}
 
 
-def docker(command, *words, node=1):
+def docker(command, *words, node=1, stdin=None):
     """Returns the output. `command` is split at spaces; `words` are not."""
-    done = subprocess.run(["docker", *command.split(), *words], text=True, capture_output=True, timeout=180,
+    done = subprocess.run(["docker", *command.split(), *words], input=stdin, text=True, capture_output=True, timeout=180,
                           env={**os.environ, **VARIABLES, "DOCKER_HOST": f"unix://{folder(node)}/skep.sock"})
     if done.returncode != 0:
         sys.exit(f"FAIL: docker {command} {words}: {done.stdout}{done.stderr}")
