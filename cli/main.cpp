@@ -50,7 +50,7 @@ int main(int argc, char** argv) {
   containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +
                        " build builder buildx checkpoint compose context history import "
-                       "load login logout manifest push save search stack system tag trust");
+                       "load login logout manifest push save search stack tag trust");
 
   add_playground_commands(grammar.library_app());
   return grammar.parse_and_run(argc, argv);

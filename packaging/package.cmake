@@ -4,6 +4,7 @@
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-socket DESTINATION bin COMPONENT node)
 install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-stdin
   volume-local volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
+install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
 install(FILES packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
 install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
 install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)
@@ -26,7 +27,7 @@ set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, passwd, procps, tini")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm triggers)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_LIST_DIR}/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

@@ -164,6 +164,11 @@ Result<HijackedConnection> HijackedConnection::open(const std::string& address,
   return fail(refused.error().kind, "Error response from daemon: " + refused.error().message);
 }
 
+Result<HijackedConnection> HijackedConnection::dial(const std::string& address) {
+  SKEP_TRY_ASSIGN(const int socket, connect_to(address));
+  return HijackedConnection(socket);
+}
+
 HijackedConnection::HijackedConnection(HijackedConnection&& other) noexcept
     : socket_(std::exchange(other.socket_, -1)), early_(std::move(other.early_)) {}
 
@@ -198,13 +203,15 @@ Status HijackedConnection::run(const Pump& pump) {
     }
     const bool sending = !unsent_.empty();
     const auto wanted = static_cast<short>(sending ? POLLIN | POLLOUT : POLLIN);
-    std::array<pollfd, 3> files = {{{socket_, wanted, 0},
+    std::array<pollfd, 4> files = {{{socket_, wanted, 0},
                                     {sending || input_ended_ ? -1 : pump.input_file, POLLIN, 0},
-                                    {pump.alarm_file, POLLIN, 0}}};
+                                    {pump.alarm_file, POLLIN, 0},
+                                    {pump.output_file, 0, 0}}};
     if (::poll(files.data(), files.size(), -1) < 0) {
       if (errno == EINTR) continue;
       return fail(system_error("waiting for the daemon"));
     }
+    if (files[3].revents != 0) return {};
     if (files[2].revents != 0) pump.on_alarm();
     if (files[1].revents != 0) take_input(pump.input_file);
     if ((files[0].revents & POLLOUT) != 0) send_input();

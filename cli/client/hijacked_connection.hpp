@@ -21,6 +21,8 @@ class HijackedConnection {
   // Sends the request and reads the response headers. An error response becomes an Error.
   static Result<HijackedConnection> open(const std::string& address, std::string_view path,
                                          std::string_view json_body);
+  // Only connects: all of HTTP is left to the input and the output.
+  static Result<HijackedConnection> dial(const std::string& address);
   HijackedConnection(HijackedConnection&& other) noexcept;
   HijackedConnection(const HijackedConnection&) = delete;
   HijackedConnection& operator=(const HijackedConnection&) = delete;
@@ -31,6 +33,7 @@ class HijackedConnection {
     int alarm_file = -1;  // `on_alarm` is called when it is readable; -1: none
     std::function<void()> on_alarm;
     std::function<Status(std::string_view)> on_output;
+    int output_file = -1;  // run() ends when the reader of this pipe has gone; -1: none
   };
   // Copies until the daemon closes the connection. Blocks.
   Status run(const Pump& pump);

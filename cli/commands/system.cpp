@@ -1,8 +1,12 @@
-// `skep version` and `skep info`: this program, the daemon, and the machine it runs on.
+// `skep version` and `skep info`: this program, the daemon, and the machine it runs on. Also
+// `skep system dial-stdio`, which a docker client runs over ssh to reach the daemon.
 // SPDX-License-Identifier: Apache-2.0
+#include <unistd.h>
+
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/hijacked_connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
@@ -89,6 +93,23 @@ Result<int> info(const std::optional<std::string>& format, const Session& sessio
   return 0;
 }
 
+// Joins the standard input and output to the daemon's socket.
+Result<int> dial_stdio(const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(HijackedConnection connection,
+                  HijackedConnection::dial(daemon.client().address()));
+  HijackedConnection::Pump pump;
+  pump.input_file = STDIN_FILENO;
+  pump.output_file = STDOUT_FILENO;
+  pump.on_output = [](std::string_view bytes) -> Status {
+    const size_t written = std::fwrite(bytes.data(), 1, bytes.size(), stdout);
+    if (written == bytes.size() && std::fflush(stdout) == 0) return {};
+    return fail(ErrorKind::unavailable, "can't write to the standard output");
+  };
+  SKEP_TRY(connection.run(pump));
+  return 0;
+}
+
 }  // namespace
 
 void add_system_commands(Command root, const Session& session) {
@@ -101,6 +122,12 @@ void add_system_commands(Command root, const Session& session) {
   auto& info_format = wide.own<std::optional<std::string>>();
   wide.text("-f,--format", info_format, "string", "Format output: 'json' or a Go template");
   wide.run([&](const Words&) { return info(info_format, session); });
+
+  const Command group = root.group("system", "Commands for the docker client");
+  group.hide();
+  group.leave_to_docker("df events info prune");
+  group.command("dial-stdio", "Connect the standard input and output to the daemon", {})
+      .run([&](const Words&) { return dial_stdio(session); });
 }
 
 }  // namespace skep::cli

@@ -85,6 +85,13 @@ expect enabled inside 'systemctl is-enabled skepd'
 expect 'skep 660' inside 'stat -c "%G %a" /run/skep/skep.sock'
 expect_match '^generic' inside 'skep plugin test --list /usr/lib/skep/plugins/volume-local.so'
 expect '' inside 'ldd /usr/bin/skep* /usr/lib/skep/plugins/*.so | sed -n "/not found/p"'
+# What a client with DOCKER_HOST=ssh:// runs. A package of Docker's client replaces the link, and only while it is there.
+dial='printf "GET /_ping HTTP/1.0\r\n\r\n" | docker system dial-stdio'
+expect_match '^OK$' inside "$dial"
+inside 'mkdir -p cli/DEBIAN cli/usr/bin; cp /usr/bin/true cli/usr/bin/docker
+  printf "%s\n" "Package: cli" "Version: 1" "Architecture: all" "Maintainer: test" "Description: test" >cli/DEBIAN/control
+  dpkg-deb -b cli cli.deb; dpkg -i cli.deb; docker; dpkg -r cli' >/dev/null
+expect_match '^OK$' inside "$dial"
 follow Form
 wait_until 30 inside 'skep node ls | grep "Ready.*Leader"'
 inside 'skep service create -d --name web --replicas 0 httpd; skep volume create kept'
@@ -94,5 +101,6 @@ upgrade
 follow Remove
 expect_failure pgrep skep
 expect '' inside 'find /etc /usr -name "*skep*"'
+expect_failure inside 'test -L /usr/bin/docker'
 expect_match kept inside 'find /var/lib/skep'
 echo "package: ok"
