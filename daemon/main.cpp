@@ -24,6 +24,7 @@
 #include <iostream>
 
 #include "daemon/api/http/server.hpp"
+#include "daemon/api/http/tls_listener.hpp"
 #include "daemon/api/socket/api_socket.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
@@ -76,6 +77,9 @@ Result<base::Config> configuration(const Arguments& arguments) {
   SKEP_TRY(base::make_folder(config.data_dir,
                              holds_socket ? base::FolderMode::passable : base::FolderMode::closed));
   SKEP_TRY(base::make_folder(config.run_dir, base::FolderMode::passable));
+  // Any account in a container may use the socket for reading, but none on the machine.
+  SKEP_TRY(base::make_folder(std::filesystem::path(config.read_api_socket()).parent_path(),
+                             base::FolderMode::closed));
   SKEP_TRY(lock_data(config.data_dir));
   return config;
 }
@@ -86,11 +90,18 @@ api::Options api_options(const base::Config& config, const std::string& hostname
   options.data_dir = config.data_dir;
   options.hostname = hostname;
   options.now = base::wall_now;
+  options.listen = config.api_listen;
+  options.names = config.api_names;
   return options;
 }
 
+struct Listeners {
+  int admin;
+  int read;
+};
+
 // The daemon's main coroutine, from startup to shutdown.
-asio::awaitable<Status> live(asio::io_context& loop, base::Config config, int api_listener) {
+asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listeners listeners) {
   asio::signal_set signals(loop, SIGTERM, SIGINT);
   membership::Node node(loop, config);
   SKEP_CO_TRY(co_await node.start());
@@ -98,13 +109,17 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, int ap
   {
     api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
-    served = server.serve(api_listener);
+    api::TlsListener remote(loop, node.control(), server, api_options(config, node.hostname()));
+    served = server.serve(listeners.admin, model::Role::admin);
+    if (served) served = server.serve(listeners.read, model::Role::read);
+    if (served) served = remote.start();
     if (served) {
       base::log_info("skepd", std::string("skepd ") + kVersion + " serves " + config.api_socket);
       sd_notify(0, "READY=1");  // so that `systemctl start` returns once the socket answers
       const int signal = co_await signals.async_wait(asio::use_awaitable);
       base::log_info("skepd", std::string("stopping: ") + strsignal(signal));
     }
+    remote.stop();
     server.stop();
     co_await node.stop();
     loop.stop();
@@ -126,14 +141,17 @@ int run(const Arguments& arguments) {
   base::set_log_level(config->log_level);
   base::limit_arenas();
   std::signal(SIGPIPE, SIG_IGN);
-  api::ApiSocket socket(
-      {config->api_socket, config->api_group, membership::sibling_program("skep-socket")});
+  const std::string keeper = membership::sibling_program("skep-socket");
+  api::ApiSocket socket({config->api_socket, config->api_group, keeper});
+  api::ApiSocket read_socket({config->read_api_socket(), "", keeper, 0666});
   Status outcome = socket.open();
+  if (outcome) outcome = read_socket.open();
   if (!outcome) return report(outcome.error());
   asio::io_context loop(1);
   async::spawn(loop.get_executor(), socket.replace_lost_keepers());
+  async::spawn(loop.get_executor(), read_socket.replace_lost_keepers());
   async::spawn(loop.get_executor(), base::trim_memory_when_quiet());
-  asio::co_spawn(loop, live(loop, std::move(*config), socket.listener()),
+  asio::co_spawn(loop, live(loop, std::move(*config), {socket.listener(), read_socket.listener()}),
                  [&](std::exception_ptr failure, Status status) {
                    outcome = std::move(status);
                    if (failure) {

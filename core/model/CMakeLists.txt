@@ -3,7 +3,7 @@ skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constrain
   templates/template.cpp templates/value.cpp templates/functions.cpp templates/syntax.cpp task_templates.cpp
   log_drivers.cpp
   generic_resources.cpp
-  docker_paths.cpp service_warnings.cpp)
+  docker_paths.cpp roles.cpp service_warnings.cpp)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/codec/CMakeLists.txt)
   add_subdirectory(codec)
 endif()

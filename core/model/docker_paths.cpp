@@ -42,8 +42,13 @@ const Counterpart* counterpart_of(const std::string& path) {
   return nullptr;
 }
 
+std::string api_label(const ServiceSpec& spec) {
+  const auto found = spec.labels.find(std::string(kApiLabel));
+  return found == spec.labels.end() ? "" : found->second;
+}
+
 bool wants_docker_paths(const ServiceSpec& spec) {
-  return !spec.labels.contains(std::string(kApiLabel)) &&
+  return api_label(spec) != "host" &&
          std::ranges::any_of(spec.task.container.mounts, [](const Mount& mount) {
            const std::string path = bound_path(mount);
            return counterpart_of(path) || is_within(path, kDockerFolder);
@@ -56,8 +61,12 @@ bool predates_docker_paths(const ServiceSpec& spec) {
   return wants_docker_paths(spec) && !spec.task.maps_docker_paths;
 }
 
+bool wants_read_api(const ServiceSpec& spec) {
+  return api_label(spec) == "read";
+}
+
 bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before) {
-  const bool stays_old = before && predates_docker_paths(*before) &&
+  const bool stays_old = before && !wants_read_api(spec) && predates_docker_paths(*before) &&
                          before->task.container == spec.task.container &&
                          before->task.force_update == spec.task.force_update;
   return wants_docker_paths(spec) && !stays_old;

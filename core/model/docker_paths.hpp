@@ -33,6 +33,9 @@ bool predates_docker_paths(const ServiceSpec& spec);
 // restart, so an unchanged deploy after an upgrade replaces no task.
 bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before);
 
+// The value of `reads_api_only` for a spec that is about to be stored.
+bool wants_read_api(const ServiceSpec& spec);
+
 // The task's mounts as the node makes them.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 

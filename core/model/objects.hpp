@@ -25,6 +25,7 @@
 #include "core/model/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/ids.hpp"
+#include "core/model/principal.hpp"
 #include "core/model/time.hpp"
 
 namespace skep::model {
@@ -129,6 +130,15 @@ struct BlockedNode {
   bool operator==(const BlockedNode&) const = default;
 };
 
+// Someone who may use the API over TCP (core/planner/user_requests.hpp).
+struct User {
+  std::string name;
+  Role role = Role::read;
+  std::string certificate_digest;  // SHA-256 of its one certificate, as raw bytes
+  WallTime created_at;
+  bool operator==(const User&) const = default;
+};
+
 struct Cluster {
   ClusterId id;
   Meta meta;
@@ -152,6 +162,10 @@ struct Cluster {
   // The level that all managers can read; nothing newer is written. Set by
   // planner::bootstrap_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
+  std::vector<User> users{};  // oldest first
+  // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.
+  std::string user_root_pem{};
+  std::string user_root_key_pem{};  // secret
   bool operator==(const Cluster&) const = default;
 };
 
@@ -457,6 +471,7 @@ struct TaskSpec {
   // Binds of Docker's socket and data folder get skep's (docker_paths.hpp). Set by the API, never
   // shown.
   bool maps_docker_paths = false;
+  bool reads_api_only = false;  // that socket has the role `read`. Likewise
   // The service's host-mode ports, which are part of what a task runs. Set by the planner
   // (host_ports_of() in networks.hpp), never shown.
   std::vector<PortConfig> host_ports = {};

@@ -12,7 +12,8 @@
 
 namespace skep::model {
 
-enum class Role : uint8_t { read, deploy, admin };
+// Zero is no role, so that a route whose permission was left out can be told from one for `read`.
+enum class Role : uint8_t { read = 1, deploy, admin };
 
 constexpr std::string_view role_name(Role role) {
   return role == Role::admin ? "admin" : role == Role::deploy ? "deploy" : "read";

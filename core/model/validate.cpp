@@ -372,8 +372,9 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
   const auto api = spec.labels.find(std::string(kApiLabel));
-  if (api != spec.labels.end() && api->second != "host") {
-    return refuse("Labels", "label '" + api->first + "' is '" + api->second + "'; expected host");
+  if (api != spec.labels.end() && api->second != "host" && api->second != "read") {
+    return refuse("Labels",
+                  "label '" + api->first + "' is '" + api->second + "'; expected host or read");
   }
   const ContainerSpec& container = spec.task.container;
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));

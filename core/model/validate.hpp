@@ -31,7 +31,8 @@ inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
 // Traefik asks for the tasks every 15 s, and may take 2 s more to apply what it has learnt.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
-// Service label: with its one value, "host", binds of Docker's paths are the machine's own.
+// Service label: with "host", binds of Docker's paths are the machine's own. With "read", its
+// socket is skep's with the role `read`.
 inline constexpr std::string_view kApiLabel = "skep.api";
 // Service label: how long after its node is declared down a task is replaced. The default applies
 // to tasks that keep data on the node; others are replaced at once.

@@ -24,6 +24,7 @@ struct AgentOptions {
   model::Platform platform;   // as in the node's description
   // What tasks get for Docker's socket and for its folder of volumes.
   std::string api_socket;
+  std::string read_api_socket;  // with the label skep.api=read
   std::string local_volumes;
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.

@@ -84,6 +84,7 @@ std::span<const Route> net_routes();
 std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
+std::span<const Route> user_routes();
 std::span<const Route> docker_plugin_routes();
 // Docker's other endpoints, which answer 501.
 std::span<const Route> absent_routes();
@@ -91,6 +92,10 @@ std::span<const Route> absent_routes();
 // The committed state, or Docker's 503 when this node is not a manager. For single rows only: whatever
 // walks a table is a LargeRead.
 Result<const store::View*> need_store(const Context& context);
+
+// Logs who did `what`, whatever the log level. Every request that may change something gets a line
+// when it has ended. A handler calls this only for what that line would say too late.
+void audit(const Request& request, std::string_view what);
 
 // ?version=N, which every update of a cluster object must carry.
 Result<uint64_t> need_version(const Request& request);

@@ -9,6 +9,7 @@
 
 #include "core/model/files.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/roles.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {
@@ -118,7 +119,8 @@ docker_json::NodeView node_view(model::NodeId leader, const model::Node& node) {
   return view;
 }
 
-docker_json::ServiceView service_view(const store::View& store, const model::Service& service) {
+docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
+                                      Role role) {
   docker_json::ServiceView view;
   view.id = service.id;
   view.meta = service.meta;
@@ -127,12 +129,14 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   view.ports = service.ports;
   view.virtual_ips = service.virtual_ips;
   if (const auto spec = store.spec_of(service)) view.spec = *spec;
+  model::hide_from(role, view.spec.task.container);
   for (const model::PortConfig& port : view.spec.endpoint.value_or(model::EndpointSpec()).ports) {
     if (port.mode == model::PublishMode::host) view.ports.push_back(port);
   }
   if (service.previous_spec_version != 0) {
     if (const auto previous = store.spec({service.id, service.previous_spec_version})) {
       view.previous = *previous;
+      model::hide_from(role, view.previous->task.container);
     }
   }
   return view;

@@ -26,7 +26,9 @@ Result<store::Row<model::Network>> find_network(const store::View& store,
 
 docker_json::TrustView trust_view(const Context& context);
 docker_json::NodeView node_view(model::NodeId leader, const model::Node& node);
-docker_json::ServiceView service_view(const store::View& store, const model::Service& service);
+// Leaves out what `role` may not see.
+docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
+                                      Role role);
 // Walks the service's tasks.
 docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service);
 

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "core/model/time.hpp"
 
@@ -19,6 +20,8 @@ struct Options {
   std::string data_dir;                  // shown as the docker root directory
   std::string hostname;                  // empty: the machine's
   std::function<model::WallTime()> now;  // the daemon clock; required
+  std::string listen;                    // of the TLS listener; empty: none
+  std::vector<std::string> names;        // further hosts for its certificate
   // A request that has begun is refused if nothing more arrives for this long.
   std::chrono::nanoseconds silence_max = std::chrono::seconds(30);
 };

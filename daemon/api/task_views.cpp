@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/model/modes.hpp"
+#include "core/model/roles.hpp"
 
 namespace skep::api {
 namespace {
@@ -59,6 +60,7 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   view.task.desired = shown_desired_state(store_, task);
   if (task.slot.node) view.task.node = task.slot.node;  // also while it is pending
   if (const auto spec = store_.spec_of(task)) view.spec = spec->task;
+  model::hide_from(role_, view.spec.container);
   for (const model::NetworkAddress& held : task.addresses) {
     if (const auto network = store_.network(held.network)) {
       view.attachments.push_back({*network, held.address});

@@ -24,8 +24,9 @@ model::TaskState shown_desired_state(const store::View& store, const model::Task
 // Serves one request, and reads the nodes at most once for all of its tasks.
 class TaskViews {
  public:
-  // Requires: `store` outlives this object and doesn't change meanwhile.
-  explicit TaskViews(const store::View& store) : store_(store) {}
+  // Requires: `store` outlives this object and doesn't change meanwhile. The views leave out what
+  // `role` may not see.
+  TaskViews(const store::View& store, model::Role role) : store_(store), role_(role) {}
 
   docker_json::TaskView of(const model::Task& task);
 
@@ -34,6 +35,7 @@ class TaskViews {
   std::string port_warning(const model::Service& service);
 
   const store::View& store_;
+  model::Role role_;
   std::optional<std::map<model::Port, std::string>> warnings_;  // built lazily
 };
 

@@ -285,6 +285,8 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     Section section(*api, "api", origin);
     SKEP_TRY(section.text("socket", config.api_socket));
     SKEP_TRY(section.text("group", config.api_group));
+    SKEP_TRY(section.text("listen", config.api_listen));
+    SKEP_TRY(section.texts("names", config.api_names));
     SKEP_TRY(section.nothing_else());
   }
   if (log) {
@@ -353,8 +355,8 @@ Result<Config> parse_config(std::string_view text, std::string_view origin) {
   return config;
 }
 
-std::string default_config_text() {
-  return R"(# skepd.toml: the configuration of one node. Every key is shown with its default.
+constexpr char kDefaultConfigText[] =
+    R"(# skepd.toml: the configuration of one node. Every key is shown with its default.
 
 # State that must survive a reboot: the cluster's log, this node's certificate, container logs.
 data_dir = "/var/lib/skep"
@@ -382,6 +384,10 @@ volume_driver_dirs = ["/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/do
 socket = ""
 # The group that may use it, besides root. Being in this group is being root on this machine.
 group = "skep"
+# Where a manager serves the users of `skep user add`, with TLS, such as "0.0.0.0:2376"; empty: nowhere.
+listen = ""
+# Host names or addresses under which they reach it, besides its advertised address. New users get the first.
+names = []
 
 [log]
 # debug, info, warning or error
@@ -420,6 +426,9 @@ path = "net-vxlan.so"
 [plugins.volume-local]
 path = "volume-local.so"
 )";
+
+std::string default_config_text() {
+  return kDefaultConfigText;
 }
 
 }  // namespace skep::base

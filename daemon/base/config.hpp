@@ -37,7 +37,9 @@ struct Config {
   std::string hostname;    // empty: the machine's
   std::string api_socket;  // empty: RUN_DIR/skep.sock
   std::string api_group = "skep";
-  std::string log_level = "info";  // debug, info, warning, error
+  std::string api_listen;              // "0.0.0.0:2376"; empty: no TCP listener
+  std::vector<std::string> api_names;  // under which users reach it
+  std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::vector<std::string> generic_resources;    // valid for model::parse_node_resources()
   std::map<std::string, PluginSection> plugins;  // by name
@@ -47,6 +49,9 @@ struct Config {
   std::map<std::string, std::string> volume_drivers;  // their sections as JSON, by name
   // Names of plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
+
+  // The API with the role `read`, for tasks. It is alone in its folder.
+  std::string read_api_socket() const { return run_dir + "/api/read.sock"; }
 };
 
 // The configuration of a fresh installation: containerd and the node-local bridge.

@@ -34,7 +34,7 @@ void log(LogLevel level, std::string_view module, std::string_view message) {
   spdlog::log(to_spdlog(level), "[{}] {}", module, model::printable(message));
 }
 
-void log_plugin_line(LogLevel level, std::string_view line) {
+void log_unfiltered(LogLevel level, std::string_view line) {
   // A clone shares the sinks but not the level.
   const auto logger = spdlog::default_logger()->clone("plugin");
   logger->set_level(spdlog::level::trace);

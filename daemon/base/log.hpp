@@ -20,8 +20,9 @@ void set_log_level(std::string_view level);
 
 void log(LogLevel level, std::string_view module, std::string_view message);
 
-// Writes a plugin's line regardless of set_log_level(): each plugin has a level of its own.
-void log_plugin_line(LogLevel level, std::string_view line);
+// Writes a line regardless of set_log_level(): for the audit, and for plugins, which have levels of
+// their own.
+void log_unfiltered(LogLevel level, std::string_view line);
 
 inline void log_debug(std::string_view module, std::string_view m) {
   log(LogLevel::debug, module, m);

@@ -57,7 +57,7 @@ void PluginLog::line(uint64_t number, int32_t level, std::string_view message) c
   uint64_t dropped = 0;
   if (!admits(dropped)) return;
   if (dropped > 0) {
-    base::log_plugin_line(
+    base::log_unfiltered(
         base::LogLevel::warning,
         fmt::format("plugin {}: ({} further lines were dropped: more than {} came in a second)",
                     name_, dropped, kLinesPerSecondMax));
@@ -67,7 +67,7 @@ void PluginLog::line(uint64_t number, int32_t level, std::string_view message) c
   if (level == SKEP_LOG_INFO) at = base::LogLevel::info;
   if (level == SKEP_LOG_WARNING) at = base::LogLevel::warning;
   const std::string tag = number == 0 ? name_ : fmt::format("{} [op {}]", name_, number);
-  base::log_plugin_line(at, fmt::format("plugin {}: {}", tag, message.substr(0, kLogLineMax)));
+  base::log_unfiltered(at, fmt::format("plugin {}: {}", tag, message.substr(0, kLogLineMax)));
 }
 
 void PluginLog::misbehaves(uint64_t number, std::string_view how) const {

@@ -150,6 +150,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.hostname = hostname_;
   options.platform = agent::describe_node(hostname_).platform;
   options.api_socket = config_.api_socket;
+  options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
   options.clock = base::wall_now;
   options.description_changed = [this] { notify_description_changed(); };

@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki.hpp"
 
+#include <arpa/inet.h>
 #include <openssl/bio.h>
 #include <openssl/ec.h>
 #include <openssl/err.h>
@@ -248,19 +249,45 @@ Status check_request(X509_REQ* request) {
   return {};
 }
 
-Status fill_node_certificate(X509* certificate, X509* root, const CertificateOrder& order) {
-  X509_NAME* name = X509_get_subject_name(certificate);
-  const std::string unit(unit_of(order.role));
-  SKEP_TRY(add_name(name, "O", order.cluster.str()));
-  SKEP_TRY(add_name(name, "OU", unit));
-  SKEP_TRY(add_name(name, "CN", order.node.str()));
-  SKEP_TRY(add_extension(certificate, root, NID_basic_constraints, "critical,CA:FALSE"));
-  SKEP_TRY(add_extension(certificate, root, NID_key_usage, "critical,digitalSignature"));
-  SKEP_TRY(add_extension(certificate, root, NID_ext_key_usage, "serverAuth,clientAuth"));
-  SKEP_TRY(add_extension(certificate, root, NID_subject_key_identifier, "hash"));
-  SKEP_TRY(add_extension(certificate, root, NID_authority_key_identifier, "keyid"));
-  return add_extension(certificate, root, NID_subject_alt_name,
-                       "DNS:" + order.node.str() + ",DNS:" + unit);
+// What a certificate says that can't sign others.
+struct Leaf {
+  std::vector<std::pair<const char*, std::string>> subject;
+  std::string usage;               // in OpenSSL's notation
+  std::string alternative_names;   // likewise; empty: none
+  model::Nanoseconds lifetime{0};  // cut to the root's
+};
+
+Result<std::string> sign_leaf(const KeyAndCertificate& root, EVP_PKEY* key, const Leaf& leaf,
+                              model::WallTime now) {
+  SKEP_TRY_ASSIGN(Certificate issuer, read_certificate(root.certificate_pem));
+  SKEP_TRY_ASSIGN(Key issuer_key, read_key(root.key_pem));
+  SKEP_TRY_ASSIGN(const model::WallTime root_expiry, expiry_of(issuer.get()));
+  const Certificate owned(X509_new());
+  X509* const certificate = owned.get();
+  if (!certificate || X509_set_version(certificate, X509_VERSION_3) != 1 ||
+      X509_set_issuer_name(certificate, X509_get_subject_name(issuer.get())) != 1 ||
+      X509_set_pubkey(certificate, key) != 1) {
+    return openssl_error("make a certificate");
+  }
+  SKEP_TRY(set_serial(certificate));
+  SKEP_TRY(set_validity(certificate, now + (-kBackdate),
+                        now + std::min(leaf.lifetime, root_expiry - now)));
+  for (const auto& [field, value] : leaf.subject) {
+    SKEP_TRY(add_name(X509_get_subject_name(certificate), field, value));
+  }
+  const std::pair<int, std::string> extensions[] = {{NID_basic_constraints, "critical,CA:FALSE"},
+                                                    {NID_key_usage, "critical,digitalSignature"},
+                                                    {NID_ext_key_usage, leaf.usage},
+                                                    {NID_subject_key_identifier, "hash"},
+                                                    {NID_authority_key_identifier, "keyid"},
+                                                    {NID_subject_alt_name, leaf.alternative_names}};
+  for (const auto& [nid, value] : extensions) {
+    if (!value.empty()) SKEP_TRY(add_extension(certificate, issuer.get(), nid, value));
+  }
+  if (X509_sign(certificate, issuer_key.get(), EVP_sha256()) == 0) {
+    return openssl_error("sign a certificate");
+  }
+  return certificate_text(certificate);
 }
 
 Result<model::Issuer> issuer_of(X509* root) {
@@ -383,30 +410,37 @@ Result<KeyAndRequest> make_request() {
 
 Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view csr_pem,
                                  const CertificateOrder& order, model::WallTime now) {
-  SKEP_TRY_ASSIGN(Certificate issuer, read_certificate(root.certificate_pem));
-  SKEP_TRY_ASSIGN(Key issuer_key, read_key(root.key_pem));
   SKEP_TRY_ASSIGN(Request request, read_request(csr_pem));
   SKEP_TRY(check_request(request.get()));
-  SKEP_TRY_ASSIGN(const model::WallTime root_expiry, expiry_of(issuer.get()));
+  const std::string unit(unit_of(order.role));
+  Leaf leaf;
+  leaf.subject = {{"O", order.cluster.str()}, {"OU", unit}, {"CN", order.node.str()}};
+  leaf.usage = "serverAuth,clientAuth";
+  leaf.alternative_names = "DNS:" + order.node.str() + ",DNS:" + unit;
+  leaf.lifetime = std::max<model::Nanoseconds>(order.lifetime, kNodeCertificateLifetimeMin);
+  return sign_leaf(root, X509_REQ_get0_pubkey(request.get()), leaf, now);
+}
 
-  Certificate certificate(X509_new());
-  if (!certificate || X509_set_version(certificate.get(), X509_VERSION_3) != 1) {
-    return openssl_error("make a certificate");
+Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
+                                               const std::string& name,
+                                               const std::vector<std::string>& hosts,
+                                               model::WallTime now) {
+  Leaf leaf;
+  leaf.subject = {{"OU", "skep-api"}, {"CN", name}};
+  leaf.usage = hosts.empty() ? "clientAuth" : "serverAuth";
+  leaf.lifetime = kRootLifetime;
+  for (const std::string& host : hosts) {
+    in6_addr parsed{};
+    const bool is_address = inet_pton(AF_INET, host.c_str(), &parsed) == 1 ||
+                            inet_pton(AF_INET6, host.c_str(), &parsed) == 1;
+    if (!leaf.alternative_names.empty()) leaf.alternative_names += ',';
+    leaf.alternative_names += (is_address ? "IP:" : "DNS:") + host;
   }
-  const model::Nanoseconds lifetime =
-      std::max<model::Nanoseconds>(order.lifetime, kNodeCertificateLifetimeMin);
-  SKEP_TRY(set_serial(certificate.get()));
-  SKEP_TRY(set_validity(certificate.get(), now + (-kBackdate),
-                        now + std::min(lifetime, root_expiry - now)));
-  if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer.get())) != 1 ||
-      X509_set_pubkey(certificate.get(), X509_REQ_get0_pubkey(request.get())) != 1) {
-    return openssl_error("fill a node certificate");
-  }
-  SKEP_TRY(fill_node_certificate(certificate.get(), issuer.get(), order));
-  if (X509_sign(certificate.get(), issuer_key.get(), EVP_sha256()) == 0) {
-    return openssl_error("sign a node certificate");
-  }
-  return certificate_text(certificate.get());
+  SKEP_TRY_ASSIGN(Key key, new_key());
+  KeyAndCertificate made;
+  SKEP_TRY_ASSIGN(made.key_pem, key_text(key.get()));
+  SKEP_TRY_ASSIGN(made.certificate_pem, sign_leaf(root, key.get(), leaf, now));
+  return made;
 }
 
 Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,

@@ -83,6 +83,13 @@ Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
                                          const CertificateOrder& order, model::WallTime now);
 
+// Generates a key and a certificate for the Engine API, valid as long as `root`. It is a server's
+// for these host names and addresses, or a client's if there are none. It is never a node's.
+Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
+                                               const std::string& name,
+                                               const std::vector<std::string>& hosts,
+                                               model::WallTime now);
+
 // Validates a root supplied by an administrator. It must be self-signed, be valid for at least a
 // year from `now`, allow intermediate CAs and match the key, which must be EC or RSA. Errors
 // (invalid) name the failed condition. Returns canonical PEM, so that results can be compared.

@@ -71,6 +71,16 @@ Result<std::optional<PeerIdentity>> peer_identity(TlsStream& stream) {
   return std::optional<PeerIdentity>(std::move(*who));
 }
 
+Result<std::string> peer_digest(TlsStream& stream) {
+  const X509* certificate = SSL_get0_peer_certificate(stream.native_handle());
+  unsigned char digest[EVP_MAX_MD_SIZE];
+  unsigned int size = 0;
+  if (certificate == nullptr || X509_digest(certificate, EVP_sha256(), digest, &size) != 1) {
+    return fail(ErrorKind::unauthenticated, "a client certificate is needed");
+  }
+  return std::string(digest, digest + size);
+}
+
 Status watch_for_loss(asio::ip::tcp::socket& socket) {
   struct Option {
     int level;

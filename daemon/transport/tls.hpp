@@ -30,6 +30,9 @@ Result<TlsContext> client_context(const std::string& root_pem, const NodeCredent
 // The peer's verified identity after a handshake, or nullopt if it presented no certificate.
 Result<std::optional<PeerIdentity>> peer_identity(TlsStream& stream);
 
+// The raw SHA-256 of the peer's verified certificate. Errors: unauthenticated if it presented none.
+Result<std::string> peer_digest(TlsStream& stream);
+
 // Makes the kernel detect a dead host after ten seconds of unacknowledged data or keepalives.
 Status watch_for_loss(asio::ip::tcp::socket& socket);
 

@@ -18,7 +18,11 @@ configure() { sed -i "s|^$1 = .*|$1 = \"$2\"|" "$node/skepd.toml"; }
 proxy_pid() { docker inspect -f '{{.State.Pid}}' "$(docker ps -q -f name=proxy)"; }
 # Asks through a path in the proxy's container.
 ping_from() { on 1 curl -sS --max-time 10 --unix-socket "/proc/$proxy/root$1" http://skep/_ping; }
-new_keeper() { ! has_no process:skep-socket && [[ $(pid_of process:skep-socket) != "$1" ]]; }
+# The socket for the role `read` has a keeper too.
+keeper_pid() {
+  for pid in $(pid_of process:skep-socket); do ! grep -qsF /skep.sock "/proc/$pid/cmdline" || echo "$pid"; done
+}
+new_keeper() { [[ -n $(keeper_pid) && $(keeper_pid) != "$1" ]]; }
 
 mounted_socket_outlives_skepd() {
   docker service create -qd --no-resolve-image --name proxy --publish 8080:80 \
@@ -34,7 +38,7 @@ mounted_socket_outlives_skepd() {
   done
 
   # The keeper is replaced if it dies, refuses clients while skepd is away, and pins no setting.
-  keeper=$(pid_of process:skep-socket)
+  keeper=$(keeper_pid)
   kill -KILL "$keeper"
   wait_until 10 new_keeper "$keeper"
   stop_skepd KILL

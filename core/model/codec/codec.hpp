@@ -39,7 +39,8 @@
   X(ServiceSpec, "service spec")    \
   X(Task, "task")                   \
   X(TaskSpec, "task spec")          \
-  X(TaskStatus, "status")
+  X(TaskStatus, "status")           \
+  X(User, "user")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \
   namespace skep::proto {                                \

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/fields.hpp"
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
@@ -21,6 +22,12 @@ inline constexpr EnumTable<model::PublishMode, proto::PublishMode, 2> kValues<mo
         {model::PublishMode::ingress, proto::PUBLISH_MODE_INGRESS},
         {model::PublishMode::host, proto::PUBLISH_MODE_HOST},
     }};
+template <>
+inline constexpr EnumTable<model::Role, proto::Role, 3> kValues<model::Role> = {{
+    {model::Role::read, proto::ROLE_READ},
+    {model::Role::deploy, proto::ROLE_DEPLOY},
+    {model::Role::admin, proto::ROLE_ADMIN},
+}};
 template <>
 inline constexpr EnumTable<model::NodeRole, proto::NodeRole, 2> kValues<model::NodeRole> = {{
     {model::NodeRole::worker, proto::NODE_ROLE_WORKER},

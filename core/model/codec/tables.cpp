@@ -109,6 +109,13 @@ void fields(auto& visit, Is<model::BlockedNode> auto& value) {
   SKEP_FIELD_AS(until, until_unix_ns);
 }
 
+void fields(auto& visit, Is<model::User> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(role);
+  SKEP_FIELD(certificate_digest);
+  SKEP_FIELD_AS(created_at, created_at_unix_ns);
+}
+
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -127,6 +134,9 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(blocked_nodes);
   SKEP_FIELD(root_rotation);
   SKEP_FIELD(unlock_key);
+  SKEP_FIELD(users);
+  SKEP_FIELD(user_root_pem);
+  SKEP_FIELD(user_root_key_pem);
   SKEP_FIELD(feature_level);
 }
 
@@ -358,6 +368,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
   SKEP_NEW_FIELD(maps_docker_paths, stacks, "a bind of Docker's socket or data folder");
+  SKEP_NEW_FIELD(reads_api_only, operations, "the label skep.api=read");
   SKEP_FIELD(host_ports);
 }
 

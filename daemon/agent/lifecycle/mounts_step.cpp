@@ -85,7 +85,9 @@ class MountsStep final : public ContainerStep {
 
   model::NodePaths node_paths() const {
     const AgentOptions& options = container_.node.options;
-    return {options.api_socket, options.data_dir + "/logs", options.local_volumes};
+    const bool reads_only = container_.config.spec.reads_api_only;
+    return {reads_only ? options.read_api_socket : options.api_socket, options.data_dir + "/logs",
+            options.local_volumes};
   }
 
   // Otherwise the runtime would make the socket's mount point in the node's /run, or fail to.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/model/roles.hpp"
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
@@ -110,7 +111,10 @@ asio::awaitable<Result<Response>> list_containers(Context& context, const Reques
 asio::awaitable<Result<Response>> inspect_container(Context& context, const Request& request,
                                                     Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  co_return Response::json(container_to_json(*container));
+  agent::Container shown = *container;
+  if (request.principal.role == Role::read) shown.env.clear();
+  model::hide_from(request.principal.role, shown.spec);
+  co_return Response::json(container_to_json(shown));
 }
 
 // A separate coroutine. The references point into the frame of the handler, which waits for it.

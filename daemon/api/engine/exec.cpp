@@ -8,6 +8,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/http/framing.hpp"
@@ -38,6 +40,20 @@ Result<agent::ExecConfig> parse_config(const Request& request) {
   return config;
 }
 
+// Whoever runs a command in a container has all that the container has. Checked at the start too,
+// because events tell everybody the id of an administrator's exec.
+Status may_exec(const Context& context, const Request& request, const agent::ExecConfig& config) {
+  if (request.principal.role == Role::admin) return {};
+  if (config.privileged) return model::admin_only(request.principal, "a privileged exec");
+  SKEP_TRY_ASSIGN(const auto container, context.containers.find(config.container_id));
+  std::string_view access = model::host_access(container->spec);
+  for (const agent::ContainerNetwork& network : container->networks) {
+    if (network.name == model::kHostNetwork) access = "the host network";
+  }
+  if (access.empty()) return {};
+  return model::admin_only(request.principal, "an exec in a container with " + std::string(access));
+}
+
 asio::awaitable<Result<Response>> create_exec(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(agent::ExecConfig config, parse_config(request));
@@ -45,6 +61,7 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
     co_return fail(ErrorKind::conflict, "container " + container->id + " is not running");
   }
   config.container_id = container->id;
+  SKEP_CO_TRY(may_exec(context, request, config));
   SKEP_CO_TRY_ASSIGN(const std::string id, context.containers.exec_create(std::move(config)));
   co_return Response::json(Json{{"Id", id}}.dump(), 201);
 }
@@ -77,6 +94,9 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
                      docker_json::parse_exec_start(request.body));
   SKEP_CO_TRY_ASSIGN(const agent::ExecState state, context.containers.exec_inspect(id));
   if (state.started) co_return fail(ErrorKind::conflict, "exec " + id + " has already run");
+  SKEP_CO_TRY(may_exec(context, request, state.config));
+  audit(request, "runs in " + state.config.container_id + " " +
+                     Json(state.config.argv).dump(-1, ' ', false, Json::error_handler_t::replace));
   const docker_json::ConsoleSize console = asked.console;
   if (console.rows != 0 && console.columns != 0) {
     SKEP_CO_TRY(co_await context.containers.exec_resize(id, console.rows, console.columns));

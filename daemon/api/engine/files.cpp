@@ -1,6 +1,7 @@
 // Configs and secrets: create, list, inspect, update, remove. `File` is either of them.
 //
-// file_json() is the only way from a row to an answer, and it leaves out a secret's data.
+// file_json() is the only way from a row to an answer, and it leaves out a secret's data, and a
+// config's for the role `read`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 #include "daemon/api/context.hpp"
@@ -12,9 +13,9 @@ namespace skep::api {
 namespace {
 
 template <class File>
-std::string file_json(const File& file) {
+std::string file_json(const File& file, Role role) {
   docker_json::FileView view{file.id.str(), file.meta, file.spec};
-  if (model::kKindOf<File>.confidential) view.spec.data.clear();
+  if (model::kKindOf<File>.confidential || role == Role::read) view.spec.data.clear();
   return docker_json::file_to_json(view);
 }
 
@@ -35,7 +36,9 @@ Result<List> select_files(const store::View& store, const Request& request) {
       files.push_back(file.get());
     }
   });
-  return list_of(std::move(files), [](const File* file) { return file_json(*file); });
+  return list_of(std::move(files), [role = request.principal.role](const File* file) {
+    return file_json(*file, role);
+  });
 }
 
 template <class File>
@@ -51,7 +54,7 @@ template <class File>
 asio::awaitable<Result<Response>> inspect_file(Context& context, const Request& request,
                                                Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
-  co_return Response::json(file_json(*file));
+  co_return Response::json(file_json(*file, request.principal.role));
 }
 
 template <class File>

@@ -116,6 +116,7 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                      co_await context.images.find(request.parameter("name")));
   Json config = Json::parse(image.config_json, nullptr, false);
   if (!config.is_object()) config = Json::object();
+  if (request.principal.role == Role::read) config.erase("Env");
   Json json = {{"Id", image.id},
                {"RepoTags", Json(image.tags)},
                {"RepoDigests", Json(image.digests)},

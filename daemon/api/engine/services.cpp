@@ -10,6 +10,7 @@
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
 #include "core/update/match.hpp"
@@ -34,6 +35,7 @@ Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
   SKEP_TRY(model::validate_service_spec(spec));
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
+  SKEP_TRY(model::admin_only(request.principal, model::host_access(spec)));
   return spec;
 }
 
@@ -49,6 +51,7 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
 void settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                  const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
+  spec.task.reads_api_only = model::wants_read_api(spec);
   // A change of the cluster's default must not make an unchanged service replace its tasks.
   std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
   if (before) logs = before->task.cluster_log_driver;
@@ -94,8 +97,9 @@ Result<List> select_services(const store::View& store, const Request& request) {
     }
   });
   const bool with_counts = request.query_flag("status");
-  return list_of(std::move(services), [&store, with_counts](const model::Service* service) {
-    docker_json::ServiceView view = service_view(store, *service);
+  return list_of(std::move(services), [&store, with_counts, role = request.principal.role](
+                                          const model::Service* service) {
+    docker_json::ServiceView view = service_view(store, *service, role);
     if (with_counts) view.counts = count_tasks(store, *service);
     return docker_json::service_to_json(view);
   });
@@ -114,7 +118,7 @@ asio::awaitable<Result<Response>> inspect_service(Context& context, const Reques
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
-  docker_json::ServiceView view = service_view(*store, *service);
+  docker_json::ServiceView view = service_view(*store, *service, request.principal.role);
   if (request.query_flag("insertDefaults")) {
     view.spec = docker_json::with_defaults(std::move(view.spec));
   }
@@ -151,6 +155,14 @@ Result<std::string> credentials(const store::View& store, const model::Service& 
   return spec ? spec->task.registry_auth : std::string();
 }
 
+Status may_roll_back(const store::View& store, const model::Service& service, uint64_t version,
+                     const model::Principal& principal) {
+  // The leader compares the version too, but by then a guessed one could have another previous spec.
+  if (version > service.meta.version) return fail(ErrorKind::conflict, "update out of sequence");
+  const auto previous = store.spec({service.id, service.previous_spec_version});
+  return previous ? model::admin_only(principal, model::host_access(*previous)) : Status();
+}
+
 asio::awaitable<Result<Response>> update_service(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
@@ -160,6 +172,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
                      find_service(*store, request.parameter("id")));
   const std::string_view rollback = request.query_value("rollback");
   if (rollback == "previous") {  // the body only echoes what the client saw
+    SKEP_CO_TRY(may_roll_back(*store, *service, version, request.principal));
     const manager::RollbackService roll_back{service->id, version};
     SKEP_CO_TRY(co_await context.control.write(roll_back));
     co_return Response::json("{\"Warnings\":null}");

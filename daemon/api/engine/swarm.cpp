@@ -63,11 +63,16 @@ asio::awaitable<Result<Response>> leave(Context& context, const Request& request
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request&, Exchange&) {
+asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request& request,
+                                                Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   docker_json::SwarmView view;
   view.cluster = *store->cluster();
   view.trust = trust_view(context);
+  if (request.principal.role != Role::admin) {  // a token makes its holder a node
+    view.cluster.worker_token.clear();
+    view.cluster.manager_token.clear();
+  }
   co_return Response::json(docker_json::swarm_to_json(view));
 }
 

@@ -114,7 +114,8 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   } else {
     store.each_task(visit);
   }
-  return list_of(std::move(tasks), [views = TaskViews(store)](const model::Task* task) mutable {
+  return list_of(std::move(tasks), [views = TaskViews(store, request.principal.role)](
+                                       const model::Task* task) mutable {
     return docker_json::task_to_json(views.of(*task));
   });
 }
@@ -132,7 +133,8 @@ asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                      find_task(*store, request.parameter("id")));
-  co_return Response::json(docker_json::task_to_json(TaskViews(*store).of(*task)));
+  co_return Response::json(
+      docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*task)));
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <algorithm>
 
 #include "core/model/mounts.hpp"
+#include "core/model/roles.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -20,14 +21,14 @@ namespace {
 // From this API version on, `prune` skips named volumes by default.
 constexpr unsigned kPruneSparesNamedSince = 42;
 
-docker_json::VolumeView view_of(const agent::Volume& volume) {
+docker_json::VolumeView view_of(const agent::Volume& volume, const Request& request) {
   docker_json::VolumeView view;
   view.name = volume.name;
   view.driver = volume.driver;
   view.mountpoint = volume.path;
   view.created_at = volume.created_at;
   view.scope = volume.scope;
-  view.options = volume.options;
+  if (request.principal.role != Role::read) view.options = volume.options;  // may hold passwords
   view.labels = volume.labels;
   return view;
 }
@@ -36,13 +37,14 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
                                                 Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::VolumeCreate asked,
                      docker_json::parse_volume_create(request.body));
+  SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(asked.options)));
   agent::VolumeSpec wish;
   wish.name = std::move(asked.name);
   wish.driver = std::move(asked.driver);
   wish.options = std::move(asked.options);
   wish.labels = std::move(asked.labels);
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, co_await context.volumes.create(std::move(wish)));
-  co_return Response::json(docker_json::volume_to_json(view_of(volume)), 201);
+  co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
 
 Result<List> select_volumes(std::vector<agent::Volume> volumes, const Request& request) {
@@ -58,8 +60,8 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const Request& r
            !filters.allows("driver", is_driver) || !filters.allows_label("label", volume.labels) ||
            !named(volume.name);
   });
-  List list = list_of(std::move(volumes), [](const agent::Volume& volume) {
-    return docker_json::volume_to_json(view_of(volume));
+  List list = list_of(std::move(volumes), [&request](const agent::Volume& volume) {
+    return docker_json::volume_to_json(view_of(volume, request));
   });
   list.opening = R"({"Volumes":[)";
   list.closing = R"(],"Warnings":[]})";
@@ -77,7 +79,7 @@ asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& 
 asio::awaitable<Result<Response>> inspect_volume(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(request.parameter("name")));
-  co_return Response::json(docker_json::volume_to_json(view_of(volume)));
+  co_return Response::json(docker_json::volume_to_json(view_of(volume, request)));
 }
 
 asio::awaitable<Result<Response>> remove_volume(Context& context, const Request& request,

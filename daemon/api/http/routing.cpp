@@ -1,4 +1,4 @@
-// Follows the order of request processing: prefix, query, route, permission, handler, error.
+// Follows the order of request processing: prefix, query, route, permission, handler, error, audit.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/routing.hpp"
 
@@ -6,12 +6,27 @@
 
 #include <charconv>
 #include <exception>
+#include <nlohmann/json.hpp>
 
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/remote/forwarding.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
+
+constexpr size_t kAuditBytesMax = 4096;
+constexpr const char* kAuditedQueries[] = {
+    "force",
+    "fromImage",
+    "role",
+    "rollback",
+    "signal",
+    "tag",
+    "rotateWorkerToken",
+    "rotateManagerToken",
+    "rotateManagerUnlockKey",
+};
 
 struct Version {
   unsigned major = 0;
@@ -131,6 +146,48 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
   return true;
 }
 
+asio::awaitable<Response> response_of(const Route& route, Context& context, const Request& request,
+                                      Exchange& exchange) {
+  try {
+    Result<std::optional<Response>> forwarded =
+        co_await forward_request(route, context, request, exchange);
+    if (!forwarded) co_return error_response(forwarded.error());
+    if (*forwarded) co_return std::move(**forwarded);
+    if (waits_for_leader(route, context.control)) {
+      const Status fresh = co_await context.control.fresh();
+      if (!fresh && route.fresh == Fresh::required) {
+        co_return error_response(fresh.error());
+      }
+    }
+    Result<Response> response = co_await route.handler(context, request, exchange);
+    if (!response) co_return error_response(response.error());
+    co_return std::move(*response);
+  } catch (const std::exception& failure) {
+    // Top-level catch for unexpected library exceptions.
+    co_return error_response(Error{ErrorKind::internal, failure.what()});
+  }
+}
+
+// "POST 200 /services/web/update rollback=previous", and for a new object its id. Bodies can hold
+// secrets, and so can the query, into which dockerode copies the body.
+std::string audit_text(const Request& request, const Response& response) {
+  std::string text = request.method + " " +
+                     (response.already_sent ? "stream" : std::to_string(response.status)) + " ";
+  // Without repeated slashes, which could push the object's name beyond the end of the line.
+  for (const std::string_view segment : split(request.path)) text += "/" + std::string(segment);
+  for (const char* name : kAuditedQueries) {
+    const std::string_view value = request.query_value(name);
+    if (!value.empty()) text += fmt::format(" {}={}", name, value);
+  }
+  if (response.status != 201) return text;
+  const nlohmann::json made = nlohmann::json::parse(response.body, nullptr, false);
+  for (const char* key : {"ID", "Id", "Name"}) {
+    const auto found = made.find(key);
+    if (found != made.end() && found->is_string()) return text + " " + found->get<std::string>();
+  }
+  return text;
+}
+
 }  // namespace
 
 Response error_response(const Error& error) {
@@ -144,8 +201,11 @@ Dispatcher::Dispatcher() {
         stats_routes(),  service_stats_routes(), exec_routes(),        image_routes(),
         event_routes(),  network_routes(),       file_routes(),        net_routes(),
         volume_routes(), snapshot_routes(),      plugin_routes(),      docker_plugin_routes(),
-        absent_routes()}) {
-    for (const Route& route : routes) patterns_.push_back({split(route.pattern), route});
+        user_routes(),   absent_routes()}) {
+    for (const Route& route : routes) {
+      SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
+      patterns_.push_back({split(route.pattern), route});
+    }
   }
 }
 
@@ -190,26 +250,26 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
   return &route;
 }
 
+std::vector<Route> Dispatcher::routes() const {
+  std::vector<Route> all;
+  for (const Pattern& pattern : patterns_) all.push_back(pattern.route);
+  return all;
+}
+
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
-  try {
-    Result<std::optional<Response>> forwarded =
-        co_await forward_request(route, context, request, exchange);
-    if (!forwarded) co_return error_response(forwarded.error());
-    if (*forwarded) co_return std::move(**forwarded);
-    if (waits_for_leader(route, context.control)) {
-      const Status fresh = co_await context.control.fresh();
-      if (!fresh && route.fresh == Fresh::required) {
-        co_return error_response(fresh.error());
-      }
-    }
-    Result<Response> response = co_await route.handler(context, request, exchange);
-    if (!response) co_return error_response(response.error());
-    co_return std::move(*response);
-  } catch (const std::exception& failure) {
-    // Top-level catch for unexpected library exceptions.
-    co_return error_response(Error{ErrorKind::internal, failure.what()});
+  Response response = co_await response_of(route, context, request, exchange);
+  if (route.method != "GET" && route.needs != Role::read) {
+    audit(request, audit_text(request, response));
   }
+  co_return response;
+}
+
+void audit(const Request& request, std::string_view what) {
+  base::log_unfiltered(
+      base::LogLevel::info,
+      fmt::format("[audit] {} {}{}", request.principal.name, what.substr(0, kAuditBytesMax),
+                  what.size() > kAuditBytesMax ? "..." : ""));
 }
 
 }  // namespace skep::api

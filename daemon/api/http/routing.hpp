@@ -20,6 +20,9 @@ class Dispatcher {
   // as the dispatcher.
   Result<const Route*> admit(Request& request, std::string_view target) const;
 
+  // All routes, in the order in which they are tried.
+  std::vector<Route> routes() const;
+
  private:
   struct Pattern {
     std::vector<std::string_view> segments;
@@ -31,8 +34,8 @@ class Dispatcher {
   std::vector<Pattern> patterns_;
 };
 
-// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp). Never throws
-// and always returns a response.
+// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp), and audits it.
+// Never throws and always returns a response.
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange);
 

@@ -11,6 +11,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
 #include <exception>
+#include <list>
 #include <unordered_set>
 
 #include "daemon/api/context.hpp"
@@ -26,7 +27,8 @@ namespace {
 using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;
 
-constexpr size_t kConnectionsMax = 1024;  // across all clients
+// For each socket, so that tasks can't lock out an administrator.
+constexpr size_t kConnectionsMax = 1024;
 
 // "uid:1000": the account of the process that connected.
 std::string peer_name(Protocol::socket& socket) {
@@ -47,10 +49,16 @@ struct ApiServer::Impl {
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
         context{io,      control, node.containers, node.images, node.volumes, node.networks,
-                drivers, events,  reads,           options},
-        acceptor(io) {}
+                drivers, events,  reads,           options} {}
 
-  asio::awaitable<void> accept();
+  struct Listener {
+    Protocol::acceptor acceptor;
+    Role role;
+    size_t connections = 0;
+  };
+
+  asio::awaitable<void> accept(Listener& listener);
+  asio::awaitable<void> serve_local(Listener& listener, Protocol::socket socket);
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
 
   asio::io_context& loop;
@@ -59,16 +67,17 @@ struct ApiServer::Impl {
   ReadPool reads;
   Context context;
   Dispatcher dispatcher;
-  Protocol::acceptor acceptor;
+  std::list<Listener> listeners;
   std::unordered_set<Connection*> connections;
   bool stopped = false;
 };
 
-asio::awaitable<void> ApiServer::Impl::accept() {
+asio::awaitable<void> ApiServer::Impl::accept(Listener& listener) {
   while (!stopped) {
     Protocol::socket socket(loop);
     error_code error;
-    co_await acceptor.async_accept(socket, asio::redirect_error(asio::use_awaitable, error));
+    co_await listener.acceptor.async_accept(socket,
+                                            asio::redirect_error(asio::use_awaitable, error));
     if (stopped) co_return;
     if (error) {
       // Out of descriptors, usually: without the pause this would spin.
@@ -76,10 +85,16 @@ asio::awaitable<void> ApiServer::Impl::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, error));
       continue;
     }
-    if (connections.size() >= kConnectionsMax) continue;  // closes it
-    model::Principal principal{peer_name(socket), Role::admin};
-    async::spawn(loop.get_executor(), serve(Stream::over(std::move(socket)), std::move(principal)));
+    async::spawn(loop.get_executor(), serve_local(listener, std::move(socket)));
   }
+}
+
+asio::awaitable<void> ApiServer::Impl::serve_local(Listener& listener, Protocol::socket socket) {
+  if (listener.connections >= kConnectionsMax) co_return;  // closes it
+  model::Principal principal{peer_name(socket), listener.role};
+  ++listener.connections;
+  co_await serve(Stream::over(std::move(socket)), std::move(principal));
+  --listener.connections;
 }
 
 asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
@@ -99,25 +114,28 @@ asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
 
 ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::NodeResources node,
                      drivers::DriverSet& drivers, Options options)
-    : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {}
+    : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
+  control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
+    // The two sockets and the TLS listener together can't take more than three quarters of this.
+    if (impl_->connections.size() >= 4 * kConnectionsMax) return;  // closes it
+    async::spawn(
+        impl_->loop.get_executor(),
+        impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)), std::move(principal)));
+  });
+}
 
 ApiServer::~ApiServer() = default;
 
-Status ApiServer::serve(int listener) {
+Status ApiServer::serve(int listener, model::Role role) {
   SKEP_ASSERT(impl_->options.now, "the API needs a clock");
   Descriptor own(::fcntl(listener, F_DUPFD_CLOEXEC, 0));
   error_code error(errno, boost::system::system_category());
-  if (own) impl_->acceptor.assign(Protocol(), own.get(), error);
+  Protocol::acceptor acceptor(impl_->loop);
+  if (own) acceptor.assign(Protocol(), own.get(), error);
   if (error) return fail(ErrorKind::internal, "accept on the API socket: " + error.message());
   own.release();
-  async::spawn(impl_->loop.get_executor(), impl_->accept());
-  impl_->context.control.serve_tunnels(
-      [this](transport::OwnedTunnel tunnel, model::Principal principal) {
-        if (impl_->connections.size() >= kConnectionsMax) return;  // closes it
-        async::spawn(
-            impl_->loop.get_executor(),
-            impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)), std::move(principal)));
-      });
+  impl_->listeners.push_back({std::move(acceptor), role});
+  async::spawn(impl_->loop.get_executor(), impl_->accept(impl_->listeners.back()));
   return {};
 }
 
@@ -130,7 +148,7 @@ void ApiServer::stop() {
   impl_->stopped = true;
   impl_->context.control.serve_tunnels(nullptr);
   error_code ignored;  // nothing is left to do if closing fails
-  impl_->acceptor.close(ignored);
+  for (Impl::Listener& listener : impl_->listeners) listener.acceptor.close(ignored);
   impl_->events.end_readers();
   for (Connection* connection : impl_->connections) connection->close();
 }

@@ -1,4 +1,4 @@
-// The Docker Engine API of this node, on a Unix socket.
+// The Docker Engine API of this node, on Unix sockets and on any stream that it is given.
 //
 // Runs one coroutine per connection on the daemon's loop and never blocks it. The server borrows
 // Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on the
@@ -37,7 +37,8 @@ class ApiServer {
   ApiServer& operator=(const ApiServer&) = delete;
 
   // Starts accepting on a listening Unix socket (socket/api_socket.hpp), which stays the caller's.
-  Status serve(int listener);
+  // Whoever can connect to it has `role`.
+  Status serve(int listener, model::Role role);
   // Serves one stream until it ends or stop() is called. The caller has authenticated `principal`,
   // and limits the number of such streams.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);

@@ -37,7 +37,7 @@ class Stream {
   virtual bool is_open() const = 0;
 
   static std::unique_ptr<Stream> over(asio::local::stream_protocol::socket socket);
-  // Requires: the handshake is complete. Either side may have dialled.
+  // The handshake must be complete before the first read or write. Either side may have dialled.
   static std::unique_ptr<Stream> over(std::unique_ptr<transport::TlsStream> tls);
 };
 

@@ -77,10 +77,10 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
 
 std::span<const Route> net_routes() {
   static const Route routes[] = {
-      {"POST", "/skep/v1/net/check", &net_check, Role::read, Fresh::required},
-      {"POST", "/skep/v1/net/audit", &net_audit, Role::read},
+      {"POST", "/skep/v1/net/check", &net_check, Role::deploy, Fresh::required},
+      {"POST", "/skep/v1/net/audit", &net_audit, Role::deploy},
       {"POST", "/skep/v1/session/renew", &renew_session, Role::admin},
-      {"POST", "/skep/v1/net/trace", &net_trace, Role::read, Fresh::required}};
+      {"POST", "/skep/v1/net/trace", &net_trace, Role::deploy, Fresh::required}};
   return routes;
 }
 

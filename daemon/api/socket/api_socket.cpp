@@ -113,7 +113,8 @@ Status ApiSocket::open() {
   if (chown(path.c_str(), static_cast<uid_t>(-1), found ? found->gr_gid : getegid()) != 0) {
     return socket_failure("give " + path + " to group " + settings_.group, errno);
   }
-  if (chmod(path.c_str(), 0660) != 0) return socket_failure("set the mode of " + path, errno);
+  if (chmod(path.c_str(), settings_.mode) != 0)
+    return socket_failure("set the mode of " + path, errno);
   if (!link_) start_keeper();
   return {};
 }

@@ -8,6 +8,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <sys/types.h>
+
 #include <boost/asio/awaitable.hpp>
 #include <string>
 
@@ -22,6 +24,7 @@ class ApiSocket {
     std::string path;    // at most 107 bytes, the kernel's limit
     std::string group;   // the file's group, if it exists; else the owner's
     std::string keeper;  // the path of skep-socket
+    mode_t mode = 0660;  // of the file
   };
 
   explicit ApiSocket(Settings settings) : settings_(std::move(settings)) {}
@@ -31,7 +34,7 @@ class ApiSocket {
   ApiSocket& operator=(const ApiSocket&) = delete;
 
   // Takes the socket over from a keeper, or else creates it and replaces a stale file. Sets the
-  // file's group and its mode, 0660. May block for seconds. Errors: conflict if another daemon
+  // file's group and its mode. May block for seconds. Errors: conflict if another daemon
   // listens or the path is not a socket; invalid if the path is too long.
   Status open();
   // Non-blocking, and owned by this object. Requires: open() has succeeded.

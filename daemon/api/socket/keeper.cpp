@@ -74,12 +74,22 @@ void refuse(Descriptor client) {
   send(client.get(), kRefusal.data(), kRefusal.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
+// Root in a container is this user too, but its task may have the role `read` only.
+bool peer_is_outside_containers(const Descriptor& client) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  std::error_code unreadable;  // then they aren't equivalent
+  return getsockopt(client.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+         fs::equivalent("/proc/" + std::to_string(peer.pid) + "/ns/pid", "/proc/self/ns/pid",
+                        unreadable);
+}
+
 // Reads what `client` has sent. True if it is a skepd, and now has the listening socket.
 bool hand_over(const Descriptor& client) {
   char request[4096];
   const ssize_t size = recv(client.get(), request, sizeof request, MSG_DONTWAIT);
   if (size <= 0 || std::string_view(request, static_cast<size_t>(size)) != kHandoverRequest ||
-      !peer_is_same_user(client.get())) {
+      !peer_is_same_user(client.get()) || !peer_is_outside_containers(client)) {
     return false;
   }
   HandoverMessage message;

@@ -78,6 +78,12 @@ struct Encoder {
     auto* out = kIsSecret<File> ? to->mutable_remove_secret() : to->mutable_remove_config();
     out->set_id(codec::encode_id(from.id));
   }
+  void operator()(const AddUser& from) {
+    codec::encode(from.added.user, to->mutable_add_user()->mutable_user());
+    to->mutable_add_user()->set_root_pem(from.added.root_pem);
+    to->mutable_add_user()->set_root_key_pem(from.added.root_key_pem);
+  }
+  void operator()(const RemoveUser& from) { to->set_remove_user(from.name); }
   void operator()(const AdmitNode& from) {
     model::Node row;
     row.id = from.node;
@@ -205,6 +211,13 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
       return decode_file<model::Secret>(from.update_secret());
     case rpc::ForwardRequest::kRemoveSecret:
       return decode_file<model::Secret>(from.remove_secret());
+    case rpc::ForwardRequest::kAddUser: {
+      const rpc::AddUserWrite& add = from.add_user();
+      SKEP_TRY_ASSIGN(model::User user, codec::decode(add.user()));
+      return AddUser{{std::move(user), add.root_pem(), add.root_key_pem()}};
+    }
+    case rpc::ForwardRequest::kRemoveUser:
+      return RemoveUser{from.remove_user()};
     case rpc::ForwardRequest::kAdmitNode:
       return decode_admitted(from.admit_node());
     case rpc::ForwardRequest::kJoinGroup: {

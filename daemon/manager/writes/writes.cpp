@@ -108,6 +108,12 @@ struct Performer {
   Result<std::string> operator()(const RemoveFile<File>& write) {
     return nothing(planner::remove_file<File>(draft, write.id));
   }
+  Result<std::string> operator()(const AddUser& write) {
+    return nothing(planner::add_user(draft, write.added));
+  }
+  Result<std::string> operator()(const RemoveUser& write) {
+    return nothing(planner::remove_user(draft, write.name));
+  }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,
                         write.certificate_expires_at, write.issuer);
@@ -169,6 +175,7 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 }
 
 Status readable_by_all(const Write& write, const store::View& view) {
+  if (std::holds_alternative<AddUser>(write)) return planner::users_are_readable(view);
   if (const auto* create = std::get_if<CreateService>(&write)) {
     return planner::spec_is_readable(view, create->spec);
   }

@@ -17,6 +17,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/planner/requests.hpp"
+#include "core/planner/user_requests.hpp"
 #include "core/raft/types.hpp"
 #include "core/store/draft.hpp"
 
@@ -79,6 +80,12 @@ template <class File>
 struct RemoveFile {
   store::IdOf<File> id;
 };
+struct AddUser {
+  planner::NewUser added;
+};
+struct RemoveUser {
+  std::string name;
+};
 struct AdmitNode {
   model::NodeId node;
   model::NodeRole role = model::NodeRole::worker;
@@ -100,9 +107,10 @@ struct LeaveGroup {
 
 #define SKEP_FILE_WRITES(Type, noun) \
   , CreateFile<model::Type>, UpdateFile<model::Type>, RemoveFile<model::Type>
-using Write = std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService,
-                           RemoveService, AdmitNode, JoinGroup, LeaveGroup, RollbackService,
-                           CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+using Write =
+    std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
+                 AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, RollbackService,
+                 CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // The leader's state that isn't in the rows.

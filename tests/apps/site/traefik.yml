@@ -19,6 +19,7 @@ services:
       - /var/run/docker.sock:/var/run/docker.sock:ro
     deploy:
       mode: global
+      labels: {skep.api: read}
       placement: {constraints: [node.role == manager]}
 
   proxy:

@@ -111,6 +111,9 @@ class FakeContainers final : public agent::Containers {
 
   std::vector<Found> list() const override { return world_.containers; }
   Result<Found> find(std::string_view reference) const override {
+    for (const Found& container : world_.containers) {
+      if (container->id == reference) return container;
+    }
     return fail(ErrorKind::not_found, "No such container: " + std::string(reference));
   }
   asio::awaitable<Result<bool>> stop(std::string, std::string,
@@ -130,6 +133,7 @@ class FakeContainers final : public agent::Containers {
   Result<std::string> exec_create(agent::ExecConfig) override { return fail(not_here()); }
   Result<agent::ExecState> exec_inspect(std::string_view) const override {
     agent::ExecState state;
+    state.config.container_id = "c1";
     state.config.attach_stdin = state.config.tty = true;
     return state;
   }
@@ -220,6 +224,7 @@ T run(boost::asio::io_context& loop, asio::awaitable<T> body) {
 
 Options options_of_test() {
   Options options;
+  options.silence_max = std::chrono::milliseconds(500);
   options.now = [] { return model::WallTime{1'700'000'000'000'000'000}; };
   return options;
 }

@@ -1,5 +1,8 @@
-// A connection with unread client data ends with EOF, not a reset.
+// A connection with unread client data ends with EOF, not a reset. A request that is forbidden
+// or stalls isn't waited for.
 // SPDX-License-Identifier: Apache-2.0
+#include <boost/asio/read.hpp>
+#include <boost/asio/write.hpp>
 #include <catch2/catch.hpp>
 
 #include "tests/unit/api/api_world.hpp"
@@ -42,6 +45,30 @@ TEST_CASE("a request rejected before it is fully read gets the reason") {
   const std::string answer = world.ask_over_socket("no HTTP\r\n\r\n" + kMore);
   CHECK(answer.find("not an HTTP request") != std::string::npos);
   CHECK(answer.ends_with("}"));
+}
+
+TEST_CASE("a request that its role may not send is refused before its body is read") {
+  ApiWorld world;
+  world.principal = {"user:ann", model::Role::read};
+  const std::string answer = world.ask_over_socket(
+      "POST /skep/v1/snapshot/restore HTTP/1.1\r\nExpect: 100-continue\r\n"
+      "Content-Length: 900000000\r\n\r\nGET /_ping HTTP/1.1\r\n\r\n");
+  CHECK(answer.starts_with("HTTP/1.1 403 "));
+  CHECK(answer.ends_with("has the role read\"}"));  // the body isn't taken for a request
+}
+
+TEST_CASE("a request that stops halfway is refused, although its client stays") {
+  const std::string half = GENERATE(as<std::string>(), "GET /_ping HTTP/1.1\r\nHo",
+                                    "POST /auth HTTP/1.1\r\nContent-Length: 9\r\n\r\n{");
+  ApiWorld world;
+  auto client = world.connect();
+  asio::write(client, asio::buffer(half));
+  std::string answer;
+  asio::async_read(client, asio::dynamic_buffer(answer),
+                   [&](const boost::system::error_code&, size_t) { client.close(); });
+  world.loop().restart();
+  world.loop().run();
+  CHECK(after_head(answer) == "{\"message\":\"the rest of the request didn't arrive\"}");
 }
 
 }  // namespace

@@ -103,7 +103,13 @@ TEST_CASE("a service from 0.5 keeps the machine's socket until its container cha
   CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
 }
 
-TEST_CASE("the label skep.api changes the template, and has one value") {
+TEST_CASE("a service from 0.5 loses the machine's socket with the label skep.api=read") {
+  SocketWorld world(service_binding("/run/docker.sock"));
+  world.update(R"("Labels":{"skep.api":"read"},)");
+  CHECK(world.stored().task.maps_docker_paths);
+}
+
+TEST_CASE("the label skep.api changes the template, and has two values") {
   model::ServiceSpec spec = service_binding("/run/docker.sock");
   spec.task.maps_docker_paths = true;
   SocketWorld world(spec);
@@ -111,8 +117,12 @@ TEST_CASE("the label skep.api changes the template, and has one value") {
   CHECK((world.stored().task == spec.task));
   world.update(R"("Labels":{"skep.api":"host"},)");
   CHECK_FALSE(world.stored().task.maps_docker_paths);
+  world.update(R"("Labels":{"skep.api":"read"},)");
+  CHECK(world.stored().task.maps_docker_paths);
+  CHECK(world.stored().task.reads_api_only);
+  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::operations);
   CHECK(world.update(R"("Labels":{"skep.api":"Docker"},)") ==
-        "400 Labels: label 'skep.api' is 'Docker'; expected host");
+        "400 Labels: label 'skep.api' is 'Docker'; expected host or read");
 }
 
 }  // namespace

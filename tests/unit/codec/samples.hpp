@@ -40,6 +40,9 @@ inline model::Cluster cluster() {
   c.last_published_port = 30002;
   c.blocked_nodes = {{{{3, 4}}, {99}}};
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
+  c.users = {{"alice", model::Role::deploy, "digest", {98}}};
+  c.user_root_pem = "users' root";
+  c.user_root_key_pem = "users' key";
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;
@@ -132,6 +135,7 @@ inline model::ServiceSpec service_spec() {
   s.task.cluster_log_driver = model::LogDriver{"syslog", {{"tag", "x"}}};
   s.task.force_update = 3;
   s.task.maps_docker_paths = true;
+  s.task.reads_api_only = true;
   s.task.host_ports = {kPort};
   s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true, true}};
   s.task.runtime = "container";

@@ -113,6 +113,8 @@ TEST_CASE("every write round-trips through the wire format") {
       AdmitNode{id, NodeRole::manager, model::NodeAvailability::pause, {99}, {"subject", "key"}},
       JoinGroup{id, "10.0.0.9:2377", RaftId{3}, model::FeatureLevel{5}},
       LeaveGroup{id},
+      AddUser{{{"alice", model::Role::admin, "digest", {7}}, "root", "key"}},
+      RemoveUser{"alice"},
       RollbackService{service_id, 44},
       CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}, true},
       RemoveNetwork{{{11, 12}}},

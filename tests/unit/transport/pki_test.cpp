@@ -180,7 +180,9 @@ TEST_CASE("the old root's certificates are valid while both are trusted, and not
                                 made.key_pem));
 }
 
-TEST_CASE("without the cross-signed certificate, the old root doesn't verify the new root's certificates") {
+TEST_CASE(
+    "without the cross-signed certificate, the old root doesn't verify the new root's "
+    "certificates") {
   TwoRoots two;
   const NodeCredentials made = two.b.node(5, model::NodeRole::worker);
   CHECK_FALSE(check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
@@ -279,4 +281,18 @@ TEST_CASE("a certificate is valid even if its lifetime or its root lasts for cen
   const Result<NodeCredentials> made = make_credentials(world.root, order, wall_now());
   REQUIRE(made);
   CHECK(made->identity.expires_at > wall_now() + std::chrono::days(89));
+}
+
+TEST_CASE("a certificate for the API is no node's, even if the nodes' root signs it") {
+  const model::WallTime now{1'700'000'000'000'000'000};
+  const Result<KeyAndCertificate> root = make_root(now);
+  REQUIRE(root);
+  const std::string name = model::NodeId{{1, 5}}.str();
+  for (const auto& hosts :
+       {std::vector<std::string>(), std::vector<std::string>{"a.example", "192.0.2.1", "::1"}}) {
+    const Result<KeyAndCertificate> made = make_api_certificate(*root, name, hosts, now);
+    REQUIRE(made);
+    CHECK_FALSE(identity_of(made->certificate_pem));
+    CHECK_FALSE(check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));
+  }
 }

@@ -1,0 +1,131 @@
+// `skep user`: the people and programs that may use the API over TCP.
+//
+// `add` writes the archive that `docker context import` reads. It holds the only copy of the user's
+// key, so the file is created before the user is, for its owner only, and never replaces another.
+// SPDX-License-Identifier: Apache-2.0
+#include <archive.h>
+#include <archive_entry.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/values.hpp"
+#include "core/model/roles.hpp"
+#include "core/model/time_text.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr char kUsersPath[] = "/skep/v1/users";
+
+// `issued` is the daemon's answer.
+Status write_docker_context(int file, const std::string& name, const Json& issued) {
+  Json meta = {{"Name", name}, {"Metadata", Json::object()}};
+  meta["Endpoints"]["docker"] = {{"Host", text_at(issued, "/Host")}, {"SkipTLSVerify", false}};
+  const std::pair<const char*, std::string> members[] = {
+      {"meta.json", compact(meta)},
+      {"tls/docker/ca.pem", text_at(issued, "/CA")},
+      {"tls/docker/cert.pem", text_at(issued, "/Certificate")},
+      {"tls/docker/key.pem", text_at(issued, "/Key")}};
+  const std::unique_ptr<archive, decltype(&archive_write_free)> tar(archive_write_new(),
+                                                                    &archive_write_free);
+  bool good = archive_write_set_format_ustar(tar.get()) == ARCHIVE_OK &&
+              archive_write_open_fd(tar.get(), file) == ARCHIVE_OK;
+  for (const auto& [path, text] : members) {
+    const std::unique_ptr<archive_entry, decltype(&archive_entry_free)> entry(archive_entry_new(),
+                                                                              &archive_entry_free);
+    archive_entry_set_pathname(entry.get(), path);
+    archive_entry_set_mode(entry.get(), AE_IFREG | 0600);
+    archive_entry_set_size(entry.get(), static_cast<la_int64_t>(text.size()));
+    good = good && archive_write_header(tar.get(), entry.get()) == ARCHIVE_OK &&
+           archive_write_data(tar.get(), text.data(), text.size()) >= 0;
+  }
+  if (good && archive_write_close(tar.get()) == ARCHIVE_OK) return {};
+  return fail(ErrorKind::internal, std::string("can't write the context (") +
+                                       std::strerror(archive_errno(tar.get())) + "); remove user " +
+                                       name + " and add it again");
+}
+
+void add_user_add(const Command& group, const Session& session) {
+  struct Options {
+    std::optional<std::string> role;
+    std::optional<std::string> output;
+  };
+  const Command command = group.command("add", "Add a user, and write a docker context for it",
+                                        {.usage = "NAME", .min = 1, .max = 1});
+  Options& options = command.own<Options>();
+  command.text("--role", options.role, "string", "read, deploy or admin (required)");
+  command.text("-o,--output", options.output, "string",
+               "The file to create (default NAME.dockercontext)");
+  command.run([&](const Words& words) -> Result<int> {
+    const std::string& name = words[0];
+    SKEP_TRY(model::validate_user_name(name));
+    if (!model::parse_role(options.role.value_or(""))) {
+      return fail(ErrorKind::invalid, "--role must be read, deploy or admin");
+    }
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    const std::string path = options.output.value_or(name + ".dockercontext");
+    const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (!file)
+      return fail(ErrorKind::invalid, "can't create " + path + ": " + std::strerror(errno));
+    const Result<Json> issued =
+        daemon.post(std::string(kUsersPath) + "/" + name + "?role=" + *options.role);
+    const Status written =
+        issued ? write_docker_context(file.get(), name, *issued) : Status(fail(issued.error()));
+    if (!written) ::unlink(path.c_str());
+    SKEP_TRY(written);
+    std::printf("%s holds the key of %s. To use it:\n\n    docker context import skep-%s %s\n",
+                path.c_str(), name.c_str(), name.c_str(), path.c_str());
+    return 0;
+  });
+}
+
+void add_user_list(const Command& group, const Session& session) {
+  const Command command = group.command("ls", "List users", {}).alias("list");
+  ListingOptions& options = command.own<ListingOptions>();
+  command.flag("-q,--quiet", options.quiet, "Only display names");
+  command.text("--format", options.format, "string",
+               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.run([&](const Words&) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    SKEP_TRY_ASSIGN(const Json users, daemon.get(kUsersPath));
+    std::vector<Json> rows(users.begin(), users.end());
+    for (Json& row : rows) {
+      const auto created = model::parse_time(text_at(row, "/CreatedAt")).value_or(now());
+      row["CreatedAt"] = human_duration(now() - created) + " ago";
+      row["ID"] = text_at(row, "/Name");
+    }
+    const std::vector<Column> columns = {
+        {"NAME", "Name"}, {"ROLE", "Role"}, {"CREATED", "CreatedAt"}};
+    SKEP_TRY(print_listing(columns, rows, options));
+    return 0;
+  });
+}
+
+}  // namespace
+
+void add_user_commands(Command root, const Session& session) {
+  const Command group = root.group("user", "Manage the users of the API's TCP listener");
+  add_user_add(group, session);
+  add_user_list(group, session);
+  const Command command =
+      group
+          .command("rm", "Remove users, and end their connections",
+                   {.usage = "NAME [NAME...]", .min = 1, .max = Positionals::kAnyNumber})
+          .alias("remove");
+  command.run([&](const Words& names) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    return remove_each(daemon, kUsersPath, names);
+  });
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,87 @@
+// Where it is practical, the rules name what is harmless, so that a new setting starts out refused.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/roles.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "core/model/log_drivers.hpp"
+#include "core/model/networks.hpp"
+#include "core/model/validate.hpp"
+
+namespace skep::model {
+namespace {
+
+constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
+// skep.api only says what binds get, and binds are refused anyway.
+constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel,
+                                        kApiLabel};
+
+}  // namespace
+
+void hide_from(Role role, ContainerSpec& container) {
+  if (role != Role::read) return;
+  container.env.clear();
+  for (Mount& mount : container.mounts) {
+    if (mount.volume && mount.volume->driver) mount.volume->driver->options.clear();
+  }
+}
+
+// Not only `device`: each driver has its own way to name a path of the machine.
+std::string_view host_access(const std::map<std::string, std::string>& volume_options) {
+  return volume_options.empty() ? "" : "an option of a volume's driver";
+}
+
+std::string_view host_access(const ContainerSpec& container) {
+  for (const Mount& mount : container.mounts) {
+    if (mount.type != MountType::volume && mount.type != MountType::tmpfs) return "a bind";
+    if (!mount.volume || !mount.volume->driver) continue;
+    const std::string_view option = host_access(mount.volume->driver->options);
+    if (!option.empty()) return option;
+  }
+  if (!container.capability_add.empty()) return "an added capability";
+  if (container.oom_score_adj < 0) return "a negative OomScoreAdj";
+  Privileges rest = container.privileges;
+  rest.no_new_privileges = false;
+  if (rest.seccomp == SeccompMode::builtin) rest.seccomp = SeccompMode::unset;
+  if (rest.apparmor == AppArmorMode::builtin) rest.apparmor = AppArmorMode::unset;
+  return rest == Privileges() ? "" : "a change to seccomp, AppArmor or SELinux";
+}
+
+std::string_view host_access(const ServiceSpec& service) {
+  const TaskSpec& task = service.task;
+  if (joins(task, kHostNetwork)) return "the host network";
+  if (is_chosen(task.log_driver)) {
+    // The node would write the container's output, as root, to any socket or address.
+    const Result<LogSettings> logs = log_settings(log_driver_of(task));
+    if (!logs || logs->server) return "a log driver that sends to a server";
+  }
+  for (const auto& label : service.labels) {
+    const std::string_view key = label.first;
+    if (key.starts_with("skep.") && std::ranges::count(kHarmlessLabels, key) == 0) {
+      return "this skep label";
+    }
+  }
+  return host_access(task.container);
+}
+
+Status admin_only(const Principal& principal, std::string_view what) {
+  if (what.empty() || principal.role == Role::admin) return {};
+  return fail(ErrorKind::denied, std::string(what) + " needs the role admin, but " +
+                                     principal.name + " has the role " +
+                                     std::string(role_name(principal.role)));
+}
+
+Status validate_user_name(std::string_view name) {
+  constexpr std::string_view kAllowed =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
+  if (!name.empty() && name.size() <= kUserNameMax && name.front() != '.' && name.front() != '-' &&
+      name.find_first_not_of(kAllowed) == std::string_view::npos) {
+    return {};
+  }
+  return fail(ErrorKind::invalid,
+              "a user's name has 1 to 64 letters, digits, '_', '.' or '-', and doesn't begin with "
+              "'.' or '-'");
+}
+
+}  // namespace skep::model

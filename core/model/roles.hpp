@@ -1,0 +1,37 @@
+// What the roles `read` and `deploy` may not see or ask for within a request that their role allows.
+//
+// A route's permission isn't enough: a service with a bind of "/" is root on every node, and an
+// environment holds passwords. So handlers pass what they show through hide_from(), and what they
+// store through a check. Pure; any thread.
+//
+// The rules: docs/access.md#roles
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "core/model/objects.hpp"
+#include "core/model/principal.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::model {
+
+// For `read`, removes the environment and the options of volumes, which often hold passwords.
+void hide_from(Role role, ContainerSpec& container);
+
+// The first setting that reaches beyond the container, as a noun: "a bind". Empty if there is none.
+std::string_view host_access(const ContainerSpec& container);
+// The same for all of a service, including its networks, its log driver and its labels.
+std::string_view host_access(const ServiceSpec& service);
+// The same for the options of a volume's driver.
+std::string_view host_access(const std::map<std::string, std::string>& volume_options);
+
+// Returns `denied`, naming `what`, unless `what` is empty or the principal is an administrator.
+Status admin_only(const Principal& principal, std::string_view what);
+
+// Errors: invalid.
+Status validate_user_name(std::string_view name);
+
+}  // namespace skep::model

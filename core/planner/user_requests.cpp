@@ -1,0 +1,56 @@
+// Both requests rewrite the cluster's row.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/user_requests.hpp"
+
+#include <algorithm>
+
+#include "core/model/roles.hpp"
+#include "core/planner/feature_level.hpp"
+
+namespace skep::planner {
+
+Status users_are_readable(const store::View& view) {
+  return needs_level(view, model::FeatureLevel::operations, "a user");
+}
+
+Status add_user(store::Draft& draft, const NewUser& added) {
+  if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
+  SKEP_TRY(users_are_readable(draft));
+  const std::string& name = added.user.name;
+  SKEP_TRY(model::validate_user_name(name));
+  model::Cluster cluster = *draft.cluster();
+  if (std::ranges::count(cluster.users, name, &model::User::name) > 0) {
+    return fail(ErrorKind::conflict, "user " + name + " already exists");
+  }
+  if (cluster.users.size() >= kUsersMax) {
+    return fail(ErrorKind::exhausted,
+                "a cluster can have " + std::to_string(kUsersMax) + " users at most");
+  }
+  if (cluster.users.empty()) {
+    cluster.user_root_pem = added.root_pem;
+    cluster.user_root_key_pem = added.root_key_pem;
+  }
+  if (cluster.user_root_pem != added.root_pem || cluster.user_root_key_pem.empty()) {
+    return fail(ErrorKind::conflict, "another user was added or removed just now; try again");
+  }
+  cluster.users.push_back(added.user);
+  draft.put(std::move(cluster));
+  return {};
+}
+
+Status remove_user(store::Draft& draft, const std::string& name) {
+  if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
+  model::Cluster cluster = *draft.cluster();
+  if (std::erase_if(cluster.users, [&](const model::User& user) { return user.name == name; }) ==
+      0) {
+    return fail(ErrorKind::not_found, "user " + name + " not found");
+  }
+  if (cluster.users.empty()) {
+    cluster.user_root_pem.clear();
+    cluster.user_root_key_pem.clear();
+  }
+  draft.put(std::move(cluster));
+  return {};
+}
+
+}  // namespace skep::planner

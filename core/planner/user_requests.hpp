@@ -1,0 +1,35 @@
+// Requests for the users of the API's TLS listener, implemented as changes to a draft.
+//
+// The users have a root certificate of their own, which has nothing to do with the nodes' root. It
+// comes with the first user and goes with the last (docs/decisions/0051-users-have-their-own-root.md).
+// An error leaves the draft unchanged.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+inline constexpr size_t kUsersMax = 256;  // they are part of the cluster's row
+
+struct NewUser {
+  model::User user;
+  std::string root_pem;      // the root that signed the user's certificate
+  std::string root_key_pem;  // only if that root is new; secret
+};
+
+// Whether all managers can store users. Errors: those of needs_level().
+Status users_are_readable(const store::View& view);
+
+// Errors: invalid (the name), conflict (the name is taken, or the root has changed since the
+// certificate was signed), exhausted, and those of users_are_readable().
+Status add_user(store::Draft& draft, const NewUser& added);
+
+// Errors: not_found.
+Status remove_user(store::Draft& draft, const std::string& name);
+
+}  // namespace skep::planner

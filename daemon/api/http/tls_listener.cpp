@@ -1,0 +1,251 @@
+// One timer enforces everything that ends a connection from outside. It reads the store instead of
+// following events, so it also notices a restored snapshot, a demotion and a lost log.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/http/tls_listener.hpp"
+
+#include <fmt/format.h>
+#include <netinet/tcp.h>
+
+#include <algorithm>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/use_awaitable.hpp>
+
+#include "daemon/api/http/routing.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::api {
+namespace {
+
+using boost::system::error_code;
+
+constexpr uint16_t kTlsPort = 2376;  // Docker's
+constexpr std::chrono::milliseconds kUserCheckPeriod{100};
+constexpr std::chrono::seconds kCatchUpPeriod{1};
+constexpr std::chrono::seconds kBehindMax{10};    // outlasts an election
+constexpr std::chrono::seconds kStrangerMax{20};  // for a handshake, catching up and a refusal
+constexpr transport::SlotLimits kStrangerSlots{256, 64, 8, std::chrono::milliseconds(2000)};
+constexpr transport::SlotLimits kUserSlots{1024, 256, 16, std::nullopt};
+
+// Null if there is none.
+const model::User* user_with(const store::Row<model::Cluster>& cluster, const std::string& digest) {
+  if (!cluster) return nullptr;
+  const auto found = std::ranges::find(cluster->users, digest, &model::User::certificate_digest);
+  return found == cluster->users.end() ? nullptr : &*found;
+}
+
+// Notices a vanished machine after a minute. Unlike watch_for_loss(), it lets a client stop
+// reading, as `docker logs | less` does.
+bool keep_alive(asio::ip::tcp::socket& socket) {
+  const auto set = [&](int level, int name, int value) {
+    return ::setsockopt(socket.native_handle(), level, name, &value, sizeof value) == 0;
+  };
+  return set(IPPROTO_TCP, TCP_NODELAY, 1) && set(SOL_SOCKET, SO_KEEPALIVE, 1) &&
+         set(IPPROTO_TCP, TCP_KEEPIDLE, 30) && set(IPPROTO_TCP, TCP_KEEPINTVL, 10) &&
+         set(IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+// Answers any request with `error`, without parsing it. Go's clients drop an answer that arrives
+// before they have asked.
+asio::awaitable<void> turn_away(Stream& stream, Error error) {
+  char first = 0;
+  if (co_await stream.read_some(asio::buffer(&first, 1)) == 0) co_return;
+  const Response response = error_response(error);
+  const std::string text = fmt::format(
+      "HTTP/1.1 {} Refused\r\nContent-Type: application/json\r\nConnection: close\r\n"
+      "Content-Length: {}\r\n\r\n{}",
+      response.status, response.body.size(), response.body);
+  if (co_await stream.write(text)) co_await stream.linger();
+}
+
+Result<asio::ip::tcp::endpoint> listen_endpoint(const Options& options) {
+  const Result<transport::HostPort> parts = transport::parse_host_port(options.listen, kTlsPort);
+  error_code error;
+  const asio::ip::address address = asio::ip::make_address(parts ? parts->host : "", error);
+  if (!parts || error) {
+    return fail(ErrorKind::invalid,
+                "api.listen: '" + options.listen + "' is not an address such as 0.0.0.0:2376");
+  }
+  return asio::ip::tcp::endpoint(address, parts->port);
+}
+
+}  // namespace
+
+Result<std::vector<transport::HostPort>> listener_addresses(const Options& options,
+                                                            const manager::Control& control) {
+  if (options.listen.empty()) {
+    return fail(ErrorKind::precondition,
+                "this manager has no TCP listener: set `listen` under [api] in its skepd.toml");
+  }
+  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, listen_endpoint(options));
+  std::vector<std::string> hosts = options.names;
+  if (!endpoint.address().is_unspecified()) hosts.push_back(endpoint.address().to_string());
+  hosts.insert(hosts.end(),
+               {control.membership().node_address, options.hostname, "localhost", "127.0.0.1"});
+  std::vector<transport::HostPort> addresses;
+  for (const std::string& host : hosts) {
+    if (!host.empty()) addresses.push_back({host, endpoint.port()});
+  }
+  return addresses;
+}
+
+TlsListener::TlsListener(asio::io_context& loop, manager::Control& control, ApiServer& server,
+                         Options options)
+    : loop_(loop),
+      control_(control),
+      server_(server),
+      options_(std::move(options)),
+      acceptor_(loop),
+      strangers_(kStrangerSlots),
+      users_(kUserSlots),
+      log_([](std::string_view line) { base::log_info("api", line); }) {}
+
+Status TlsListener::start() {
+  if (options_.listen.empty()) return {};
+  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, listen_endpoint(options_));
+  error_code error;
+  acceptor_.open(endpoint.protocol(), error);
+  if (!error) acceptor_.set_option(asio::socket_base::reuse_address(true), error);
+  if (!error) acceptor_.bind(endpoint, error);
+  if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
+  if (error) {
+    return fail(ErrorKind::unavailable,
+                "api.listen: can't listen on " + options_.listen + ": " + error.message());
+  }
+  async::spawn(loop_.get_executor(), accept());
+  async::spawn(loop_.get_executor(), keep_up());
+  async::spawn(loop_.get_executor(), close_unwanted());
+  return {};
+}
+
+void TlsListener::stop() {
+  error_code ignored;  // nothing is left to do if closing fails
+  acceptor_.close(ignored);
+  for (const auto& client : clients_) client.first->close();
+}
+
+asio::awaitable<void> TlsListener::accept() {
+  while (acceptor_.is_open()) {
+    asio::ip::tcp::socket socket(loop_);
+    error_code error;
+    co_await acceptor_.async_accept(socket, asio::redirect_error(asio::use_awaitable, error));
+    if (!error) async::spawn(loop_.get_executor(), serve(std::move(socket)));
+    // Out of descriptors, usually: without the pause this would spin.
+    if (error) co_await async::sleep_for(kUserCheckPeriod);
+  }
+}
+
+store::Row<model::Cluster> TlsListener::cluster() const {
+  const store::Store* state = control_.store();
+  return state ? state->cluster() : nullptr;
+}
+
+// The server's key lives in memory only. Clients trust the root, so a new key costs them nothing.
+Result<transport::TlsContext> TlsListener::tls_context() {
+  const store::Row<model::Cluster> row = cluster();
+  if (!row) return fail(ErrorKind::precondition, "this node is not a running manager");
+  if (row->users.empty()) return fail(ErrorKind::precondition, "the cluster has no users");
+  SKEP_TRY_ASSIGN(const auto addresses, listener_addresses(options_, control_));
+  std::vector<std::string> hosts;
+  std::string wanted = row->user_root_pem;
+  for (const transport::HostPort& address : addresses) {
+    hosts.push_back(address.host);
+    wanted += " " + address.host;
+  }
+  if (wanted == context_made_for_) return context_;
+  const transport::KeyAndCertificate root{row->user_root_key_pem, row->user_root_pem};
+  SKEP_TRY_ASSIGN(const transport::KeyAndCertificate own,
+                  transport::make_api_certificate(root, "skep-api", hosts, options_.now()));
+  transport::NodeCredentials credentials;
+  credentials.root_pem = root.certificate_pem;
+  credentials.certificate_pem = own.certificate_pem;
+  credentials.key_pem = own.key_pem;
+  SKEP_TRY_ASSIGN(context_, transport::server_context(credentials));
+  context_made_for_ = std::move(wanted);
+  return context_;
+}
+
+asio::awaitable<void> TlsListener::serve(asio::ip::tcp::socket socket) {
+  error_code gone;
+  const std::string source = socket.remote_endpoint(gone).address().to_string();
+  if (gone || !keep_alive(socket) || !acceptor_.is_open()) co_return;
+  const auto note = [&](const std::string& why) { log_.write("refused " + source + ": " + why); };
+  const Result<transport::TlsContext> context = tls_context();
+  if (!context) {
+    note(context.error().message);
+    co_return;
+  }
+  auto owned = std::make_unique<transport::TlsStream>(std::move(socket), **context);
+  transport::TlsStream& tls = *owned;
+  std::unique_ptr<Stream> stream = Stream::over(std::move(owned));
+  Stream* const key = stream.get();
+  const auto evict = [key] { key->close(); };
+  const auto as_stranger = strangers_.acquire(source, base::mono_time(), evict);
+  if (!as_stranger) co_return;
+  clients_[key].since = base::mono_time();
+
+  Result<model::User> user = co_await async::catching(identify(tls));
+  std::optional<transport::ConnectionSlots::Id> as_user;
+  if (user) as_user = users_.acquire(user->name, base::mono_time(), evict);
+  if (user && !as_user)
+    user = fail(ErrorKind::unavailable, "user " + user->name + " has too many connections");
+  if (!user) {
+    note(user.error().message);
+    if (SSL_is_init_finished(tls.native_handle()) == 1) co_await turn_away(*stream, user.error());
+  }
+  strangers_.release(*as_stranger);
+  if (user) {
+    clients_[key].certificate_digest = user->certificate_digest;
+    model::Principal principal{"user:" + user->name, user->role};
+    co_await server_.serve(std::move(stream), std::move(principal));
+    users_.release(*as_user);
+  }
+  clients_.erase(key);
+}
+
+asio::awaitable<Result<model::User>> TlsListener::identify(transport::TlsStream& tls) {
+  error_code error;
+  co_await tls.async_handshake(asio::ssl::stream_base::server,
+                               asio::redirect_error(asio::use_awaitable, error));
+  if (error) co_return fail(ErrorKind::unauthenticated, "no TLS handshake: " + error.message());
+  SKEP_CO_TRY_ASSIGN(const std::string digest, transport::peer_digest(tls));
+  SKEP_CO_TRY(co_await catch_up());
+  const store::Row<model::Cluster> row = cluster();
+  if (const model::User* user = user_with(row, digest)) co_return *user;
+  co_return fail(ErrorKind::unauthenticated, "the user of this certificate was removed");
+}
+
+asio::awaitable<Status> TlsListener::catch_up() {
+  const base::MonoTime asked_at = base::mono_time();
+  SKEP_CO_TRY(co_await control_.fresh());
+  caught_up_at_ = std::max(caught_up_at_, asked_at);
+  co_return Status();
+}
+
+asio::awaitable<void> TlsListener::keep_up() {
+  while (acceptor_.is_open()) {
+    if (!clients_.empty()) {
+      const Status caught_up = co_await async::catching(catch_up());
+      if (!caught_up) log_.write("can't confirm the users: " + caught_up.error().message);
+    }
+    co_await async::sleep_for(kCatchUpPeriod);
+  }
+}
+
+asio::awaitable<void> TlsListener::close_unwanted() {
+  while (acceptor_.is_open()) {
+    co_await async::sleep_for(kUserCheckPeriod);
+    if (clients_.empty() || !acceptor_.is_open()) continue;
+    const base::MonoTime now = base::mono_time();
+    const store::Row<model::Cluster> row = now - caught_up_at_ <= kBehindMax ? cluster() : nullptr;
+    for (const auto& [stream, client] : clients_) {
+      const std::string& digest = client.certificate_digest;
+      if (digest.empty() ? now - client.since > kStrangerMax : !user_with(row, digest)) {
+        stream->close();
+      }
+    }
+  }
+}
+
+}  // namespace skep::api

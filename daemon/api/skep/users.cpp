@@ -1,0 +1,87 @@
+// skep's own endpoints for the users of the TLS listener.
+//
+//   GET    /skep/v1/users               [{"Name", "Role", "CreatedAt"}..]
+//   POST   /skep/v1/users/NAME?role=    {"Host", "CA", "Certificate", "Key"}
+//   DELETE /skep/v1/users/NAME
+//
+// The answer to POST is the only copy of the user's key. The cluster keeps just a digest of the
+// certificate.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "core/model/roles.hpp"
+#include "core/model/time_text.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/http/tls_listener.hpp"
+#include "daemon/transport/pki.hpp"
+
+namespace skep::api {
+namespace {
+
+asio::awaitable<Result<Response>> list_users(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const store::Row<model::Cluster> cluster = store->cluster();
+  nlohmann::json list = nlohmann::json::array();
+  for (const model::User& user : cluster->users) {
+    nlohmann::json& row = list.emplace_back();
+    row["Name"] = user.name;
+    row["Role"] = std::string(model::role_name(user.role));
+    row["CreatedAt"] = model::time_text(user.created_at);
+  }
+  co_return Response::json(list.dump());
+}
+
+// Fills in `added`, and returns the answer for the client.
+Result<std::string> issue_user(const Context& context, const Request& request,
+                               planner::NewUser& added) {
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  const std::string& name = request.parameter("name");
+  SKEP_TRY(model::validate_user_name(name));
+  const std::optional<Role> role = model::parse_role(request.query_value("role"));
+  if (!role) return fail(ErrorKind::invalid, "the role must be read, deploy or admin");
+  SKEP_TRY_ASSIGN(const auto addresses, listener_addresses(context.options, context.control));
+  const model::WallTime now = context.options.now();
+  const store::Row<model::Cluster> cluster = store->cluster();
+  transport::KeyAndCertificate root{cluster->user_root_key_pem, cluster->user_root_pem};
+  if (cluster->users.empty()) {
+    SKEP_TRY_ASSIGN(root, transport::make_root(now));
+    added.root_key_pem = root.key_pem;
+  }
+  added.root_pem = root.certificate_pem;
+  SKEP_TRY_ASSIGN(const auto made, transport::make_api_certificate(root, name, {}, now));
+  SKEP_TRY_ASSIGN(const auto digest, transport::certificate_digest(made.certificate_pem));
+  added.user = {name, *role, std::string(digest.begin(), digest.end()), now};
+  nlohmann::json json;
+  json["Host"] = "tcp://" + addresses.front().str();
+  json["CA"] = root.certificate_pem;
+  json["Certificate"] = made.certificate_pem;
+  json["Key"] = made.key_pem;
+  return json.dump();
+}
+
+asio::awaitable<Result<Response>> create_user(Context& context, const Request& request, Exchange&) {
+  manager::AddUser add;
+  SKEP_CO_TRY_ASSIGN(std::string issued, issue_user(context, request, add.added));
+  SKEP_CO_TRY(co_await context.control.write(std::move(add)));
+  co_return Response::json(std::move(issued), 201);
+}
+
+asio::awaitable<Result<Response>> delete_user(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  const manager::RemoveUser remove{request.parameter("name")};
+  SKEP_CO_TRY(co_await context.control.write(remove));
+  co_return Response::empty(204);
+}
+
+}  // namespace
+
+std::span<const Route> user_routes() {
+  static const Route routes[] = {
+      {"GET", "/skep/v1/users", &list_users, Role::admin, Fresh::required},
+      {"POST", "/skep/v1/users/{name}", &create_user, Role::admin, Fresh::required},
+      {"DELETE", "/skep/v1/users/{name}", &delete_user, Role::admin},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,200 @@
+// Tests what each role may call, see and ask for.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+#include <set>
+#include <sstream>
+
+#include "core/store/draft.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+namespace {
+
+// Opening a route to a role takes an entry here. All other routes must be for `admin`.
+constexpr char kOpenToRead[] = R"(
+  GET:/_ping GET:/version GET:/info GET:/events GET:/swarm GET:/nodes GET:/nodes/{id}
+  GET:/services GET:/services/{id} GET:/services/{id}/logs GET:/tasks GET:/tasks/{id} GET:/tasks/{id}/logs
+  GET:/containers/json GET:/containers/{id}/json GET:/containers/{id}/logs GET:/containers/{id}/top
+  GET:/containers/{id}/stats POST:/containers/{id}/wait GET:/images/json GET:/images/{name...}/json
+  GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
+  GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
+)";
+constexpr char kOpenToDeploy[] = R"(
+  POST:/services/create POST:/services/{id}/update DELETE:/services/{id}
+  POST:/containers/{id}/stop POST:/containers/{id}/kill DELETE:/containers/{id}
+  POST:/containers/{id}/exec POST:/exec/{id}/start POST:/exec/{id}/resize GET:/exec/{id}/json
+  POST:/images/create DELETE:/images/{name...} GET:/distribution/{name...}/json POST:/auth
+  POST:/networks/create POST:/networks/prune DELETE:/networks/{id}
+  POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
+  POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
+  POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
+  POST:/skep/v1/net/check POST:/skep/v1/net/trace
+)";
+
+std::set<std::string> words_in(const char* text) {
+  std::istringstream lines(text);
+  std::set<std::string> words;
+  for (std::string word; lines >> word;) words.insert(word);
+  return words;
+}
+
+bool is_refused(const Response& response) {
+  return response.status == 403 && response.body.find("needs the role") != std::string::npos;
+}
+
+TEST_CASE("every route refuses exactly the roles below its permission") {
+  std::set<std::string> read = words_in(kOpenToRead);
+  std::set<std::string> deploy = words_in(kOpenToDeploy);
+  ApiWorld world;
+  for (const Route& route : Dispatcher().routes()) {
+    const std::string method(route.method);
+    std::string path(route.pattern);
+    const std::string entry = method + ":" + path;
+    const Role lowest = read.erase(entry)     ? Role::read
+                        : deploy.erase(entry) ? Role::deploy
+                                              : Role::admin;
+    for (size_t open = 0; (open = path.find('{')) != std::string::npos;) {
+      path.replace(open, path.find('}') - open + 1, "x");
+    }
+    for (const Role role : {Role::read, Role::deploy, Role::admin}) {
+      INFO(entry << " as " << model::role_name(role));
+      world.principal = {"user:ann", role};
+      CHECK(is_refused(world.ask(method, path)) == (role < lowest));
+    }
+  }
+  CHECK(read == std::set<std::string>());
+  CHECK(deploy == std::set<std::string>());
+}
+
+TEST_CASE("no spelling of a path gets past its permission") {
+  ApiWorld world;
+  world.principal = {"user:ann", Role::deploy};
+  for (const char* target : {"/v1.47/swarm/unlockkey", "//swarm//unlockkey/", "/swarm/%75nlockkey",
+                             "http://host/swarm/unlockkey?x=/_ping"}) {
+    CHECK(told(world.ask("GET", target)) ==
+          "403 GET /swarm/unlockkey needs the role admin, but user:ann has the role deploy");
+  }
+}
+
+// A manager with one object of each kind. "SECRET" is wherever `read` must not look. The service
+// `web` and the container `c1` have a volume with options, but only in the service's previous spec.
+struct RolesWorld : ApiWorld {
+  RolesWorld() {
+    cluster.membership.state = manager::LocalState::active;
+    cluster.membership.is_manager = true;
+    cluster.leader.bits = {1, 1};
+    model::ServiceSpec plain{.name = "web"};
+    plain.task.container.image = "app";
+    plain.task.container.env = {"A=SECRET"};
+    model::ServiceSpec previous = plain;
+    model::Mount& mount = previous.task.container.mounts.emplace_back();
+    mount.target = "/t";
+    mount.volume = model::VolumeOptions();
+    mount.volume->driver = model::VolumeDriverConfig{"local", {{"o", "password=SECRET"}}};
+    const model::Service service{
+        .id = {{5, 5}}, .name = "web", .spec_version = 2, .previous_spec_version = 1};
+    store::Draft draft(cluster.store);
+    draft.put(model::Cluster{.id = {{1, 1}}, .worker_token = "TOKEN", .manager_token = "TOKEN"});
+    draft.put_spec({service.id, 1}, previous);
+    draft.put_spec({service.id, 2}, plain);
+    draft.put(service);
+    draft.put(
+        model::Task{.id = task, .service = service.id, .service_name = "web", .spec_version = 2});
+    draft.put(model::Config{.id = {{7, 7}}, .spec = {.name = "site", .data = "SECRET"}});
+    cluster.store.apply(1, draft.transaction({1}));
+    volumes.add("data").options = {{"o", "password=SECRET"}};
+    add_container("c1").spec = previous.task.container;
+    add_container("plain");
+    add_container("hosted").networks = {{.name = "host"}};
+  }
+
+  agent::Container& add_container(const std::string& id) {
+    const auto made = std::make_shared<agent::Container>();
+    made->id = id;
+    made->state = agent::ContainerState::running;
+    made->env = {"A=SECRET"};
+    containers.push_back(made);
+    return *made;
+  }
+
+  bool shows(Role role, const std::string& path, const std::string& text) {
+    principal.role = role;
+    const Response response = ask("GET", path);
+    REQUIRE(response.status == 200);
+    return response.body.find(text) != std::string::npos;
+  }
+
+  // Whether the request is refused to `deploy`. It never is to `admin`.
+  bool needs_admin(const std::string& path, const std::string& body) {
+    principal.role = Role::admin;
+    CHECK_FALSE(is_refused(ask("POST", path, body)));
+    principal.role = Role::deploy;
+    return is_refused(ask("POST", path, body));
+  }
+
+  const model::TaskId task{{6, 6}};
+};
+
+TEST_CASE("read sees no environment, config data or volume options, and only admin sees tokens") {
+  RolesWorld world;
+  const std::vector<std::string> paths = {"/services",
+                                          "/services/web?insertDefaults=1",
+                                          "/tasks",
+                                          "/tasks/" + world.task.str(),
+                                          "/containers/c1/json",
+                                          "/volumes",
+                                          "/volumes/data",
+                                          "/configs",
+                                          "/configs/site"};
+  for (const std::string& path : paths) {
+    INFO(path);
+    const std::string secret = path.starts_with("/configs") ? "U0VDUkVU" : "SECRET";  // base64
+    CHECK(world.shows(Role::deploy, path, secret));
+    CHECK_FALSE(world.shows(Role::read, path, secret));
+  }
+  CHECK(world.shows(Role::admin, "/swarm", "TOKEN"));
+  CHECK_FALSE(world.shows(Role::deploy, "/swarm", "TOKEN"));
+  CHECK_FALSE(world.shows(Role::read, "/swarm", "TOKEN"));
+}
+
+TEST_CASE("deploy can neither create nor update a service that reaches beyond its containers") {
+  RolesWorld world;
+  const std::string path =
+      GENERATE(as<std::string>(), "/services/create", "/services/web/update?version=1");
+  // The arguments are further members of the container and of the task template.
+  const auto needs_admin = [&](const std::string& container, const std::string& task = "") {
+    return world.needs_admin(
+        path, R"({"Name":"web","TaskTemplate":{)" + task + R"("ContainerSpec":{)" + container +
+                  R"("Image":"app@sha256:)" + std::string(64, 'a') + R"("}}})");
+  };
+  CHECK_FALSE(needs_admin(R"("Mounts":[{"Type":"volume","Source":"data","Target":"/t"}],)"
+                          R"("CapabilityDrop":["ALL"],"Privileges":{"NoNewPrivileges":true},)",
+                          R"("LogDriver":{"Name":"local"},)"));
+  CHECK(needs_admin(R"("Mounts":[{"Type":"bind","Source":"/","Target":"/t","ReadOnly":true}],)"));
+  CHECK(needs_admin(
+      R"("Mounts":[{"Type":"volume","Target":"/t",)"
+      R"("VolumeOptions":{"DriverConfig":{"Options":{"device":"/","o":"bind","type":"none"}}}}],)"));
+  CHECK(needs_admin(R"("CapabilityAdd":["CAP_SYS_ADMIN"],)"));
+  CHECK(needs_admin(R"("OomScoreAdj":-1000,)"));
+  CHECK(needs_admin(R"("Privileges":{"Seccomp":{"Mode":"unconfined"}},)"));
+  CHECK(needs_admin(R"("Privileges":{"AppArmor":{"Mode":"disabled"}},)"));
+  CHECK(needs_admin("", R"("Networks":[{"Target":"host"}],)"));
+  CHECK(needs_admin(
+      "", R"("LogDriver":{"Name":"syslog","Options":{"syslog-address":"unix:///run/x"}},)"));
+}
+
+TEST_CASE("deploy gets no more through a rollback, a volume or an exec") {
+  RolesWorld world;
+  CHECK(world.needs_admin("/services/web/update?version=1&rollback=previous", ""));
+  CHECK(world.ask("POST", "/services/web/update?version=2&rollback=previous").status == 409);
+  CHECK(world.needs_admin("/volumes/create", R"({"Name":"root","DriverOpts":{"device":"/"}})"));
+  CHECK_FALSE(world.needs_admin("/volumes/create", R"({"Name":"plain"})"));
+  CHECK_FALSE(world.needs_admin("/containers/plain/exec", R"({"Cmd":["sh"]})"));
+  CHECK(world.needs_admin("/containers/plain/exec", R"({"Cmd":["sh"],"Privileged":true})"));
+  CHECK(world.needs_admin("/containers/hosted/exec", R"({"Cmd":["sh"]})"));
+  CHECK(world.needs_admin("/containers/c1/exec", R"({"Cmd":["sh"]})"));
+  CHECK(world.needs_admin("/exec/of-an-admin/start", "{}"));
+}
+
+}  // namespace
+}  // namespace skep::api::test

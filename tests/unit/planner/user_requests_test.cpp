@@ -1,0 +1,64 @@
+// The users' root comes with the first user and goes with the last, also when requests cross.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/user_requests.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/store/store.hpp"
+
+using namespace skep;
+
+namespace {
+
+struct UserDraft {
+  UserDraft() {
+    model::Cluster cluster;
+    cluster.id = {{1, 1}};
+    cluster.feature_level = model::FeatureLevel::operations;
+    draft.put(cluster);
+  }
+
+  // The error's message, or "".
+  std::string add(const std::string& name, const std::string& root, const std::string& key = "") {
+    const Status added =
+        planner::add_user(draft, {{name, model::Role::read, name, {1}}, root, key});
+    return added ? "" : added.error().message;
+  }
+
+  store::Store rows;
+  store::Draft draft{rows};
+};
+
+}  // namespace
+
+TEST_CASE("the users' root comes with the first user and goes with the last") {
+  const std::string crossed = "another user was added or removed just now; try again";
+  UserDraft users;
+  CHECK(users.add("ann", "first", "key") == "");
+  CHECK(users.add("ann", "first") == "user ann already exists");
+  CHECK(users.add("bob", "second", "other key") == crossed);
+  CHECK(users.add("bob", "first") == "");
+  REQUIRE(planner::remove_user(users.draft, "ann"));
+  CHECK(planner::remove_user(users.draft, "ann").error().kind == ErrorKind::not_found);
+  CHECK(users.draft.cluster()->user_root_key_pem == "key");
+  REQUIRE(planner::remove_user(users.draft, "bob"));
+  CHECK(users.draft.cluster()->user_root_key_pem == "");
+  CHECK(users.add("eve", "first") == crossed);
+}
+
+TEST_CASE("users need a plain name and upgraded managers, and their number is limited") {
+  UserDraft users;
+  for (const std::string& name :
+       std::vector<std::string>{"", "../x", "a b", "-a", std::string(65, 'a')}) {
+    CHECK(users.add(name, "root", "key").starts_with("a user's name has"));
+  }
+  for (size_t i = 0; i < planner::kUsersMax; ++i) {
+    REQUIRE(users.add("u" + std::to_string(i), "root", "key") == "");
+  }
+  CHECK(users.add("more", "root") == "a cluster can have 256 users at most");
+
+  model::Cluster old = *users.draft.cluster();
+  old.feature_level = model::FeatureLevel::stacks;
+  users.draft.put(old);
+  CHECK(users.add("more", "root").starts_with("a user will be possible"));
+}
