@@ -12,7 +12,6 @@ namespace skep::api {
 
 inline constexpr char kMultiplexed[] = "application/vnd.docker.multiplexed-stream";
 inline constexpr char kRawStream[] = "application/vnd.docker.raw-stream";
-inline constexpr char kDaemonErrorStream = 3;  // the client prints its text as an error, and fails
 
 inline std::string framed(bool is_stderr, std::string_view bytes) {
   const size_t size = bytes.size();
@@ -20,6 +19,13 @@ inline std::string framed(bool is_stderr, std::string_view bytes) {
   frame[0] = is_stderr ? 2 : 1;
   for (int i = 0; i < 4; ++i) frame[4 + i] = static_cast<char>((size >> (24 - 8 * i)) & 0xff);
   return frame.append(bytes);
+}
+
+// The daemon's own error, on stream 3. The client prints `message` and fails.
+inline std::string error_frame(std::string_view message) {
+  std::string frame = framed(/*is_stderr=*/true, message);
+  frame[0] = 3;
+  return frame;
 }
 
 }  // namespace skep::api

@@ -83,10 +83,7 @@ std::string LogFormat::bytes(bool is_stderr, const std::string& text) const {
 }
 
 std::string LogFormat::failure(const std::string& message) const {
-  if (tty) return "error from daemon in stream: " + message + "\n";
-  std::string frame = framed(true, message);
-  frame[0] = 3;  // the stream for the daemon's own errors
-  return frame;
+  return tty ? "error from daemon in stream: " + message + "\n" : error_frame(message);
 }
 
 Status check_keeps_logs(const agent::Container& container) {

@@ -158,14 +158,12 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
                 (subject_.task ? "&task=" + subject_.task.str() : std::string());
   SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
                      co_await ask_node(context_, request_, node, std::move(wish)));
-  const std::string who = "node " + node.str();
-  const Status accepted = co_await reply->check();
-  if (!accepted) co_return fail(accepted.error().within(who));
+  SKEP_CO_TRY(co_await reply->check());
   TaskLineDecoder decoder;
   bool is_live = false;
   while (true) {
     Result<std::optional<TaskLine>> next = decoder.next();
-    if (!next) co_return fail(next.error().within(who));
+    if (!next) co_return fail(next.error().within("node " + node.str()));
     if (!next->has_value()) {
       SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await reply->read());
       if (!piece) co_return Status();

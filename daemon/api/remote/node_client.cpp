@@ -171,7 +171,7 @@ asio::awaitable<Status> TunnelReply::check() {
   const auto message = json.find("message");
   const bool told = message != json.end() && message->is_string();
   co_return fail(error_kind_from_http(status()),
-                 model::printable(told ? message->get<std::string>() : body));
+                 node_ + ": " + model::printable(told ? message->get<std::string>() : body));
 }
 
 // The length of the whole frames at the start of `bytes`.
@@ -198,11 +198,8 @@ asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
     if (piece && !*piece) co_return;
     if (held.size() > kReplyHeldMax) piece = reply.broken("a frame of its output is too long");
     if (!piece) {
-      std::string last = "\r\n" + piece.error().message + "\r\n";
-      if (has_frames) {
-        last = framed(/*is_stderr=*/true, piece.error().message);
-        last[0] = kDaemonErrorStream;
-      }
+      const std::string& why = piece.error().message;
+      std::string last = has_frames ? error_frame(why) : "\r\n" + why + "\r\n";
       co_await exchange.write_raw(std::move(last));
       co_return;
     }

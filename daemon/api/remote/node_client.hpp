@@ -37,8 +37,8 @@ class NodeReply {
   virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
   // The rest of the body, within 15 s. Errors: those of read(); too_large beyond `bytes_max`.
   virtual asio::awaitable<Result<std::string>> read_all(size_t bytes_max) = 0;
-  // Succeeds for a status below 400. Otherwise reads the body and returns the node's message, with
-  // the kind that fits the status.
+  // Succeeds for a status below 400. Otherwise reads the body and returns the node's name and
+  // message, with the kind that fits the status.
   virtual asio::awaitable<Status> check() = 0;
 };
 

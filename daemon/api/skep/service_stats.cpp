@@ -95,11 +95,9 @@ asio::awaitable<Status> ask_node_stats(Context& context, const Request& request,
   wish.target = "/skep/v1/stats/node";
   SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
                      co_await ask_node(context, request, node, std::move(wish)));
-  Status outcome = co_await reply->check();
-  if (outcome) {
-    SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kNodeStatsBytesMax));
-    outcome = add_node_stats(body, sums);
-  }
+  SKEP_CO_TRY(co_await reply->check());
+  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kNodeStatsBytesMax));
+  const Status outcome = add_node_stats(body, sums);
   if (!outcome) co_return fail(outcome.error().within("node " + node.str()));
   co_return Status();
 }

@@ -147,8 +147,7 @@ TEST_CASE_METHOD(ForwardingWorld,
 
   late_reply.pop_back();
   breaks_off = true;
-  std::string error = framed(true, "node two: the connection was closed at the other end");
-  error[0] = kDaemonErrorStream;
+  const std::string error = error_frame("node two: the connection was closed at the other end");
   CHECK(send(start, input) == "101 " + framed(false, "early") + error);
 }
 
