@@ -34,8 +34,8 @@ namespace asio = boost::asio;
 
 class Tunnel {
  public:
-  // Allows 25 MB/s at a round trip of 20 ms.
-  static constexpr size_t kWindowBytes = 512 * 1024;
+  // Allows 13 MB/s at a round trip of 20 ms. A service's logs have a window for each node.
+  static constexpr size_t kWindowBytes = 256 * 1024;
   static constexpr size_t kPieceBytes = 64 * 1024;  // per message and per read
 
   // `ticket` names the tunnel in its messages.

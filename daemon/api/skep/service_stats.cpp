@@ -22,7 +22,7 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::milliseconds kServiceStatsInterval{500};
-constexpr size_t kNodesMeasuredAtOnce = 32;
+constexpr size_t kNodesMeasuredAtOnce = 128;      // each takes half a second
 constexpr size_t kNodeStatsBytesMax = 256 << 10;  // a thousand services
 
 using ServiceSums = std::map<std::string, ContainerUsage::Counters>;  // by name

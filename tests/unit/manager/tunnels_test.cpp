@@ -78,7 +78,7 @@ TEST_CASE_METHOD(TunnelCluster, "tunnels to a node are limited, and stalled ones
   while (tunnels.size() < Tunnels::kPerNodeMax) tunnels.push_back(open_to(2).value());
   CHECK(refusal_of(2) == "this manager has too many requests to nodes in progress");
   // Together more than a connection may queue.
-  for (size_t i = 1; i <= 40; ++i) REQUIRE(run(served.at(i)->write(window)));
+  for (size_t i = 1; i <= 80; ++i) REQUIRE(run(served.at(i)->write(window)));
   REQUIRE(run(served[0]->write("still")));
   CHECK(next_of(*tunnels[0]) == "still");
 }
