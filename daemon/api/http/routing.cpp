@@ -175,6 +175,7 @@ std::string audit_text(const Request& request, const Response& response) {
                      (response.already_sent ? "stream" : std::to_string(response.status)) + " ";
   // Without repeated slashes, which could push the object's name beyond the end of the line.
   for (const std::string_view segment : split(request.path)) text += "/" + std::string(segment);
+  if (!request.node.empty()) text += " node=" + request.node;
   for (const char* name : kAuditedQueries) {
     const std::string_view value = request.query_value(name);
     if (!value.empty()) text += fmt::format(" {}={}", name, value);

@@ -59,8 +59,8 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Task> present = store->task(task->id);
   if (!present) co_return fail(ErrorKind::not_found, "No such container: " + task->id.str());
-  nlohmann::ordered_json members =
-      nlohmann::ordered_json::parse(docker_json::task_to_json(TaskViews(*store).of(*present)));
+  nlohmann::ordered_json members = nlohmann::ordered_json::parse(
+      docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
   members.erase("ID");
   NodeRequest inspect;
   inspect.target = std::move(path);

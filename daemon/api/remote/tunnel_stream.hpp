@@ -15,7 +15,8 @@ class TunnelStream final : public Stream {
 
   asio::awaitable<size_t> read_some(asio::mutable_buffer into) override {
     const Result<std::optional<std::string>> piece = co_await tunnel_->read(into.size());
-    co_return piece&&* piece ? asio::buffer_copy(into, asio::buffer(**piece)) : 0;
+    if (!piece || !*piece) co_return 0;
+    co_return asio::buffer_copy(into, asio::buffer(**piece));
   }
   asio::awaitable<bool> write(std::string_view bytes) override {
     const Status written = co_await tunnel_->write(bytes);
