@@ -53,5 +53,6 @@ playground kill 3
 ! wait "$dump" || fail "an exec that was cut off succeeded"
 expect_match "node $worker: " cat "$data"
 expect_match "node $worker: the node" docker logs db.1
+expect "$task" docker inspect -f '{{.ID}}' "$task"
 expect_match "^$worker isn't listed" at 2 ps --all-nodes
 echo "tunnels: ok"

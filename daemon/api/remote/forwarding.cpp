@@ -64,10 +64,13 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
   members.erase("ID");
   NodeRequest inspect;
   inspect.target = std::move(path);
-  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
-                     co_await ask_node(context, request, task->node, inspect));
-  SKEP_CO_TRY(co_await reply->check());
-  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kInspectBytesMax));
+  const Result<std::unique_ptr<NodeReply>> asked =
+      co_await ask_node(context, request, task->node, inspect);
+  // Only after a 404 does the client go on to ask for the task, which matters most on a dead node.
+  if (!asked) co_return fail(ErrorKind::not_found, asked.error().message);
+  NodeReply& reply = **asked;
+  SKEP_CO_TRY(co_await reply.check());
+  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply.read_all(kInspectBytesMax));
   co_return Response::json(body.substr(0, body.rfind('}')) + "," + members.dump().substr(1));
 }
 

@@ -134,6 +134,10 @@ TEST_CASE_METHOD(ForwardingWorld,
   CHECK(both.value("Id", "") == "c");
   CHECK(both.value("NodeID", "") == running.node.str());
   CHECK_FALSE(both.contains("ID"));
+
+  cluster.open_tunnel = nullptr;  // the client then asks for the task alone
+  CHECK(send("GET /containers/" + running.id.str() + "/json").starts_with("404"));
+  CHECK(send("GET /containers/web.1/json").starts_with("500"));
 }
 
 TEST_CASE_METHOD(ForwardingWorld,
