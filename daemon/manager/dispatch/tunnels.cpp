@@ -24,7 +24,7 @@ struct Tunnels::Entry {
   async::Signal arrived;
 };
 
-Status Tunnels::admit(model::NodeId node) {
+Status Tunnels::admit(model::NodeId node, model::Role role) {
   const store::Row<model::Node> row = queue_.store().node(node);
   if (!row) return fail(ErrorKind::not_found, "there is no such node");
   if (row->status.state == model::NodeState::down) {
@@ -41,7 +41,9 @@ Status Tunnels::admit(model::NodeId node) {
     if (entry && entry->node == node) ++to_node;
     return !entry;
   });
-  if (to_node >= kPerNodeMax || entries_.size() >= kTunnelsMax) {
+  // A task that may only read must not be able to keep an administrator from the nodes.
+  const size_t quarters = role == model::Role::read ? 3 : 4;
+  if (to_node >= kPerNodeMax / 4 * quarters || entries_.size() >= kTunnelsMax / 4 * quarters) {
     return fail(ErrorKind::unavailable, "this manager has too many requests to nodes in progress");
   }
   return {};
@@ -67,7 +69,7 @@ asio::awaitable<Status> Tunnels::order(model::NodeId node, std::string ticket,
 
 asio::awaitable<Result<transport::OwnedTunnel>> Tunnels::open(model::NodeId node,
                                                               model::Principal principal) {
-  SKEP_CO_TRY(admit(node));
+  SKEP_CO_TRY(admit(node, principal.role));
   const std::string ticket = model::id_text(ids_.next());
   const auto entry = std::make_shared<Entry>(loop_, node, ticket);
   entries_[ticket] = entry;

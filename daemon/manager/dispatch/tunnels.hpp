@@ -48,7 +48,7 @@ class Tunnels {
  private:
   struct Entry;
 
-  Status admit(model::NodeId node);
+  Status admit(model::NodeId node, model::Role role);
   asio::awaitable<Status> order(model::NodeId node, std::string ticket, model::Principal principal);
   // Null unless the ticket is the caller's.
   std::shared_ptr<Entry> find(const transport::Caller& caller, const std::string& ticket) const;

@@ -75,7 +75,10 @@ TEST_CASE_METHOD(TunnelCluster, "tunnels to a node are limited, and stalled ones
   start_worker();
   const std::string window(transport::Tunnel::kWindowBytes, 'x');
   std::vector<transport::OwnedTunnel> tunnels;
-  while (tunnels.size() < Tunnels::kPerNodeMax) tunnels.push_back(open_to(2).value());
+  while (tunnels.size() < Tunnels::kPerNodeMax - 1) tunnels.push_back(open_to(2).value());
+  const model::Principal reader{"uid:0", model::Role::read};
+  CHECK_FALSE(run(manager->open_tunnel(id(2), reader)).has_value());
+  tunnels.push_back(open_to(2).value());
   CHECK(refusal_of(2) == "this manager has too many requests to nodes in progress");
   // Together more than a connection may queue.
   for (size_t i = 1; i <= 80; ++i) REQUIRE(run(served.at(i)->write(window)));
