@@ -32,6 +32,9 @@ using boost::system::error_code;
 
 // Same as Go's servers. dockerode puts a service's whole spec into the request line of an update.
 constexpr uint32_t kHeaderMax = 1024 * 1024;
+// For the header and for the body of the role `read`, which a task that faces the internet may have
+// on a thousand connections.
+constexpr uint32_t kReaderBytesMax = 64 * 1024;
 constexpr size_t kFieldMax = 60 * 1024;   // per header field stored by Beast
 constexpr size_t kReadBytes = 32 * 1024;  // asked of the stream at a time
 // A client that doesn't close after the full response is disconnected after this long.
@@ -64,10 +67,15 @@ std::string login_of(std::string header) {
   return login && login->anonymous() ? std::string() : header;
 }
 
-Error parse_error(const error_code& error) {
-  if (error == http::error::header_limit) {
-    return {ErrorKind::too_large, "the request's header is larger than 1 MiB"};
-  }
+Error larger_than(std::string_view part, uint64_t bytes_max) {
+  const bool is_small = bytes_max < (1 << 20);
+  return {ErrorKind::too_large,
+          fmt::format("the request's {} is larger than {} {}", part,
+                      bytes_max >> (is_small ? 10 : 20), is_small ? "KiB" : "MiB")};
+}
+
+Error parse_error(const error_code& error, uint32_t header_max) {
+  if (error == http::error::header_limit) return larger_than("header", header_max);
   if (error == http::error::partial_message) {
     return {ErrorKind::invalid, "the rest of the request didn't arrive"};
   }
@@ -110,6 +118,7 @@ class HttpConnection final : public Connection, public Exchange {
 
   const std::unique_ptr<Stream> stream_;
   const model::Principal principal_;
+  const uint32_t header_max_ = principal_.role == Role::read ? kReaderBytesMax : kHeaderMax;
   beast::flat_buffer buffer_;
   const Dispatcher& dispatcher_;
   Context& context_;
@@ -153,11 +162,11 @@ asio::awaitable<void> HttpConnection::run() {
 asio::awaitable<bool> HttpConnection::serve_one() {
   Parser parser;
   parser.body_limit(std::numeric_limits<uint64_t>::max());  // until the route is known
-  parser.header_limit(kHeaderMax);
+  parser.header_limit(header_max_);
   is_head_ = keep_alive_ = streaming_ = hijacked_ = false;
   const error_code failure = co_await read_part(parser, Part::header);
   if (failure == http::error::end_of_stream) co_return false;
-  if (failure) co_return co_await refuse(parse_error(failure));
+  if (failure) co_return co_await refuse(parse_error(failure, header_max_));
   http::request<http::string_body>& message = parser.get();
   http_version_ = message.version();
   upgrade_ = beast::iequals(message[http::field::upgrade], "tcp");
@@ -195,12 +204,18 @@ asio::awaitable<bool> HttpConnection::serve_one() {
 // Feeds the parser until `part` is complete. Returns end_of_stream if no request has begun.
 asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part) {
   using namespace asio::experimental::awaitable_operators;
+  size_t header_bytes = 0;  // that the parser has taken
   while (!(part == Part::header ? parser.is_header_done() : parser.is_done())) {
     if (buffer_.size() > 0) {
       error_code error;
-      buffer_.consume(parser.put(buffer_.cdata(), error));
+      const size_t taken = parser.put(buffer_.cdata(), error);
+      buffer_.consume(taken);
+      if (part == Part::header) header_bytes += taken;
       if (!error) continue;
       if (error != http::error::need_more) co_return error;
+      // Beast doesn't limit a chunk's first line, the trailer, or fields that arrive one by one.
+      if (header_bytes + buffer_.size() > header_max_)
+        co_return error_code(http::error::header_limit);
     }
     asio::steady_timer deadline(context_.loop, kIdleMax);
     if (parser.got_some()) deadline.expires_after(context_.options.silence_max);
@@ -217,6 +232,7 @@ asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part)
 }
 
 asio::awaitable<Status> HttpConnection::read_body(Parser& parser, uint64_t bytes_max) {
+  if (principal_.role == Role::read) bytes_max = kReaderBytesMax;
   parser.body_limit(bytes_max);
   error_code error = http::error::body_limit;
   if (parser.content_length().value_or(0) <= bytes_max) {
@@ -225,11 +241,8 @@ asio::awaitable<Status> HttpConnection::read_body(Parser& parser, uint64_t bytes
     }
     error = co_await read_part(parser, Part::body);
   }
-  if (error == http::error::body_limit) {
-    co_return fail(ErrorKind::too_large,
-                   fmt::format("the request's body is larger than {} MiB", bytes_max >> 20));
-  }
-  if (error) co_return fail(parse_error(error));
+  if (error == http::error::body_limit) co_return fail(larger_than("body", bytes_max));
+  if (error) co_return fail(parse_error(error, header_max_));
   co_return Status();
 }
 
@@ -255,7 +268,7 @@ asio::awaitable<bool> HttpConnection::send(Response response) {
   rest.remove_prefix(std::min(rest.size(), kReadBytes));
   bool sent = co_await stream_->write(first);
   if (sent && !rest.empty()) sent = co_await stream_->write(rest);
-  co_return sent&& keep_alive_;
+  co_return (sent && keep_alive_);
 }
 
 asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string content_type) {

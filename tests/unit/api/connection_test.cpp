@@ -57,6 +57,17 @@ TEST_CASE("a request that its role may not send is refused before its body is re
   CHECK(answer.ends_with("has the role read\"}"));  // the body isn't taken for a request
 }
 
+TEST_CASE(
+    "the role read can't make the daemon buffer much, in a header, a body or a chunk's line") {
+  ApiWorld world;
+  world.principal = {"user:ann", model::Role::read};
+  for (const char* begun :
+       {"X-Long: ", "Content-Length: 100000\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n1;"}) {
+    CHECK_THAT(world.ask_over_socket(std::string("GET /_ping HTTP/1.1\r\n") + begun + kMore),
+               Catch::EndsWith(" is larger than 64 KiB\"}"));
+  }
+}
+
 TEST_CASE("a request that stops halfway is refused, although its client stays") {
   const std::string half = GENERATE(as<std::string>(), "GET /_ping HTTP/1.1\r\nHo",
                                     "POST /auth HTTP/1.1\r\nContent-Length: 9\r\n\r\n{");
