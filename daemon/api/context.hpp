@@ -54,6 +54,9 @@ enum class Fresh : uint8_t {
 
 using model::Role;
 
+// As a route's body_max: a body of any size, which the handler reads with Exchange::read_body().
+inline constexpr uint64_t kStreamedBody = UINT64_MAX;
+
 // A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,
 // the earlier one wins.
 struct Route {

@@ -1,8 +1,9 @@
 // HTTP/1.1 on one stream. Beast is used only to parse and print.
 //
 // A request is routed and its permission is checked as soon as its header is complete. Only then is
-// the body read, completely (up to the route's limit), before the handler runs. Bytes after the body
-// stay in the buffer: they are the next request or, after a hijack, standard input.
+// the body read: completely (up to the route's limit) before the handler runs, or for an archive, by
+// the handler in pieces. Bytes after the body stay in the buffer: they are the next request or, after
+// a hijack, standard input.
 //
 // Closing needs care. Closing a socket with unread input resets the connection, and the client gets
 // an error at or after the end of the response. Unread input is common: a container program reads
@@ -19,6 +20,7 @@
 #include <boost/beast/http.hpp>
 #include <limits>
 #include <sstream>
+#include <utility>
 
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -50,6 +52,8 @@ class Parser final : public http::request_parser<http::string_body> {
   std::optional<std::string> registry_auth;
 
  private:
+  // Beast would reserve memory for the announced length, even of a body that is read in pieces.
+  void on_body_init_impl(const boost::optional<uint64_t>&, error_code&) override {}
   void on_field_impl(http::field name, beast::string_view name_text, beast::string_view value,
                      error_code&) override {
     if (beast::iequals(name_text, "X-Registry-Auth")) {
@@ -94,6 +98,10 @@ class HttpConnection final : public Connection, public Exchange {
   asio::awaitable<void> run() override;
   void close() override { stream_->close(); }
 
+  asio::awaitable<Result<std::optional<std::string>>> read_body() override;
+  void set_header(std::string name, std::string value) override {
+    fields_[std::move(name)] = std::move(value);
+  }
   asio::awaitable<bool> begin_stream(int status, std::string content_type) override;
   asio::awaitable<bool> write(std::string bytes) override;
   void abort() override { close(); }
@@ -106,9 +114,11 @@ class HttpConnection final : public Connection, public Exchange {
 
  private:
   asio::awaitable<bool> serve_one();
-  enum class Part : uint8_t { header, body };
+  enum class Part : uint8_t { header, piece_of_body, body };
   asio::awaitable<error_code> read_part(Parser& parser, Part part);
-  asio::awaitable<Status> read_body(Parser& parser, uint64_t bytes_max);
+  asio::awaitable<Status> read_whole_body(Parser& parser, uint64_t bytes_max);
+  // An HTTP/1.0 client reads until the connection closes. An unread body hides the next request.
+  bool keeps_alive() const { return keep_alive_ && parser_->is_done(); }
   asio::awaitable<bool> refuse(Error error);
   asio::awaitable<bool> send(Response response);
   asio::awaitable<void> end_stream();
@@ -124,7 +134,10 @@ class HttpConnection final : public Connection, public Exchange {
   Context& context_;
 
   // State of the current request.
+  std::optional<Parser> parser_;
+  std::map<std::string, std::string> fields_;  // of the response
   unsigned http_version_ = 11;
+  bool expects_continue_ = false;
   bool keep_alive_ = true;
   bool upgrade_ = false;
   bool is_head_ = false;
@@ -141,6 +154,7 @@ std::string HttpConnection::head_text(http::response<http::empty_body>& message)
   message.set("Builder-Version", "1");  // "2" would make clients look for BuildKit
   message.set("Swarm", swarm_header(context_.control.membership()));
   message.set(http::field::server, "skep/" + context_.options.version + " (linux)");
+  for (const auto& [name, value] : fields_) message.set(name, value);
   std::ostringstream text;
   text << message.base();
   return text.str();
@@ -160,10 +174,11 @@ asio::awaitable<void> HttpConnection::run() {
 
 // Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::serve_one() {
-  Parser parser;
+  Parser& parser = parser_.emplace();
+  fields_.clear();
   parser.body_limit(std::numeric_limits<uint64_t>::max());  // until the route is known
   parser.header_limit(header_max_);
-  is_head_ = keep_alive_ = streaming_ = hijacked_ = false;
+  is_head_ = keep_alive_ = expects_continue_ = streaming_ = hijacked_ = false;
   const error_code failure = co_await read_part(parser, Part::header);
   if (failure == http::error::end_of_stream) co_return false;
   if (failure) co_return co_await refuse(parse_error(failure, header_max_));
@@ -171,6 +186,8 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   http_version_ = message.version();
   upgrade_ = beast::iequals(message[http::field::upgrade], "tcp");
   is_head_ = message.method() == http::verb::head;
+  keep_alive_ = message.keep_alive() && http_version_ >= 11;
+  expects_continue_ = beast::iequals(message[http::field::expect], "100-continue");
 
   Request request;
   request.principal = principal_;
@@ -179,23 +196,23 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   const std::string target(message.target());
   const Result<const Route*> route = dispatcher_.admit(request, target);
   Status admitted;
-  if (route) {
-    admitted = co_await read_body(parser, (*route)->body_max);
-  } else {
+  if (!route) {
     admitted = fail(route.error());
+  } else if ((*route)->body_max == kStreamedBody) {
+    request.streams_body = true;
+  } else {
+    admitted = co_await read_whole_body(parser, (*route)->body_max);
   }
-  // An HTTP/1.0 client reads until the connection closes. An unread body hides the next request.
-  keep_alive_ = message.keep_alive() && http_version_ >= 11 && parser.is_done();
   if (!admitted) co_return co_await refuse(admitted.error());
 
   if (parser.registry_auth) request.registry_auth = login_of(std::move(*parser.registry_auth));
-  request.body = std::move(message.body());
+  request.body = std::exchange(message.body(), std::string());
   Exchange& exchange = *this;
   Response response = co_await run_handler(**route, context_, request, exchange);
   if (hijacked_) co_return false;
   if (streaming_) {
     co_await end_stream();
-    co_return keep_alive_;
+    co_return keeps_alive();
   }
   if (response.already_sent) co_return false;
   co_return co_await send(std::move(response));
@@ -205,7 +222,11 @@ asio::awaitable<bool> HttpConnection::serve_one() {
 asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part) {
   using namespace asio::experimental::awaitable_operators;
   size_t header_bytes = 0;  // that the parser has taken
+  if (std::exchange(expects_continue_, false)) {
+    co_await stream_->write("HTTP/1.1 100 Continue\r\n\r\n");  // if it fails, so does the read
+  }
   while (!(part == Part::header ? parser.is_header_done() : parser.is_done())) {
+    if (part == Part::piece_of_body && !parser.get().body().empty()) break;
     if (buffer_.size() > 0) {
       error_code error;
       const size_t taken = parser.put(buffer_.cdata(), error);
@@ -231,19 +252,26 @@ asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part)
   co_return error_code();
 }
 
-asio::awaitable<Status> HttpConnection::read_body(Parser& parser, uint64_t bytes_max) {
+asio::awaitable<Status> HttpConnection::read_whole_body(Parser& parser, uint64_t bytes_max) {
   if (principal_.role == Role::read) bytes_max = kReaderBytesMax;
   parser.body_limit(bytes_max);
   error_code error = http::error::body_limit;
   if (parser.content_length().value_or(0) <= bytes_max) {
-    if (beast::iequals(parser.get()[http::field::expect], "100-continue")) {
-      co_await stream_->write("HTTP/1.1 100 Continue\r\n\r\n");  // if it fails, so does the read
-    }
+    parser.get().body().reserve(parser.content_length().value_or(0));
     error = co_await read_part(parser, Part::body);
   }
   if (error == http::error::body_limit) co_return fail(larger_than("body", bytes_max));
   if (error) co_return fail(parse_error(error, header_max_));
   co_return Status();
+}
+
+asio::awaitable<Result<std::optional<std::string>>> HttpConnection::read_body() {
+  const error_code error = co_await read_part(*parser_, Part::piece_of_body);
+  if (error) co_return fail(parse_error(error, header_max_));
+  std::optional<std::string> piece;
+  std::string& body = parser_->get().body();
+  if (!body.empty()) piece = std::exchange(body, std::string());
+  co_return piece;
 }
 
 asio::awaitable<bool> HttpConnection::refuse(Error error) {
@@ -257,7 +285,7 @@ asio::awaitable<bool> HttpConnection::send(Response response) {
   if (!response.content_type.empty()) {
     message.set(http::field::content_type, response.content_type);
   }
-  message.keep_alive(keep_alive_);
+  message.keep_alive(keeps_alive());
   const bool bodiless = response.status == 204 || response.status == 304;
   if (is_head_ || bodiless) response.body.clear();
   if (!bodiless) message.content_length(response.body.size());
@@ -268,7 +296,7 @@ asio::awaitable<bool> HttpConnection::send(Response response) {
   rest.remove_prefix(std::min(rest.size(), kReadBytes));
   bool sent = co_await stream_->write(first);
   if (sent && !rest.empty()) sent = co_await stream_->write(rest);
-  co_return (sent && keep_alive_);
+  co_return (sent && keeps_alive());
 }
 
 asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string content_type) {
@@ -276,9 +304,11 @@ asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string conte
   message.set(http::field::content_type, content_type);
   // HTTP/1.0 has no chunked encoding. Closing the connection ends the response.
   chunked_ = http_version_ >= 11;
+  keep_alive_ = keeps_alive();
   message.keep_alive(keep_alive_);
   message.chunked(chunked_);
   streaming_ = true;
+  expects_continue_ = false;
   co_return co_await write_raw(head_text(message));
 }
 

@@ -20,6 +20,9 @@ namespace skep::api {
 
 namespace asio = boost::asio;
 
+// The header field in which the archive endpoints describe a path: JSON in base64.
+inline constexpr char kPathStatField[] = "X-Docker-Container-Path-Stat";
+
 struct Request {
   model::Principal principal;                     // who asks
   std::string method;                             // "GET"
@@ -34,6 +37,7 @@ struct Request {
   bool wants_upgrade = false;
   std::optional<unsigned> minor_version;  // 47 of "/v1.47/..."; absent: the path has none
   std::string body;
+  bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
 
   // The first value of this name, or "".
   std::string_view query_value(std::string_view name) const;
@@ -61,6 +65,13 @@ struct Response {
 class Exchange {
  public:
   virtual ~Exchange() = default;
+
+  // The body's next piece, of 1 byte to about 64 KiB, or nullopt at its end. Only for a route with
+  // kStreamedBody, and before hijack. A handler may answer without reading it all. Errors: invalid if
+  // the body breaks off or the client falls silent.
+  virtual asio::awaitable<Result<std::optional<std::string>>> read_body() = 0;
+  // Adds a field to the header of the response, however it is sent.
+  virtual void set_header(std::string name, std::string value) = 0;
 
   // Sends the status and headers now; the body follows in chunks. Returns false if the client has
   // disconnected.

@@ -53,9 +53,11 @@ class TunnelReply final : public NodeReply {
   }
 
   // Opens the tunnel, sends the request and reads the header. `fields` are further header lines.
+  // With `source`, the body is read from there.
   asio::awaitable<Status> send(Context& context, const Request& asker, model::NodeId node,
                                std::string_view method, std::string_view target,
-                               std::string_view fields, std::string_view body);
+                               std::string_view fields, std::string_view body,
+                               Exchange* source = nullptr);
 
   int status() const override { return static_cast<int>(parser_.get().result_int()); }
   std::string header(std::string_view name) const override {
@@ -78,6 +80,7 @@ class TunnelReply final : public NodeReply {
   }
 
  private:
+  asio::awaitable<Status> send_chunks(Exchange& source);
   // Gives the parser the next part of the answer.
   asio::awaitable<Status> advance();
   asio::awaitable<Result<std::string>> read_rest(size_t bytes_max);
@@ -95,22 +98,36 @@ class TunnelReply final : public NodeReply {
 asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker,
                                           model::NodeId node, std::string_view method,
                                           std::string_view target, std::string_view fields,
-                                          std::string_view body) {
+                                          std::string_view body, Exchange* source) {
   Result<transport::OwnedTunnel> opened =
       co_await context.control.open_tunnel(node, asker.principal);
   if (!opened) co_return fail(opened.error().within(node_));
   tunnel_ = std::move(*opened);
   parser_.skip(method == "HEAD");
-  const std::string head = fmt::format(
-      "{} {} HTTP/1.1\r\nHost: skep\r\nConnection: close\r\n{}Content-Length: {}\r\n\r\n", method,
-      target, fields, body.size());
+  const std::string length =
+      source ? "Transfer-Encoding: chunked" : fmt::format("Content-Length: {}", body.size());
+  const std::string head =
+      fmt::format("{} {} HTTP/1.1\r\nHost: skep\r\nConnection: close\r\n{}{}\r\n\r\n", method,
+                  target, fields, length);
   // After a failed write the node may still have answered, and otherwise the read fails too.
   Status written = co_await tunnel_->write(head);
   if (written) written = co_await tunnel_->write(body);
+  if (written && source) SKEP_CO_TRY(co_await send_chunks(*source));
   while (!parser_.is_header_done()) SKEP_CO_TRY(co_await advance());
   const int kind = status() / 100;
   if (kind == 2 || kind == 4 || kind == 5 || status() == 101 || status() == 304) co_return Status();
   co_return broken(fmt::format("it answered with the status {}", status()));
+}
+
+// A node that answers early closes the tunnel, which ends this without an error.
+asio::awaitable<Status> TunnelReply::send_chunks(Exchange& source) {
+  while (true) {
+    SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await source.read_body());
+    const std::string chunk =
+        piece ? fmt::format("{:x}\r\n{}\r\n", piece->size(), *piece) : "0\r\n\r\n";
+    const Status written = co_await tunnel_->write(chunk);
+    if (!written || !piece) co_return Status();
+  }
 }
 
 asio::awaitable<Status> TunnelReply::advance() {
@@ -259,12 +276,16 @@ asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request&
   TunnelReply reply(node_noun(context, node));
   Status sent;
   asio::awaitable<Status> sending =
-      reply.send(context, request, node, request.method, path, fields, request.body);
+      reply.send(context, request, node, request.method, path, fields, request.body,
+                 request.streams_body ? &exchange : nullptr);
   if (!co_await exchange.until_gone(keep_outcome(std::move(sending), sent))) {
     co_return Response::sent();
   }
   if (!sent) co_return fail(sent.error());
 
+  if (std::string stat = reply.header(kPathStatField); !stat.empty()) {
+    exchange.set_header(kPathStatField, std::move(stat));
+  }
   const std::string type = reply.header("Content-Type");
   if (reply.hijacked()) {
     if (!co_await exchange.hijack(type)) co_return Response::sent();

@@ -55,7 +55,8 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
 
 // Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
 // on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node live.
-// Of the node's header only the content type is kept. Errors: those of ask_node().
+// A streamed body is passed on as it arrives. Of the node's header only the content type and
+// kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body().
 asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
                                                 model::NodeId node, std::string path,
                                                 Exchange& exchange);

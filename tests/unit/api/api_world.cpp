@@ -198,6 +198,10 @@ class NoExchange final : public Exchange {
   asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
   asio::awaitable<bool> write(std::string) override { co_return false; }
   void abort() override {}
+  asio::awaitable<Result<std::optional<std::string>>> read_body() override {
+    co_return std::nullopt;
+  }
+  void set_header(std::string, std::string) override {}
   asio::awaitable<bool> hijack(std::string) override { co_return false; }
   asio::awaitable<std::optional<std::string>> read_raw() override { co_return std::nullopt; }
   asio::awaitable<bool> write_raw(std::string) override { co_return false; }
