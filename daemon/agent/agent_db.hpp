@@ -21,6 +21,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
+#include "daemon/agent/plain/plain_spec.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 
 namespace skep::agent {
@@ -52,6 +53,11 @@ struct StoredTask {
   AssignedTask assigned;     // as last assigned
   model::TaskStatus status;  // as last observed here
   StoredContainer container;
+};
+
+struct StoredPlain {
+  PlainRecord record;
+  StoredContainer container{};
 };
 
 struct StoredNetwork {

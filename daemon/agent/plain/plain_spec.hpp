@@ -1,0 +1,59 @@
+// What a user asks of a plain container, which is one that belongs to no service, and what the node
+// stores about it.
+//
+// The container itself is described by a TaskSpec, so that the steps can't tell it from a task's.
+// The rest is what a service would otherwise decide: when it is restarted, and when removed.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::agent {
+
+enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
+
+struct PlainSpec {
+  // Its networks are empty (the default bridge), or name "bridge", "host" or "none".
+  model::TaskSpec task;
+  RestartRule restart = RestartRule::no;
+  int64_t restarts_max = 0;  // with on_failure; 0: no limit
+  bool auto_remove = false;
+  bool stdin_once = false;  // its input ends when that of the first attached client does
+  std::vector<std::string> exposed_ports{};  // "80/tcp", beside the image's
+  // JSON: the members of the client's request that `inspect` shows as they were given.
+  std::string as_given{};
+};
+
+// How far the owner has come. It is stored before the work, so the next skepd can finish that.
+enum class PlainStage : uint8_t {
+  creating,    // its client has no answer yet; the next skepd removes it
+  idle,        // created or exited
+  starting,    // its process may or may not run
+  running,     // or paused
+  restarting,  // exited, and waiting for its next start
+  removing,
+};
+
+// A plain container, apart from its preparation.
+struct PlainRecord {
+  std::string id;  // 64 hex
+  std::string name;
+  PlainSpec spec;
+  std::string image_id{};                        // what the spec's reference meant at creation
+  std::vector<std::string> anonymous_volumes{};  // made for it; removed with it on request
+  PlainStage stage = PlainStage::creating;
+  bool stopped_by_user = false;  // since its last start
+  int64_t restarts = 0;          // by its rule, since a user started it
+  int64_t exit_code = 0;
+  bool oom_killed = false;
+  std::string error{};  // why its last start failed
+  model::WallTime created_at{};
+  model::WallTime started_at{};   // zero: never
+  model::WallTime finished_at{};  // zero: never
+};
+
+}  // namespace skep::agent
