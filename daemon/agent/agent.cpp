@@ -151,7 +151,8 @@ class Agent::Core {
 
 asio::awaitable<Status> Agent::Core::start() {
   static constexpr std::array kDataFolders = {"/containers", "/logs"};
-  static constexpr std::array kRunFolders = {"/balancers", "/exec", "/netns"};
+  static constexpr std::array kRunFolders = {"/balancers", "/exec", "/images", "/netns"};
+  SKEP_CO_TRY(remove_folder(options_.run_dir + "/images"));  // FIFOs of interrupted transfers
   // At every start, because versions up to 0.4 left them open.
   for (const char* name : kDataFolders) {
     SKEP_CO_TRY(base::make_folder(options_.data_dir + name, base::FolderMode::closed));
@@ -166,7 +167,7 @@ asio::awaitable<Status> Agent::Core::start() {
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
-  images_.emplace(runtime_, events_, group_);
+  images_.emplace(runtime_, events_, group_, options_.run_dir + "/images");
   task_images_.emplace(loop_, *images_, options_);
   const NodeContext node{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
                          disk_, paths_,   table_,   owned_,        group_,     runtime_recovered_};

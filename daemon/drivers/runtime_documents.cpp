@@ -327,6 +327,7 @@ ImageInfo image_info(const json& document) {
   get(document, "os", image.os);
   image.config = document.contains("config") ? document.at("config").dump() : "{}";
   get(document, "layers", image.layers);
+  get(document, "kept", image.kept);
   return image;
 }
 

@@ -61,22 +61,6 @@ int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
 
-// Options for a stream whose items are parsed by `decode`. A malformed item is logged by read_item
-// and skipped, since the next may be fine.
-template <class T>
-CallOptions stream_of(const Plugin& plugin, T (*decode)(const json&),
-                      std::function<void(T)> on_item) {
-  CallOptions options = within_ms(kNoDeadline);
-  if (!on_item) return options;
-  options.on_item = [&plugin, decode, on_item = std::move(on_item)](std::string_view text) {
-    T value{};
-    const Status status =
-        read_item(plugin, text, [&](const json& document) { value = decode(document); });
-    if (status) on_item(std::move(value));
-  };
-  return options;
-}
-
 }  // namespace
 
 #define RUNTIME_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_1, skep_runtime_1, field)

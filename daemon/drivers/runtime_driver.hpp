@@ -139,6 +139,7 @@ struct ImageInfo {
   std::string os;
   std::string config;  // the image's OCI config object as JSON text
   std::vector<std::string> layers;
+  bool kept = false;  // loaded or named by hand
 };
 
 struct RegistryAuth {
@@ -226,6 +227,9 @@ class RuntimeDriver {
   virtual void forget_source();
   // skep.base/1 restore_done, for when the plan didn't yet know all the objects.
   virtual Reply<void> restore_done(std::vector<std::string> ids);
+
+  // For the clients of its other interfaces. Null for a fake.
+  Plugin* plugin() const { return plugin_; }
 
  protected:
   // For test fakes in higher modules, which override every operation.

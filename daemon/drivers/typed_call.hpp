@@ -51,6 +51,23 @@ boost::asio::awaitable<Status> call_for_status(Plugin& plugin, const host::Opera
                                                std::string key, std::string request,
                                                CallOptions options);
 
+// Options for a stream whose items are parsed by `decode`. A malformed item is logged by read_item
+// and skipped, since the next may be fine.
+template <class T>
+CallOptions stream_of(const Plugin& plugin, T (*decode)(const json&),
+                      std::function<void(T)> on_item) {
+  CallOptions options;
+  options.deadline_ms = kNoDeadline;
+  if (!on_item) return options;
+  options.on_item = [&plugin, decode, on_item = std::move(on_item)](std::string_view text) {
+    T value{};
+    const Status status =
+        read_item(plugin, text, [&](const json& document) { value = decode(document); });
+    if (status) on_item(std::move(value));
+  };
+  return options;
+}
+
 // skep.base/1 restore_done outside of a restore_from(), when its source did not know the ids yet.
 boost::asio::awaitable<Status> end_restore(Plugin& plugin, std::vector<std::string> ids);
 

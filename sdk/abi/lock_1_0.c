@@ -164,6 +164,20 @@ LOCK_SLOT(skep_runtime_images_1, remove, 32);
 LOCK_SLOT(skep_runtime_images_1, resolve, 40);
 LOCK_SLOT(skep_runtime_images_1, login, 48);
 
+LOCK_TEXT(SKEP_RUNTIME_CONTENT_1, "skep.runtime.content/1");
+
+LOCK_SIZE(skep_runtime_content_1, 72);
+LOCK_FIELD(skep_runtime_content_1, struct_size, 0, uint32_t);
+LOCK_FIELD(skep_runtime_content_1, reserved, 4, uint32_t);
+LOCK_SLOT(skep_runtime_content_1, stat, 8);
+LOCK_SLOT(skep_runtime_content_1, manifest, 16);
+LOCK_SLOT(skep_runtime_content_1, read, 24);
+LOCK_SLOT(skep_runtime_content_1, write, 32);
+LOCK_SLOT(skep_runtime_content_1, tag, 40);
+LOCK_SLOT(skep_runtime_content_1, load, 48);
+LOCK_SLOT(skep_runtime_content_1, save, 56);
+LOCK_SLOT(skep_runtime_content_1, push, 64);
+
 /* ---- skep/network.h */
 
 LOCK_TEXT(SKEP_NETWORK_1, "skep.network/1");

@@ -86,6 +86,18 @@ constexpr std::array kImagesOperations{
     IMAGES(login, "", reads, kOptional, kLoginMs),
 };
 
+#define CONTENT(field, ...) SLOT(SKEP_RUNTIME_CONTENT_1, skep_runtime_content_1, field, __VA_ARGS__)
+constexpr std::array kContentOperations{
+    CONTENT(stat, "", reads, kRequired, kUsualMs),
+    CONTENT(manifest, "image", reads, kRequired, kUsualMs),
+    CONTENT(read, "digest", waits, kRequired, kNoDeadline),
+    CONTENT(write, "digest", waits, kRequired, kNoDeadline),
+    CONTENT(tag, "name", waits, kRequired, kNoDeadline),
+    CONTENT(load, "", waits, kRequired, kNoDeadline),
+    CONTENT(save, "", waits, kRequired, kNoDeadline),
+    CONTENT(push, "image", streams, kRequired, kNoDeadline),
+};
+
 #define NETWORK(field, ...) SLOT(SKEP_NETWORK_1, skep_network_1, field, __VA_ARGS__)
 constexpr std::array kNetworkOperations{
     NETWORK(create, "network", changes, kRequired, kNetworkMs),
@@ -151,6 +163,7 @@ static_assert(complete<skep_base_1>(kBaseOperations));
 static_assert(complete<skep_runtime_1>(kRuntimeOperations));
 static_assert(complete<skep_runtime_exec_1>(kExecOperations));
 static_assert(complete<skep_runtime_images_1>(kImagesOperations));
+static_assert(complete<skep_runtime_content_1>(kContentOperations));
 static_assert(complete<skep_network_1>(kNetworkOperations));
 static_assert(complete<skep_lb_1>(kLbOperations));
 static_assert(complete<skep_volume_1>(kVolumeOperations));
@@ -160,6 +173,7 @@ constexpr std::array kAllInterfaces{
     Interface{SKEP_RUNTIME_1, "runtime", kRequired, kRuntimeOperations},
     Interface{SKEP_RUNTIME_EXEC_1, "runtime", kOptional, kExecOperations},
     Interface{SKEP_RUNTIME_IMAGES_1, "runtime", kOptional, kImagesOperations},
+    Interface{SKEP_RUNTIME_CONTENT_1, "runtime", kOptional, kContentOperations},
     Interface{SKEP_NETWORK_1, "network", kRequired, kNetworkOperations},
     Interface{SKEP_LB_1, "lb", kRequired, kLbOperations},
     Interface{SKEP_VOLUME_1, "volume", kRequired, kVolumeOperations},

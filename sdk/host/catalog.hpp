@@ -56,7 +56,7 @@ struct Interface {
   std::span<const Operation> operations;
 };
 
-// In a fixed order: base, runtime, runtime.exec, runtime.images, network, lb, volume.
+// In a fixed order: base, runtime and its optional interfaces, network, lb, volume.
 std::span<const Interface> interfaces();
 // These return nullptr if there is no match.
 const Interface* find_interface(std::string_view id);

@@ -16,6 +16,7 @@
 
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
+#include "daemon/drivers/content_driver.hpp"
 
 namespace skep::agent {
 
@@ -85,6 +86,8 @@ class Images {
                                                        std::optional<RegistryAuth> auth) = 0;
   // Checks the credentials with their registry, or Docker Hub if they name none. Stores nothing.
   virtual asio::awaitable<Status> login(RegistryAuth auth) = 0;
+  // The bytes of the images. It takes full names, and publishes no events.
+  virtual drivers::ContentDriver& content() = 0;
 };
 
 }  // namespace skep::agent

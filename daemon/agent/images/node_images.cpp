@@ -49,8 +49,8 @@ tl::unexpected<Error> no_such_image(const std::string& reference) {
 }  // namespace
 
 NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
-                       async::CoroutineGroup& background)
-    : runtime_(runtime), events_(events) {
+                       async::CoroutineGroup& background, std::string fifo_folder)
+    : runtime_(runtime), content_(runtime.plugin(), std::move(fifo_folder)), events_(events) {
   subscription_ = events_.subscribe([this, &background](const NodeEvent& event) {
     if (event.type == "image") background.start(recount());
   });

@@ -18,8 +18,8 @@ namespace skep::agent {
 class NodeImages final : public Images {
  public:
   // The arguments must outlive this object, and it must outlive the coroutines of `background`.
-  NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
-             async::CoroutineGroup& background);
+  NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events, async::CoroutineGroup& background,
+             std::string fifo_folder);
   ~NodeImages() override;
   NodeImages(const NodeImages&) = delete;
   NodeImages& operator=(const NodeImages&) = delete;
@@ -35,12 +35,14 @@ class NodeImages final : public Images {
   asio::awaitable<Result<RemoteImage>> resolve(std::string reference,
                                                std::optional<RegistryAuth> auth) override;
   asio::awaitable<Status> login(RegistryAuth auth) override;
+  drivers::ContentDriver& content() override { return content_; }
 
  private:
   asio::awaitable<Result<Image>> by_id(std::string reference);
   void publish(std::string_view action, const std::string& name);
 
   drivers::RuntimeDriver& runtime_;
+  drivers::ContentDriver content_;
   NodeEvents& events_;
   uint64_t subscription_ = 0;
   size_t count_ = 0;

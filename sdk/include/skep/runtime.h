@@ -128,7 +128,8 @@ typedef struct skep_runtime_images_1 {
    * reachable: SKEP_E_UNAVAILABLE and names the host. */
   skep_call pull;
   /* {"image": REF or ID} -> IMAGE = {"id": "sha256:..", "tags": [REF..], "digests": [REF@..], "created_at",
-   *  "size": BYTES, "architecture", "os", "config": <the image's OCI config object>, "layers": [DIFFID..]}.
+   *  "size": BYTES, "architecture", "os", "config": <the image's OCI config object>, "layers": [DIFFID..],
+   *  "kept"?: BOOL (it was loaded or named by hand, so a pull can't bring it back)}.
    * SKEP_E_NOTFOUND "No such image: REF". */
   skep_call inspect;
   /* {} -> {"images": [IMAGE..]}. */
@@ -145,6 +146,46 @@ typedef struct skep_runtime_images_1 {
    * SKEP_E_DENIED if they are wrong. Does not block a host thread. */
   skep_call login;
 } skep_runtime_images_1;
+
+/* The bytes of the node's images: blobs, archives and pushes. A driver that has this also has
+ * skep.runtime.images/1. BLOB = {"digest": "sha256:..", "size": BYTES, "media_type"?}.
+ *
+ * Bytes travel through a FIFO that the host made. The host holds both of its ends open during the
+ * call, and closes the writing end after its last byte. The driver closes its own end before it
+ * replies. Only stat and manifest may block a host thread. The others have no deadline, and end
+ * within a second when they are cancelled. A full disk is SKEP_E_EXHAUSTED. */
+#define SKEP_RUNTIME_CONTENT_1 "skep.runtime.content/1"
+typedef struct skep_runtime_content_1 {
+  uint32_t struct_size;
+  uint32_t reserved;
+  /* {"digests": [..]} -> {"blobs": [BLOB..]}: those that the node has. */
+  skep_call stat;
+  /* {"image": REF or ID} -> {"manifest": BLOB, "blobs": [BLOB..] (its config, then its layers)}, for
+   * the node's platform. SKEP_E_NOTFOUND "No such image: REF". */
+  skep_call manifest;
+  /* {"digest", "offset"?: BYTES, "fifo"} -> {}. Writes the blob to the FIFO. SKEP_E_NOTFOUND comes
+   * before any byte. */
+  skep_call read;
+  /* {"digest", "fifo"} -> {}. Stores what the FIFO holds. SKEP_E_INVALID if that has another digest.
+   * The blob stays for an hour or until the driver restarts, and after a tag for as long as the image. */
+  skep_call write;
+  /* {"image": REF, ID or the digest of a stored manifest, "name": REF, "keep"?: BOOL} -> {}. Moves the
+   * name to that image; its previous image keeps its id. A manifest becomes an image that can run:
+   * SKEP_E_NOTFOUND if a blob is missing, SKEP_E_INVALID if it is damaged or for another platform.
+   * With "keep", IMAGE has "kept": true while it has this name. */
+  skep_call tag;
+  /* {"fifo"} -> {"images": [{"id", "name"?: REF}..]}. The FIFO holds a tar archive, which may be
+   * compressed: what `docker save` writes, or an OCI layout. The images can run, and are "kept".
+   * SKEP_E_INVALID if the archive is truncated, damaged or for another platform. That leaves nothing behind. */
+  skep_call load;
+  /* {"images": [REF or ID..], "fifo"} -> {}. Writes an archive that is both an OCI layout and Docker's.
+   * SKEP_E_NOTFOUND comes before any byte. */
+  skep_call save;
+  /* Stream. {"image": REF with a tag, "auth"?: as for pull} -> items {"layer": "sha256:..", "status":
+   *  "Pushing"|"Pushed"|"Layer already exists", "current": N, "total": N}; ends with the manifest's BLOB.
+   * Uses the certificates that pull uses. Errors as for pull. */
+  skep_call push;
+} skep_runtime_content_1;
 
 #ifdef __cplusplus
 }

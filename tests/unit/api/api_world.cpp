@@ -152,6 +152,9 @@ class FakeContainers final : public agent::Containers {
 };
 
 class FakeImages final : public agent::Images {
+  drivers::ContentDriver content_{nullptr, ""};
+  drivers::ContentDriver& content() override { return content_; }
+
  public:
   asio::awaitable<Result<std::vector<agent::Image>>> list() override { co_return fail(not_here()); }
   size_t count() const override { return 0; }

@@ -28,6 +28,7 @@ inline constexpr std::string_view kCannedNothing = "{}";
   R"({"id":"sha256:)" DIGEST_64                                               \
   R"(","tags":[],"digests":[],"created_at":"2026-01-31T23:59:59Z","size":1,)" \
   R"("architecture":"amd64","os":"linux","config":{},"layers":[]})"
+#define BLOB R"({"digest":"sha256:)" DIGEST_64 R"(","size":1})"
 
 inline constexpr Canned kCanned[] = {
     {"skep.base/1", "probe", R"({"state":"ready"})"},
@@ -51,6 +52,11 @@ inline constexpr Canned kCanned[] = {
     {"skep.runtime.images/1", "resolve",
      R"({"digest":"sha256:)" DIGEST_64
      R"(","media_type":"","size":1,"platforms":[{"os":"linux"}]})"},
+    {"skep.runtime.content/1", "stat", R"({"blobs":[)" BLOB "]}"},
+    {"skep.runtime.content/1", "manifest", R"({"blobs":[],"manifest":)" BLOB "}"},
+    {"skep.runtime.content/1", "load", R"({"images":[{"id":"sha256:)" DIGEST_64 R"("}]})"},
+    {"skep.runtime.content/1", "push", BLOB,
+     R"({"layer":"sha256:)" DIGEST_64 R"(","status":"Pushed","current":1,"total":1})"},
     {"skep.network/1", "create",
      R"({"handle":null,"subnet":"10.0.0.0/24","gateway":"10.0.0.1","mtu":1500,"device":"b0"})"},
     {"skep.network/1", "endpoint_create",

@@ -1,0 +1,84 @@
+// Typed client for skep.runtime.content/1: the bytes of the node's images, as blobs and archives.
+//
+// Bytes travel through a FIFO that lives as long as the call. Each side waits for the other, so a
+// transfer holds one piece in memory, whatever its size. Transfers have no deadline: cancel the
+// coroutine to give up. skep/runtime.h has the contract of each call.
+//
+// All calls run on the loop. Errors: the driver's own; a Source's; ErrorKind::cancelled if a Sink
+// declines; ErrorKind::unimplemented if the driver lacks the interface.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "daemon/drivers/runtime_driver.hpp"
+
+namespace skep::host {
+struct Operation;
+}
+
+namespace skep::drivers {
+
+// Gives the next piece, or nullopt at the end. Must end early if its coroutine is cancelled.
+using Source = std::function<boost::asio::awaitable<Result<std::optional<std::string>>>()>;
+// Takes the next piece, of 64 KiB at most. Returns false to end the transfer.
+using Sink = std::function<boost::asio::awaitable<bool>(std::string)>;
+
+struct Blob {
+  std::string digest;        // "sha256:.."
+  int64_t size = 0;          // bytes
+  std::string media_type{};  // empty in stat()
+};
+
+// An image for this node's platform.
+struct ImageManifest {
+  Blob manifest;
+  std::vector<Blob> blobs;  // its config, then its layers
+};
+
+struct LoadedImage {
+  std::string id;
+  std::string name;  // fully qualified; empty: the archive gives it none
+};
+
+// Whether an image may be removed when the disk fills.
+enum class Keep : uint8_t { no, yes };
+
+class ContentDriver {
+ public:
+  template <class T>
+  using Reply = boost::asio::awaitable<Result<T>>;
+
+  // `plugin` must outlive this object; null offers nothing. `folder` exists, and holds the FIFOs.
+  ContentDriver(Plugin* plugin, std::string folder) : plugin_(plugin), folder_(std::move(folder)) {}
+
+  // Those of `digests` that the node has.
+  Reply<std::vector<Blob>> stat(std::vector<std::string> digests);
+  Reply<ImageManifest> manifest(std::string reference_or_id);
+  // A missing blob is not_found, before `sink` gets anything.
+  Reply<void> read(std::string digest, int64_t offset, Sink sink);
+  // Verifies the digest. The blob stays for an hour, or for as long as an image has it.
+  Reply<void> write(std::string digest, Source source);
+  // `image` is a reference, an id, or the digest of a manifest whose blobs are all here. `name` is
+  // fully qualified, with a tag or a digest.
+  Reply<void> tag(std::string image, std::string name, Keep keep);
+
+  // The images are kept. After an error the node has none of them.
+  Reply<std::vector<LoadedImage>> load(Source source);
+  // A missing image is not_found, before `sink` gets anything.
+  Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);
+  // Returns the manifest that the registry now has. `on_progress` may be empty.
+  Reply<Blob> push(std::string reference, std::optional<RegistryAuth> auth,
+                   std::function<void(PullProgress)> on_progress);
+
+ private:
+  Status check_offered() const;
+  // Each adds "fifo" to the request and makes the call.
+  Reply<std::string> feed(const host::Operation& operation, nlohmann::json request, Source source);
+  Reply<void> drain(const host::Operation& operation, nlohmann::json request, Sink sink);
+
+  Plugin* plugin_;
+  std::string folder_;
+};
+
+}  // namespace skep::drivers
