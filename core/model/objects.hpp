@@ -381,6 +381,14 @@ struct HealthCheck {
   bool operator==(const HealthCheck&) const = default;
 };
 
+// A device of the node that a container may use.
+struct Device {
+  std::string source;       // on the node; a folder stands for the devices in it
+  std::string target;       // in the container
+  std::string permissions;  // some of "rwm": read, write, mknod
+  bool operator==(const Device&) const = default;
+};
+
 struct ContainerSpec {
   std::string image;
   std::vector<std::string> command;  // replaces the image's entrypoint
@@ -413,6 +421,14 @@ struct ContainerSpec {
   // Swap beyond the memory limit. -1: unlimited; absent: as much as the limit.
   std::optional<int64_t> swap_bytes{};
   std::optional<int64_t> swappiness{};  // 0 to 100; -1 or absent: the node's
+  // A service sets these three by labels (host_grants.hpp).
+  std::vector<Device> devices{};
+  bool privileged = false;  // all capabilities and devices, and no confinement
+  bool host_pid = false;    // it is in the node's PID namespace
+  // Only a plain container has these three. Zero or empty: not set.
+  int64_t cpu_shares = 0;                // its weight when processors are scarce; 1024 is usual
+  std::string cpuset_cpus{};             // the processors that it may use: "0-2,5"
+  int64_t memory_reservation_bytes = 0;  // what it should keep when memory is scarce
   bool operator==(const ContainerSpec&) const = default;
 };
 

@@ -58,6 +58,13 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
 constexpr std::string_view kLaterMembers[] = {
     "mounts.exec",
     "selinux",
+    "devices",
+    "host_pid",
+    "keep_files",
+    "dormant",
+    "resources.reservation_bytes",
+    "resources.cpu_shares",
+    "resources.cpuset",
     "resources.swap_bytes",
     "resources.swappiness",
     "mounts.subpath",
@@ -98,6 +105,20 @@ json ulimit_json(const model::Ulimit& ulimit) {
   document["soft"] = ulimit.soft;
   document["hard"] = ulimit.hard;
   return document;
+}
+
+json resources_json(const ContainerRequest& request) {
+  const model::ContainerSpec& spec = request.spec;
+  json resources = json::object();
+  put(resources, "nano_cpus", request.limits.nano_cpus);
+  put(resources, "memory_bytes", request.limits.memory_bytes);
+  put(resources, "pids", request.limits.pids);
+  if (spec.swap_bytes) resources["swap_bytes"] = *spec.swap_bytes;
+  if (spec.swappiness.value_or(-1) >= 0) resources["swappiness"] = *spec.swappiness;
+  put(resources, "reservation_bytes", spec.memory_reservation_bytes);
+  put(resources, "cpu_shares", spec.cpu_shares);
+  put(resources, "cpuset", spec.cpuset_cpus);
+  return resources;
 }
 
 json log_server_json(const model::LogServer& server) {
@@ -156,6 +177,14 @@ json to_json(const ContainerRequest& request) {
   put(document, "stdin_open", spec.stdin_open);
   put(document, "read_only", spec.read_only);
   put(document, "init", spec.init.value_or(false));
+  put(document, "privileged", spec.privileged);
+  for (const model::Device& one : spec.devices) {
+    document["devices"].push_back(
+        {{"source", one.source}, {"target", one.target}, {"permissions", one.permissions}});
+  }
+  put(document, "host_pid", spec.host_pid);
+  put(document, "keep_files", request.keep_files);
+  put(document, "dormant", request.dormant);
   put(document, "cap_add", spec.capability_add);
   put(document, "cap_drop", spec.capability_drop);
   put(document, "no_new_privileges", spec.privileges.no_new_privileges);
@@ -175,12 +204,7 @@ json to_json(const ContainerRequest& request) {
   put(document, "oom_score_adj", spec.oom_score_adj);
   document["netns"] = request.netns;
   document["cgroup_parent"] = request.cgroup_parent;
-  json resources = json::object();
-  put(resources, "nano_cpus", request.limits.nano_cpus);
-  put(resources, "memory_bytes", request.limits.memory_bytes);
-  put(resources, "pids", request.limits.pids);
-  if (spec.swap_bytes) resources["swap_bytes"] = *spec.swap_bytes;
-  if (spec.swappiness.value_or(-1) >= 0) resources["swappiness"] = *spec.swappiness;
+  json resources = resources_json(request);
   if (!resources.empty()) document["resources"] = std::move(resources);
   for (const ContainerMount& mount : request.mounts) {
     document["mounts"].push_back(mount_json(mount));

@@ -61,6 +61,21 @@ int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
 
+// Drivers ignore members that they don't know, which could leave a container unconfined.
+asio::awaitable<Status> check_members(Plugin& plugin, std::vector<std::string> needed) {
+  if (needed.empty()) co_return Status();
+  const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
+  SKEP_CO_TRY_ASSIGN(
+      const std::vector<std::string> honoured,
+      co_await ask(plugin, capabilities, std::string(), "{}", CallOptions(), &honoured_members));
+  for (const std::string& name : needed) {
+    if (std::ranges::count(honoured, name) > 0) continue;
+    co_return fail(ErrorKind::unimplemented,
+                   "the runtime driver doesn't support the setting " + name);
+  }
+  co_return Status();
+}
+
 }  // namespace
 
 #define RUNTIME_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_1, skep_runtime_1, field)
@@ -75,19 +90,8 @@ asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHea
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
-  // Drivers ignore members that they don't know, which could leave the container unconfined.
   const json document = to_json(request);
-  if (const std::vector<std::string> needed = optional_members(document); !needed.empty()) {
-    const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
-    SKEP_CO_TRY_ASSIGN(const std::vector<std::string> honoured,
-                       co_await ask(*plugin_, capabilities, std::string(), "{}", CallOptions(),
-                                    &honoured_members));
-    for (const std::string& name : needed) {
-      if (std::ranges::count(honoured, name) > 0) continue;
-      co_return fail(ErrorKind::unimplemented,
-                     "the runtime driver doesn't support the setting " + name);
-    }
-  }
+  SKEP_CO_TRY(co_await check_members(*plugin_, optional_members(document)));
   const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),
                                  [](const ContainerMount& mount) { return mount.populate; });
   co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(document),
@@ -133,6 +137,25 @@ asio::awaitable<Result<ContainerState>> RuntimeDriver::inspect(std::string id) {
 
 asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {
   return ask(*plugin_, RUNTIME_CALL(list), {}, "{}", CallOptions(), &container_states);
+}
+
+asio::awaitable<Status> RuntimeDriver::release(std::string id) {
+  return call_for_status(*plugin_, RUNTIME_CALL(release), id, to_text(id_document(id)),
+                         within_ms(kCreateDeadlineMs));
+}
+
+asio::awaitable<Status> RuntimeDriver::pause(std::string id, bool paused) {
+  json request = id_document(id);
+  request["paused"] = paused;
+  return call_for_status(*plugin_, RUNTIME_CALL(pause), id, to_text(request), CallOptions());
+}
+
+asio::awaitable<Status> RuntimeDriver::update(ContainerRequest request) {
+  json document = id_document(request.id);
+  document["resources"] = to_json(request).value("resources", json::object());
+  SKEP_CO_TRY(co_await check_members(*plugin_, optional_members(document)));
+  co_return co_await call_for_status(*plugin_, RUNTIME_CALL(update), request.id, to_text(document),
+                                     CallOptions());
 }
 
 asio::awaitable<Status> RuntimeDriver::exec_create(ExecRequest request) {

@@ -66,6 +66,8 @@ struct ContainerRequest {
   int64_t log_max_bytes = 0;
   int64_t log_max_files = 0;
   LogExtras log_extras;
+  bool keep_files = false;  // it can be created again for another run, and keeps its files
+  bool dormant = false;     // with keep_files: only the files are made
 };
 
 struct CreatedContainer {
@@ -199,6 +201,11 @@ class RuntimeDriver {
   virtual Reply<void> remove(std::string id, bool force);
   virtual Reply<ContainerState> inspect(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
+  // Frees what the ended process of a container with keep_files holds.
+  virtual Reply<void> release(std::string id);
+  virtual Reply<void> pause(std::string id, bool paused);
+  // Gives a running container the resources of `request`. The rest of it is ignored.
+  virtual Reply<void> update(ContainerRequest request);
 
   virtual Reply<void> exec_create(ExecRequest request);
   virtual Reply<int64_t> exec_start(std::string id, std::string exec_id);  // -> pid

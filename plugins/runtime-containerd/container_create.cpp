@@ -146,16 +146,6 @@ struct Containers::Draft {
   bool has_record = false;
 };
 
-// Whether containerd has a task for the container.
-bool Containers::has_task(const std::string& id) {
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = task.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
-  return status.ok();
-}
-
 void Containers::await_cleanup(const std::set<std::string>& ids) {
   end_strays(config_, ids, [this](const std::string& id) { return has_task(id); });
 }
@@ -191,6 +181,9 @@ std::optional<json> Containers::existing(const json& request) {
     return create_reply(request, old.labels().at(kImageIdLabel));
   }
   if (status.code != RpcCode::not_found) throw_if_failed(status);
+  if (old.extensions().contains(kImageExtension)) {  // its process has only just ended
+    throw Failure(SKEP_E_BUSY, "container " + id + " has changed meanwhile");
+  }
   remove({{"id", id}, {"force", true}});
   return std::nullopt;
 }
@@ -206,6 +199,7 @@ json Containers::create(const json& request) {
     const std::lock_guard lock(mutex_);
     creating_.erase(id);
   });
+  if (std::optional<json> answer = create_again(request)) return *answer;
   if (std::optional<json> answer = try_create_container(request)) return *answer;
   // This container's leftovers from a crash have now been removed.
   if (std::optional<json> answer = try_create_container(request)) return *answer;
@@ -226,7 +220,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
     unpin_subpaths(pins_folder(draft.id));  // of a create that crashed
     draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
     populate_mounts(draft);
-    create_record(draft);
+    write_record(draft);
     create_task(draft);
     unpin_subpaths(pins_folder(draft.id));
   } catch (const Failure& failure) {
@@ -238,6 +232,40 @@ std::optional<json> Containers::try_create_container(const json& request) {
     throw;
   }
   leases_.end(draft.under_lease.lease);
+  return create_reply(request, draft.image->id);
+}
+
+// The record keeps the snapshot from being collected, so this needs no lease.
+std::optional<json> Containers::create_again(const json& request) {
+  if (!request.value("keep_files", false)) return std::nullopt;
+  Draft draft(request);
+  ContainerRecord old;
+  try {
+    old = record(draft.id);
+  } catch (const Failure& failure) {
+    if (failure.code() != SKEP_E_NOTFOUND) throw;
+    return std::nullopt;
+  }
+  const TaskState state = task_state(draft.id);
+  const bool runs = state == TaskState::running || state == TaskState::paused;
+  if (runs || !old.extensions().contains(kImageExtension)) return std::nullopt;
+  if (state != TaskState::none) end_process(old);
+  draft.has_record = true;
+  const json config = {{"config", json::parse(old.extensions().at(kImageExtension).value())}};
+  draft.image = std::make_shared<const ImageFacts>(
+      ImageFacts{.id = old.labels().at(kImageIdLabel), .config = config});
+  snapshots::MountsRequest ask;
+  ask.set_snapshotter(config_.snapshotter);
+  ask.set_key(draft.id);
+  const auto root = rpc_.call<snapshots::MountsResponse>(
+      "/containerd.services.snapshots.v1.Snapshots/Mounts", ask);
+  *draft.snapshot.mutable_mounts() = root.mounts();
+  // After an error the pins stay until the next create, or until the container is removed.
+  unpin_subpaths(pins_folder(draft.id));
+  draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
+  write_record(draft);
+  create_task(draft);
+  unpin_subpaths(pins_folder(draft.id));
   return create_reply(request, draft.image->id);
 }
 
@@ -278,7 +306,7 @@ void Containers::populate_mounts(const Draft& draft) {
   }
 }
 
-void Containers::create_record(Draft& draft) {
+void Containers::write_record(Draft& draft) {
   const json& image = draft.image->run_config();
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
@@ -305,12 +333,25 @@ void Containers::create_record(Draft& draft) {
   auto& extension = (*record.mutable_extensions())[kRequestExtension];
   extension.set_type_url(kRequestExtension);
   extension.set_value(draft.request.dump());
+  if (draft.request.value("keep_files", false)) {
+    auto& kept = (*record.mutable_extensions())[kImageExtension];
+    kept.set_type_url(kImageExtension);
+    kept.set_value(image.dump());
+  }
+  if (draft.has_record) {
+    containers::UpdateContainerRequest change;
+    *change.mutable_container() = std::move(record);
+    rpc_.call<containers::UpdateContainerResponse>(
+        "/containerd.services.containers.v1.Containers/Update", change);
+    return;
+  }
   rpc_.call<containers::CreateContainerResponse>(
       "/containerd.services.containers.v1.Containers/Create", request, draft.under_lease);
   draft.has_record = true;
 }
 
 void Containers::create_task(Draft& draft) {
+  if (draft.request.value("dormant", false)) return;
   monitor_.own(draft.id);
   tasks::CreateTaskRequest request;
   request.set_container_id(draft.id);
@@ -362,7 +403,7 @@ void Containers::undo(const Draft& draft) {
   };
   if (draft.leased.valid()) draft.leased.wait();  // or the delete could overtake the create
   if (draft.has_record) {
-    attempt([&] { delete_task(draft.id, true); });
+    attempt([&] { delete_task(draft.id); });
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
     attempt([&] {

@@ -1,7 +1,7 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
-// A record without a task means that the container's shim died or the machine rebooted. The real
-// exit code is unknown, so the container is reported as stopped and "lost", with exit code 255.
+// A record without a task means that the container's shim died or the machine rebooted, or
+// that it is dormant. The real exit code is unknown, so the container is reported as stopped and "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -20,6 +20,7 @@
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
 #include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
+#include "runtime-containerd/oci_spec.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 
@@ -58,6 +59,15 @@ const char* state_name(types::Status status) {
 bool ran_out_of_time(const RpcStatus& status) {
   return status.code == RpcCode::deadline_exceeded ||
          status.message.find("context deadline exceeded") != std::string::npos;
+}
+
+Failure not_running(const std::string& id) {
+  return Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
+}
+
+Failure still_running(const std::string& id) {
+  return Failure(SKEP_E_PRECONDITION,
+                 "container " + id + " is running: stop it first, or use force");
 }
 
 json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf::Timestamp& at) {
@@ -265,6 +275,7 @@ void Containers::stop(HeldPtr held) {
   throw_if_failed(status);
   const types::Status state = task.reply().process().status();
   if (state == types::STOPPED) return held->reply(json::object());
+  if (state == types::PAUSED) set_paused(id, false);
   if (state == types::CREATED) {
     // A driver that was killed just before the start has recorded a start that never happened.
     std::error_code ignored;
@@ -286,45 +297,92 @@ void Containers::stop(HeldPtr held) {
 json Containers::signal(const json& request) {
   const std::string id = id_of(request);
   const uint32_t number = parse_signal(text_of(request, "signal"));
-  record(id);
-  const auto not_running = [&id] {
-    return Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
-  };
   // containerd also signals containers that were only created, which would then exit without having
   // started.
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus known = task.status();
-  if (known.code == RpcCode::not_found) throw not_running();
-  throw_if_failed(known);
-  if (task.reply().process().status() == types::CREATED) throw not_running();
+  live_state(id);
   tasks::KillRequest kill;
   kill.set_container_id(id);
   kill.set_signal(number);
   auto sent = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Kill", kill);
   const RpcStatus status = sent.status();
   if (status.code == RpcCode::not_found || status.code == RpcCode::failed_precondition) {
-    throw not_running();
+    throw not_running(id);
   }
   throw_if_failed(status);
   return json::object();
 }
 
-void Containers::delete_task(const std::string& id, bool force) {
-  tasks::DeleteTaskRequest request;
+Containers::TaskState Containers::task_state(const std::string& id) {
+  tasks::GetRequest get;
+  get.set_container_id(id);
+  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
+  const RpcStatus status = task.status();
+  if (status.code == RpcCode::not_found) return TaskState::none;
+  throw_if_failed(status);
+  const types::Status state = task.reply().process().status();
+  if (state == types::CREATED) return TaskState::created;
+  if (state == types::STOPPED) return TaskState::stopped;
+  return state == types::PAUSED || state == types::PAUSING ? TaskState::paused : TaskState::running;
+}
+
+Containers::TaskState Containers::live_state(const std::string& id) {
+  record(id);
+  const TaskState state = task_state(id);
+  if (state != TaskState::running && state != TaskState::paused) throw not_running(id);
+  return state;
+}
+
+void Containers::set_paused(const std::string& id, bool paused) {
+  tasks::PauseTaskRequest request;  // the same message as ResumeTaskRequest
   request.set_container_id(id);
+  rpc_.call<Empty>(paused ? "/containerd.services.tasks.v1.Tasks/Pause"
+                          : "/containerd.services.tasks.v1.Tasks/Resume",
+                   request);
+}
+
+json Containers::pause(const json& request) {
+  const std::string id = id_of(request);
+  const bool paused = request.at("paused").get<bool>();
+  if (paused != (live_state(id) == TaskState::paused)) set_paused(id, paused);
+  return json::object();
+}
+
+json Containers::update(const json& request) {
+  const std::string id = id_of(request);
+  json limits = cgroup_limits(request.at("resources"));
+  if (!limits.contains("pids")) limits["pids"] = {{"limit", -1}};
+  live_state(id);
+  tasks::UpdateTaskRequest change;
+  change.set_container_id(id);
+  change.mutable_resources()->set_type_url(
+      "types.containerd.io/opencontainers/runtime-spec/1/LinuxResources");
+  change.mutable_resources()->set_value(limits.dump());
+  rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/Update", change);
+  return json::object();
+}
+
+json Containers::release(const json& request) {
+  const ContainerRecord known = record(id_of(request));
+  const TaskState state = task_state(known.id());
+  if (state == TaskState::running || state == TaskState::paused) throw still_running(known.id());
+  end_process(known);
+  return json::object();
+}
+
+void Containers::end_process(const ContainerRecord& known) {
+  delete_task(known.id());
+  await_cleanup({known.id()});  // if task creation was interrupted
+  remove_cgroup(cgroup_path(request_of(known)));
+  std::error_code ignored;
+  fs::remove(start_file(known.id()), ignored);
+}
+
+void Containers::delete_task(const std::string& id) {
+  const TaskState state = task_state(id);
+  if (state == TaskState::paused) set_paused(id, false);
   CallOptions options;
-  options.timeout_ms = kTaskTimeoutMs;
-  const auto try_delete = [&] {
-    auto done = rpc_.begin<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/Delete",
-                                                  request, options);
-    return done.status();
-  };
-  RpcStatus status;
-  if (!force) {
-    status = try_delete();
-  } else {
+  // A process that is waiting to start must be killed too. Each kill costs a run of runc.
+  if (state != TaskState::stopped && state != TaskState::none) {
     tasks::KillRequest kill;
     kill.set_container_id(id);
     kill.set_signal(SIGKILL);
@@ -337,18 +395,17 @@ void Containers::delete_task(const std::string& id, bool force) {
     options.timeout_ms = kKillTimeoutMs;
     auto waited =
         rpc_.begin<tasks::WaitResponse>("/containerd.services.tasks.v1.Tasks/Wait", wait, options);
-    const RpcStatus over = waited.status();
-    if (ran_out_of_time(over)) {
+    if (ran_out_of_time(waited.status())) {
       throw Failure(SKEP_E_DEADLINE, "container " + id + " did not end after SIGKILL");
     }
-    status = try_delete();
   }
-  if (status.ok() || status.code == RpcCode::not_found) return;
-  if (!force && status.code == RpcCode::failed_precondition) {
-    throw Failure(SKEP_E_PRECONDITION,
-                  "container " + id + " is running: stop it first, or use force");
-  }
-  throw_if_failed(status);
+  tasks::DeleteTaskRequest request;
+  request.set_container_id(id);
+  options.timeout_ms = kTaskTimeoutMs;
+  auto done = rpc_.begin<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/Delete",
+                                                request, options);
+  const RpcStatus status = done.status();
+  if (status.code != RpcCode::not_found) throw_if_failed(status);
 }
 
 // Returns true if no snapshot of that name remains. A snapshot that isn't ours is left alone.
@@ -389,25 +446,12 @@ json Containers::remove(const json& request) {
     if (leases_.end_for_container(id)) delete_own_snapshot(id);
     return json::object();
   }
-  bool running = false;
   if (!force) {
-    tasks::GetRequest get;
-    get.set_container_id(id);
-    auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-    running = task.status().ok() && task.reply().process().status() != types::STOPPED &&
-              task.reply().process().status() != types::CREATED;
-    if (running) {
-      throw Failure(SKEP_E_PRECONDITION,
-                    "container " + id + " is running: stop it first, or use force");
-    }
+    const TaskState state = task_state(id);
+    if (state == TaskState::running || state == TaskState::paused) throw still_running(id);
   }
-  // Force it even if it was only created: a process that is waiting to start must be killed.
-  delete_task(id, true);
-  await_cleanup({id});  // if task creation was interrupted
+  end_process(known);
   delete_snapshot(id);
-  remove_cgroup(cgroup_path(request_of(known)));
-  std::error_code ignored;
-  fs::remove(start_file(id), ignored);
   // Delete the record last: after a crash, a retry needs it to find the rest.
   containers::DeleteContainerRequest over;
   over.set_id(id);

@@ -49,6 +49,9 @@ class Containers {
   sdk::json inspect(const sdk::json& request);
   sdk::json list();
   sdk::json stats(const sdk::json& request);
+  sdk::json release(const sdk::json& request);
+  sdk::json pause(const sdk::json& request);
+  sdk::json update(const sdk::json& request);
   // Throws Failure(SKEP_E_NOTFOUND) when it does not exist.
   void restore(const std::string& id);
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
@@ -66,17 +69,26 @@ class Containers {
   std::optional<sdk::json> existing(const sdk::json& request);
   // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
   std::optional<sdk::json> try_create_container(const sdk::json& request);
+  // Gives a container with keep_files new settings. Returns nullopt if there is no such container.
+  std::optional<sdk::json> create_again(const sdk::json& request);
   void prepare_snapshot(Draft& draft);
   void populate_mounts(const Draft& draft);
-  void create_record(Draft& draft);
+  void write_record(Draft& draft);
   void create_task(Draft& draft);
   void undo(const Draft& draft);
   std::string log_uri(const sdk::json& request) const;
-  void delete_task(const std::string& id, bool force);
+  void delete_task(const std::string& id);  // kills it first, if need be
   void delete_snapshot(const std::string& id);
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();
-  bool has_task(const std::string& id);
+  enum class TaskState : uint8_t { none, created, running, paused, stopped };
+  TaskState task_state(const std::string& id);
+  bool has_task(const std::string& id) { return task_state(id) != TaskState::none; }
+  // Running or paused. Throws Failure(SKEP_E_NOTFOUND or SKEP_E_PRECONDITION) otherwise.
+  TaskState live_state(const std::string& id);
+  void set_paused(const std::string& id, bool paused);
+  // Deletes the task, and what it leaves: a stray shim, the cgroup, the time of its start.
+  void end_process(const ContainerRecord& known);
   // Returns those of `ids` that no create is working on. New creates of them wait until the result
   // is destroyed.
   std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);

@@ -137,6 +137,9 @@ class ContainerdDriver final : public sdk::Driver {
     hold(std::move(call), [this](HeldPtr held) { session_->monitor.add_events(held); });
   }
   json stats(const json& request) { return session().containers.stats(request); }
+  json release(const json& request) { return session().containers.release(request); }
+  json pause(const json& request) { return session().containers.pause(request); }
+  json update(const json& request) { return session().containers.update(request); }
 
   json exec_create(const json& request) { return accepting().execs.create(request); }
   json exec_start(const json& request) { return accepting().execs.start(request); }
@@ -254,7 +257,8 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
                                          op<&Me::stop>,        op<&Me::signal>,
                                          op<&Me::remove>,      op<&Me::inspect>,
                                          op<&Me::list>,        op<&Me::events>,
-                                         op<&Me::stats>};
+                                         op<&Me::stats>,       op<&Me::release>,
+                                         op<&Me::pause>,       op<&Me::update>};
   static const skep_runtime_exec_1 exec = {sizeof exec,
                                            0,
                                            op<&Me::exec_create>,

@@ -8,10 +8,12 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <filesystem>
 #include <set>
 #include <sstream>
 
@@ -326,26 +328,51 @@ json device_rules(bool privileged) {
   };
 }
 
-json resources(const json& request) {
-  json out = {{"devices", device_rules(request.value("privileged", false))}};
-  const json wanted = request.value("resources", json::object());
-  if (const int64_t cpus = wanted.value("nano_cpus", int64_t{0}); cpus > 0) {
-    const int64_t quota_us = std::max<int64_t>(cpus / (1'000'000'000 / kCpuPeriodUs), 1000);
-    out["cpu"] = {{"period", kCpuPeriodUs}, {"quota", quota_us}};
+// Adds the device at `source`, or those below it, to the OCI `member`. Links are followed only at
+// the top: /dev is full of them.
+void add_devices(const std::filesystem::path& source, const std::string& target,
+                 const std::string& permissions, json& member) {
+  struct stat about {};
+  if (stat(source.c_str(), &about) != 0) return;
+  if (S_ISCHR(about.st_mode) || S_ISBLK(about.st_mode)) {
+    const json which = {{"type", S_ISCHR(about.st_mode) ? "c" : "b"},
+                        {"major", major(about.st_rdev)},
+                        {"minor", minor(about.st_rdev)}};
+    json node = {{"path", target},
+                 {"fileMode", about.st_mode & 0777},
+                 {"uid", about.st_uid},
+                 {"gid", about.st_gid}};
+    json rule = {{"allow", true}, {"access", permissions}};
+    node.update(which);
+    rule.update(which);
+    member["devices"].push_back(std::move(node));
+    member["resources"]["devices"].push_back(std::move(rule));
   }
-  if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
-    out["memory"] = {{"limit", bytes}};
-    // As in Docker, the default is as much swap again. The member is the sum of both.
-    const int64_t swap = wanted.value("swap_bytes", bytes);
-    if (swap <= INT64_MAX - bytes && can_limit_swap())
-      out["memory"]["swap"] = swap < 0 ? int64_t{-1} : bytes + swap;
+  static const std::set<std::string> containers_own = {"console", "mqueue", "ptmx", "pts", "shm"};
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(source, error), end; !error && at != end;
+       at.increment(error)) {
+    const std::string name = at->path().filename().string();
+    if (at->is_symlink(error) || containers_own.contains(name)) continue;
+    add_devices(at->path(), target + "/" + name, permissions, member);
   }
-  if (wanted.contains("swappiness") && !is_unified())
-    out["memory"]["swappiness"] = wanted.at("swappiness");
-  if (const int64_t pids = wanted.value("pids", int64_t{0}); pids > 0) {
-    out["pids"] = {{"limit", pids}};
+}
+
+void add_devices(const json& request, json& member) {
+  member["devices"] = json::array();
+  for (const json& device : request.value("devices", json::array())) {
+    const std::string source = device.at("source").get<std::string>();
+    const size_t before = member["devices"].size();
+    add_devices(source, device.at("target").get<std::string>(),
+                device.at("permissions").get<std::string>(), member);
+    if (member["devices"].size() > before) continue;
+    throw Failure(SKEP_E_INVALID, "this node has no device at " + source);
   }
-  return out;
+  const bool privileged = request.value("privileged", false);
+  if (!privileged) return;
+  add_devices("/dev", "/dev", "rwm", member);
+  // The one rule that allows all needs no others.
+  member["resources"]["devices"] = device_rules(privileged);
 }
 
 // Interrupt, power and throttling counters are side channels to other containers.
@@ -371,6 +398,7 @@ bool is_own_network(const std::string& netns) {
 
 json linux_member(const json& request) {
   json namespaces = {{{"type", "pid"}}, {{"type", "ipc"}}, {{"type", "uts"}}, {{"type", "mount"}}};
+  if (request.value("host_pid", false)) namespaces.erase(namespaces.begin());
   json network = {{"type", "network"}};
   if (const std::string path = request.value("netns", std::string()); !path.empty()) {
     network["path"] = path;
@@ -386,9 +414,11 @@ json linux_member(const json& request) {
 
   json member = {{"namespaces", namespaces},
                  {"sysctl", sysctl},
-                 {"resources", resources(request)},
+                 {"resources", cgroup_limits(request.value("resources", json::object()))},
                  {"cgroupsPath", request.value("cgroup_parent", std::string("/skep")) + "/" +
                                      request.at("id").get<std::string>()}};
+  member["resources"]["devices"] = device_rules(request.value("privileged", false));
+  add_devices(request, member);
   // By default runc makes all mounts slaves of the node's before it binds any of them.
   for (const json& mount : request.value("mounts", json::array())) {
     if (mount.value("propagation", std::string()).ends_with("shared"))
@@ -443,6 +473,31 @@ json container_spec(const json& request, const json& image, const User& user) {
     add_selinux_labels(request.at("selinux"), spec);
   }
   return spec;
+}
+
+json cgroup_limits(const json& wanted) {
+  json out = json::object();
+  if (const int64_t cpus = wanted.value("nano_cpus", int64_t{0}); cpus > 0) {
+    const int64_t quota_us = std::max<int64_t>(cpus / (1'000'000'000 / kCpuPeriodUs), 1000);
+    out["cpu"] = {{"period", kCpuPeriodUs}, {"quota", quota_us}};
+  }
+  if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
+    out["memory"] = {{"limit", bytes}};
+    // As in Docker, the default is as much swap again. The member is the sum of both.
+    const int64_t swap = wanted.value("swap_bytes", bytes);
+    if (swap <= INT64_MAX - bytes && can_limit_swap())
+      out["memory"]["swap"] = swap < 0 ? int64_t{-1} : bytes + swap;
+  }
+  if (wanted.contains("swappiness") && !is_unified())
+    out["memory"]["swappiness"] = wanted.at("swappiness");
+  if (wanted.contains("reservation_bytes"))
+    out["memory"]["reservation"] = wanted.at("reservation_bytes");
+  if (wanted.contains("cpu_shares")) out["cpu"]["shares"] = wanted.at("cpu_shares");
+  if (wanted.contains("cpuset")) out["cpu"]["cpus"] = wanted.at("cpuset");
+  if (const int64_t pids = wanted.value("pids", int64_t{0}); pids > 0) {
+    out["pids"] = {{"limit", pids}};
+  }
+  return out;
 }
 
 std::string unenforced_limits(const json& request) {

@@ -1,5 +1,6 @@
-// The OCI runtime specification (runc's config.json) for a container or an exec process. It is a
-// pure function of the host's request, the image's config and the resolved user. The defaults are
+// The OCI runtime specification (runc's config.json) for a container or an exec process. It
+// follows from the host's request, the image's config, the resolved user and the node's devices.
+// The defaults are
 // Docker's: capabilities, masked paths, devices and mounts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -15,6 +16,9 @@ namespace skep::containerd {
 // The whole specification. `image` is the image's run configuration (Env, Cmd, ...). Throws
 // Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
+
+// The "resources" of a request as runc takes them.
+sdk::json cgroup_limits(const sdk::json& wanted);
 
 // A sentence about the limits that container_spec() leaves out on this node; usually empty.
 std::string unenforced_limits(const sdk::json& request);

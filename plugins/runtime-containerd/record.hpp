@@ -19,6 +19,8 @@ inline constexpr const char* kNodeLabel = "io.skep.node";
 inline constexpr const char* kImageIdLabel = "io.skep.image-id";
 inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";  // absent before 0.5
 inline constexpr const char* kRequestExtension = "io.skep/spec";
+// With keep_files: the image's run configuration, because the image may be removed between runs.
+inline constexpr const char* kImageExtension = "io.skep/image";
 
 // A required string member. Throws Failure(SKEP_E_INVALID), naming it.
 std::string text_of(const sdk::json& request, const char* member);

@@ -125,7 +125,7 @@ LOCK_ARRAY(struct skep_note, desc, 20, char, 256);
 
 LOCK_TEXT(SKEP_RUNTIME_1, "skep.runtime/1");
 
-LOCK_SIZE(skep_runtime_1, 96);
+LOCK_SIZE(skep_runtime_1, 120);
 LOCK_FIELD(skep_runtime_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_runtime_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_runtime_1, fingerprint, 8);
@@ -139,6 +139,9 @@ LOCK_SLOT(skep_runtime_1, inspect, 64);
 LOCK_SLOT(skep_runtime_1, list, 72);
 LOCK_SLOT(skep_runtime_1, events, 80);
 LOCK_SLOT(skep_runtime_1, stats, 88);
+LOCK_SLOT(skep_runtime_1, release, 96);
+LOCK_SLOT(skep_runtime_1, pause, 104);
+LOCK_SLOT(skep_runtime_1, update, 112);
 
 LOCK_TEXT(SKEP_RUNTIME_EXEC_1, "skep.runtime.exec/1");
 

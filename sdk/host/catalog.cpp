@@ -64,6 +64,9 @@ constexpr std::array kRuntimeOperations{
     RUNTIME(list, "", reads, kRequired, kUsualMs),
     RUNTIME(events, "", streams, kRequired, kNoDeadline),
     RUNTIME(stats, "", reads, kRequired, kUsualMs),
+    RUNTIME(release, "id", changes, kOptional, kContainerMs),
+    RUNTIME(pause, "id", changes, kOptional, kUsualMs),
+    RUNTIME(update, "id", changes, kOptional, kUsualMs),
 };
 
 #define EXEC(field, ...) SLOT(SKEP_RUNTIME_EXEC_1, skep_runtime_exec_1, field, __VA_ARGS__)

@@ -295,6 +295,12 @@ void fields(auto& visit, Is<model::HealthCheck> auto& value) {
   SKEP_FIELD(retries);
 }
 
+void fields(auto& visit, Is<model::Device> auto& value) {
+  SKEP_FIELD(source);
+  SKEP_FIELD(target);
+  SKEP_FIELD(permissions);
+}
+
 void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(image);
   SKEP_FIELD(command);
@@ -326,6 +332,12 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_NEW_FIELD(secrets, stacks, "a secret");
   SKEP_NEW_FIELD(swap_bytes, stacks, "a swap setting");
   SKEP_NEW_FIELD(swappiness, stacks, "a swap setting");
+  SKEP_NEW_FIELD(devices, operations, "the label skep.device");
+  SKEP_NEW_FIELD(privileged, operations, "the label skep.privileged");
+  SKEP_NEW_FIELD(host_pid, operations, "the label skep.pid");
+  SKEP_NEW_FIELD(cpu_shares, operations, "a share of the processors");
+  SKEP_NEW_FIELD(cpuset_cpus, operations, "a set of processors");
+  SKEP_NEW_FIELD(memory_reservation_bytes, operations, "a soft memory limit");
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {

@@ -118,6 +118,46 @@ Status remove_running(Run& run) {
   return remove_container(run, *driver, id);
 }
 
+// The program's exit code is the number of its runs.
+Status runs_again(Run& run) {
+  SKEP_TRY(runtime_possible(run));
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (!driver->has(runtime("release"))) return run.skip("the driver runs a container only once");
+  SKEP_TRY_ASSIGN(json request,
+                  container_request(run, 0, "read n </n; echo $((n+1)) >/n; exit $((n+1))"));
+  const std::string id = request.at("id");
+  request["keep_files"] = request["dormant"] = true;
+  SKEP_TRY(run.ok(driver->call(runtime("create"), request)));
+  request.erase("dormant");
+  for (const int runs : {1, 2}) {
+    SKEP_TRY(run.that(cgroups_of(run, id).empty(), "no cgroup between two runs", "it has one"));
+    request["hostname"] = fmt::format("run{}", runs);
+    SKEP_TRY(run.ok(driver->call(runtime("create"), request)));
+    SKEP_TRY(run.ok(driver->call(runtime("start"), {{"id", id}})));
+    SKEP_TRY(ended_with(run, *driver, id, runs));
+    SKEP_TRY(run.ok(driver->call(runtime("release"), {{"id", id}})));
+  }
+  return remove_container(run, *driver, id);
+}
+
+Status of_a_paused_one(Run& run) {
+  SKEP_TRY(runtime_possible(run));
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (!driver->has(runtime("pause"))) return run.skip("the driver can't pause");
+  SKEP_TRY_ASSIGN(const std::string id, up(run, *driver, heeds("TERM", 7)));
+  const json pause{{"id", id}, {"paused", true}};
+  for (int i = 0; i < 2; ++i) SKEP_TRY(run.ok(driver->call(runtime("pause"), pause)));
+  SKEP_TRY_ASSIGN(const json seen, inspected(run, *driver, id));
+  SKEP_TRY(run.that(seen.at("state") == "paused", "the state paused", seen.at("state").dump()));
+  if (driver->has(runtime("update"))) {
+    SKEP_TRY(run.ok(driver->call(runtime("update"), {{"id", id}, {"resources", {{"pids", 50}}}})));
+  }
+  SKEP_TRY(run.ok(driver->call(runtime("stop"), {{"id", id}, {"grace_ms", 20'000}})));
+  SKEP_TRY(ended_with(run, *driver, id, 7));
+  SKEP_TRY(run.fails(driver->call(runtime("pause"), pause), {SKEP_E_PRECONDITION}));
+  return remove_container(run, *driver, id);
+}
+
 }  // namespace
 
 std::vector<Case> runtime_stop_cases() {
@@ -154,6 +194,14 @@ std::vector<Case> runtime_stop_cases() {
        "a running container is removed only by force",
        {remove},
        remove_running},
+      {"runtime.release.again",
+       "a container with keep_files runs again, with its files",
+       {Rule{"runtime.h release", "the container and its files stay"}},
+       runs_again},
+      {"runtime.pause.stop",
+       "a paused program still gets its stop signal",
+       {Rule{"runtime.h pause", "idempotent; stop also ends a paused container"}},
+       of_a_paused_one},
   };
 }
 

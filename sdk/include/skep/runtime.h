@@ -90,6 +90,17 @@ typedef struct skep_runtime_1 {
   skep_call events;
   /* {"ids": [ID..]} -> {"stats": [{"id", "memory_bytes", "cpu_ns", "pids"}]}. Absent ids are skipped. */
   skep_call stats;
+  /* Optional; required with the member "keep_files" of create. {"id"} -> {}. Frees what the ended or unstarted
+   * main process of such a container holds (shim, cgroup, mounts), and forgets its exit. The container and its
+   * files stay, as after a create with "dormant". SKEP_E_PRECONDITION while it runs. */
+  skep_call release;
+  /* Optional. {"id", "paused": BOOL} -> {}. Freezes or thaws all its processes. Idempotent. stop and remove also
+   * end a paused container. SKEP_E_PRECONDITION when it isn't running. */
+  skep_call pause;
+  /* Optional. {"id", "resources": as for create} -> {}. Changes the limits of a running container, until it
+   * stops. An absent "pids" lifts that limit; other absent ones may stay. SKEP_E_PRECONDITION when it isn't
+   * running. */
+  skep_call update;
 } skep_runtime_1;
 
 /* Additional processes in a running container. Object key: exec_id (64 hex, chosen by the host). */

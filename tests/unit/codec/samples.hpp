@@ -136,6 +136,11 @@ inline model::ServiceSpec service_spec() {
   s.task.force_update = 3;
   s.task.maps_docker_paths = true;
   s.task.reads_api_only = true;
+  s.task.container.devices = {{"/dev/sda", "/dev/xvda", "r"}};
+  s.task.container.privileged = s.task.container.host_pid = true;
+  s.task.container.cpu_shares = 512;
+  s.task.container.cpuset_cpus = "0-1";
+  s.task.container.memory_reservation_bytes = 7;
   s.task.host_ports = {kPort};
   s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true, true}};
   s.task.runtime = "container";

@@ -128,6 +128,9 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   driver.ok(runtime.remove(id, true));
   driver.ok(runtime.inspect(id));
   driver.ok(runtime.list());
+  driver.ok(runtime.release(id));
+  driver.ok(runtime.pause(id, true));
+  driver.ok(runtime.update(full_container()));
   driver.ok(runtime.exec_create(full_exec()));
   skep::drivers::ExecRequest small;
   small.id = id;
