@@ -217,7 +217,7 @@ bool is_node_network(std::string_view name) {
 }
 
 Status refuse_local_network(std::string_view name) {
-  if (name != "none") return {};
+  if (name != kNoNetwork) return {};
   return fail(ErrorKind::denied, "network none cannot be used with services");
 }
 
@@ -229,6 +229,7 @@ bool joins(const TaskSpec& spec, std::string_view node_network) {
 std::vector<NetworkId> overlays_of(const TaskSpec& spec) {
   std::vector<NetworkId> ids;
   for (const NetworkAttachment& attachment : spec.networks) {
+    if (attachment.target == kNoNetwork) continue;
     if (!is_node_network(attachment.target)) ids.push_back(network_of(attachment));
   }
   return ids;

@@ -28,6 +28,8 @@ inline constexpr uint16_t kHostPortChosenMax = 29999;
 // The networks of a node that a service can name. They have no rows, and these names are their ids.
 inline constexpr const char* kHostNetwork = "host";
 inline constexpr const char* kBridgeNetwork = "bridge";
+// A plain container can also have only its loopback interface.
+inline constexpr const char* kNoNetwork = "none";
 
 // Parses an address pool and checks that it can hold subnets with prefix length `subnet_size`.
 Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);

@@ -39,6 +39,9 @@ std::string_view host_access(const ContainerSpec& container) {
     const std::string_view option = host_access(mount.volume->driver->options);
     if (!option.empty()) return option;
   }
+  if (container.privileged) return "the privileged mode";
+  if (container.host_pid) return "the host's PID namespace";
+  if (!container.devices.empty()) return "a device";
   if (!container.capability_add.empty()) return "an added capability";
   if (container.oom_score_adj < 0) return "a negative OomScoreAdj";
   Privileges rest = container.privileges;
@@ -48,21 +51,25 @@ std::string_view host_access(const ContainerSpec& container) {
   return rest == Privileges() ? "" : "a change to seccomp, AppArmor or SELinux";
 }
 
-std::string_view host_access(const ServiceSpec& service) {
-  const TaskSpec& task = service.task;
+std::string_view host_access(const TaskSpec& task) {
   if (joins(task, kHostNetwork)) return "the host network";
   if (is_chosen(task.log_driver)) {
     // The node would write the container's output, as root, to any socket or address.
     const Result<LogSettings> logs = log_settings(log_driver_of(task));
     if (!logs || logs->server) return "a log driver that sends to a server";
   }
+  return host_access(task.container);
+}
+
+std::string_view host_access(const ServiceSpec& service) {
+  if (const std::string_view access = host_access(service.task); !access.empty()) return access;
   for (const auto& label : service.labels) {
     const std::string_view key = label.first;
     if (key.starts_with("skep.") && std::ranges::count(kHarmlessLabels, key) == 0) {
       return "this skep label";
     }
   }
-  return host_access(task.container);
+  return "";
 }
 
 Status admin_only(const Principal& principal, std::string_view what) {

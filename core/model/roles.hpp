@@ -23,7 +23,9 @@ void hide_from(Role role, ContainerSpec& container);
 
 // The first setting that reaches beyond the container, as a noun: "a bind". Empty if there is none.
 std::string_view host_access(const ContainerSpec& container);
-// The same for all of a service, including its networks, its log driver and its labels.
+// The same with its networks and its log driver.
+std::string_view host_access(const TaskSpec& task);
+// The same for all of a service, including its labels.
 std::string_view host_access(const ServiceSpec& service);
 // The same for the options of a volume's driver.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options);

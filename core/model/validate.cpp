@@ -11,6 +11,7 @@
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/generic_resources.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
@@ -25,8 +26,9 @@ namespace {
 constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
-constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel, kDrainLabel,
-                                             kNodeLossGraceLabel, kApiLabel};
+constexpr std::array kKnownReservedLabels = {
+    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel, kDeviceLabel,
+    kPrivilegedLabel,       kPidLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -363,6 +365,39 @@ Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels)
 
 Status validate_container_spec(const ContainerSpec& container) {
   return validate_container(container);
+}
+
+Status validate_plain_task(const TaskSpec& task) {
+  const ContainerSpec& container = task.container;
+  Status valid = validate_container(container);
+  if (valid) valid = validate_task(task);
+  if (!valid) {
+    // The request for a plain container has no such objects.
+    std::string_view text = valid.error().message;
+    for (const std::string_view part :
+         {"TaskTemplate.", "ContainerSpec.", "Resources.", "Limits."}) {
+      if (text.starts_with(part)) text.remove_prefix(part.size());
+    }
+    return fail(valid.error().kind, std::string(text));
+  }
+  for (const auto& label : container.labels) {
+    if (label.first.starts_with(kTaskLabelPrefix))
+      return refuse("Labels", "label '" + label.first + "' is reserved for tasks");
+  }
+  for (const auto& sysctl : container.sysctls) {
+    if (joins(task, kHostNetwork) && sysctl.first.starts_with("net"))
+      return refuse("Sysctls", "on the host network, " + sysctl.first + " is the node's");
+  }
+  constexpr int64_t kSharesMax = 262'144;  // the kernel's
+  if (container.cpu_shares < 0 || container.cpu_shares == 1 || container.cpu_shares > kSharesMax)
+    return refuse("CpuShares", "must be 0, or between 2 and 262144");
+  if (container.cpuset_cpus.find_first_not_of("0123456789,-") != std::string::npos)
+    return refuse("CpusetCpus", "expected numbers and ranges, such as 0-2,5");
+  const int64_t memory = task.limits ? task.limits->memory_bytes : 0;
+  const int64_t reservation = container.memory_reservation_bytes;
+  if (reservation < 0 || (memory > 0 && reservation > memory))
+    return refuse("MemoryReservation", "must be between 0 and the memory limit");
+  return validate_devices("Devices", container.devices);
 }
 
 Status validate_service_spec(const ServiceSpec& spec) {

@@ -38,6 +38,8 @@ inline constexpr std::string_view kApiLabel = "skep.api";
 // to tasks that keep data on the node; others are replaced at once.
 inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
 inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
+// The labels by which a container is known as a task's.
+inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 
 // Letters and digits, with '-' and '_' inside, up to 63 characters. Errors start with `field`.
 Status validate_name(std::string_view field, std::string_view name);
@@ -50,6 +52,8 @@ bool is_health_command(const std::vector<std::string>& test);
 
 // A container's spec that has no templates, or whose templates were expanded.
 Status validate_container_spec(const ContainerSpec& container);
+// All that a plain container is made from. Errors start with the field's last name only.
+Status validate_plain_task(const TaskSpec& task);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
 // The label's value ("15m"), or the default. `invalid` unless it is a positive duration.

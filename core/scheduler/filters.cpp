@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/model/codec/required_level.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 
@@ -41,6 +42,12 @@ bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {
 bool has_volume_drivers(const Demand& demand, const Offer& offer) {
   return std::ranges::all_of(demand.volume_drivers, [&](const std::string& name) {
     return has_plugin(offer, {"Volume", name}) || has_plugin(offer, {"Volume", name + ":latest"});
+  });
+}
+
+bool has_grants(const Demand& demand, const Offer& offer) {
+  return std::ranges::all_of(demand.grants, [&](const std::string& name) {
+    return has_plugin(offer, {model::kGrantPluginType, name});
   });
 }
 
@@ -105,6 +112,7 @@ constexpr Filter kFilters[] = {
     {&has_overlay, "no overlay network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
+    {&has_grants, "not allowed by services_may_use on {}"},
 };
 
 }  // namespace
@@ -120,6 +128,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   demand.level = codec::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
+  demand.grants = model::grants_needed(spec.task.container);
   if (!spec.task.placement) return demand;
   demand.copies_max = spec.task.placement->max_replicas_per_node;
   demand.platforms = spec.task.placement->platforms;

@@ -26,6 +26,7 @@ struct Demand {
   uint64_t copies_max = 0;  // replicas on one node; 0: no limit
   std::vector<model::Platform> platforms;
   std::vector<std::string> volume_drivers;  // that a node may lack
+  std::vector<std::string> grants;          // of model::kHostGrants
   bool publishes = false;  // the task needs a balancer, or its service has ports now
   bool joins_overlay = false;
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec

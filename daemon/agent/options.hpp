@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "core/model/objects.hpp"
 #include "core/model/time.hpp"
@@ -26,6 +27,7 @@ struct AgentOptions {
   std::string api_socket;
   std::string read_api_socket;  // with the label skep.api=read
   std::string local_volumes;
+  std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;

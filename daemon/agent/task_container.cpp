@@ -2,7 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/task_container.hpp"
 
+#include <algorithm>
+
 #include "core/model/generic_resources.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
@@ -45,12 +48,18 @@ Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
   return {};
 }
 
+// The scheduler may have seen an older configuration.
+Status check_grants(const AssignedTask&, const AgentOptions& options, model::TaskSpec* spec) {
+  for (const std::string& grant : model::grants_needed(spec->container)) {
+    if (std::ranges::count(options.grants, grant) > 0) continue;
+    return fail(ErrorKind::denied, "this node's services_may_use doesn't name " + grant);
+  }
+  return {};
+}
+
 using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
 constexpr SpecRewrite kSpecRewrites[] = {
-    fill_in_templates,
-    add_swarm_labels,
-    name_after_node,
-    name_generic_resources,
+    fill_in_templates, add_swarm_labels, name_after_node, name_generic_resources, check_grants,
 };
 
 }  // namespace

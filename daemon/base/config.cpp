@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/model/generic_resources.hpp"
+#include "core/model/host_grants.hpp"
 #include "sdk/host/limits.hpp"
 
 namespace skep::base {
@@ -270,6 +271,12 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     return complain(origin, *root.get("generic_resources"),
                     "'generic_resources': " + declared.error().message);
   }
+  SKEP_TRY(top.texts("services_may_use", config.services_may_use));
+  for (const std::string& grant : config.services_may_use) {
+    if (std::ranges::count(model::kHostGrants, grant) > 0) continue;
+    return complain(origin, *root.get("services_may_use"),
+                    "'services_may_use': '" + grant + "' is not devices, privileged or host-pid");
+  }
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
@@ -370,6 +377,10 @@ hostname = ""
 # What services can reserve on this node with --generic-resource: a number of a kind, as "licence=3",
 # or its units by name, as "gpu=GPU-7af7", "gpu=GPU-e934".
 generic_resources = []
+
+# What services may have on this node: any of "devices", "privileged" and "host-pid". They ask for it
+# with the labels skep.device, skep.privileged and skep.pid.
+services_may_use = []
 
 # The first of these that works on this kernel serves published ports and virtual IPs. These two need
 # no section below. `skep plugin reload` takes up a change.

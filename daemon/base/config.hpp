@@ -42,6 +42,7 @@ struct Config {
   std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::vector<std::string> generic_resources;    // valid for model::parse_node_resources()
+  std::vector<std::string> services_may_use;     // some of model::kHostGrants
   std::map<std::string, PluginSection> plugins;  // by name
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "core/model/generic_resources.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/mounts.hpp"
 #include "daemon/agent/node_description.hpp"
@@ -152,6 +153,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.api_socket = config_.api_socket;
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
+  options.grants = config_.services_may_use;
   options.clock = base::wall_now;
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;
@@ -228,6 +230,9 @@ model::NodeDescription TaskHost::description() const {
   }
   for (const char* name : model::kLogDrivers) {
     if (has_runtime) plugins.push_back({"Log", name});
+  }
+  for (const std::string& grant : config_.services_may_use) {
+    plugins.push_back({model::kGrantPluginType, grant});
   }
   // Overlays and published ports each need both drivers.
   if (has_overlay && !balancer.empty()) {

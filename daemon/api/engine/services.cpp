@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/docker_paths.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
@@ -34,6 +35,7 @@ Status login_is_usable(const Request& request) {
 Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
   SKEP_TRY(model::validate_service_spec(spec));
+  SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(model::admin_only(request.principal, model::host_access(spec)));
   return spec;
