@@ -109,7 +109,7 @@ std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>&
   std::vector<TaskInterface> interfaces;
   interfaces.push_back({next_name()});
   for (const NetworkAttachment& network : networks) {
-    if (is_node_network(network.target)) continue;
+    if (is_node_network(network.target) || network.target == kNoNetwork) continue;
     const std::string name = chosen_interface_name(network);
     interfaces.push_back({name.empty() ? next_name() : name});
     // It can't fail: the spec was validated before it was stored.

@@ -15,6 +15,7 @@ skep_library(skep_agent
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
+    plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp

@@ -21,6 +21,7 @@
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_description.hpp"
+#include "daemon/agent/plain/node_plain_containers.hpp"
 #include "daemon/agent/task_controller.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/agent/volumes/path_probes.hpp"
@@ -68,6 +69,7 @@ class Agent::Core {
         runtime_recovered_(loop),
         tasks_changed_(loop),
         swept_(loop),
+        flush_asked_(loop),
         group_(loop),
         alive_(std::make_shared<bool>(true)) {
     if (options_.cgroup_parent.empty()) options_.cgroup_parent = "/skep/" + options_.node_name;
@@ -84,7 +86,9 @@ class Agent::Core {
   asio::awaitable<void> stop();
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
-  NodeResources resources() { return {*containers_, *images_, *volumes_, *networks_, events_}; }
+  NodeResources resources() {
+    return {*containers_, *images_, *volumes_, *networks_, events_, *plain_};
+  }
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
   NetworkAudit& audit() { return *audit_; }
@@ -103,6 +107,7 @@ class Agent::Core {
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
   asio::awaitable<void> checkpoint_database();
+  asio::awaitable<void> flush_when_asked();
   // Calls `remove` for each entry of `folder` that is named by a container without an owner.
   void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const;
   std::string database_path() const { return options_.data_dir + "/agent.db"; }
@@ -123,6 +128,8 @@ class Agent::Core {
   async::Signal runtime_recovered_;
   async::Signal tasks_changed_;
   async::Signal swept_;
+  async::Signal flush_asked_;
+  bool flush_due_ = false;
   std::optional<TaskNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
@@ -131,6 +138,7 @@ class Agent::Core {
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
   std::optional<TaskImages> task_images_;
+  std::optional<NodePlainContainers> plain_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
@@ -176,12 +184,23 @@ asio::awaitable<Status> Agent::Core::start() {
   containers_ =
       std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
   containers_->release_old_execs();
-  adoption_pending_ = tasks.empty();
-  SKEP_CO_TRY(co_await networks_->start(tasks));
+  SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, db_->plain_containers());
+  std::vector<StoredTask> network_users = tasks;
+  for (const StoredPlain& one : plain) network_users.push_back(as_network_user(one));
+  adoption_pending_ = network_users.empty();
+  SKEP_CO_TRY(co_await networks_->start(network_users));
+  const auto flush = [this] {
+    flush_due_ = true;
+    flush_asked_.notify();
+  };
+  plain_.emplace(PlainContext{node, *db_, flush, async::NameLocks(loop_)}, *images_,
+                 std::move(plain));
   for (const StoredTask& task : tasks) add_task(task, /*adopted=*/true);
   co_await restore();
   group_.start(restore_volumes(holders_of(owned_)));
   for (const auto& [id, task] : tasks_) group_.start(run(id));
+  plain_->begin();
+  group_.start(flush_when_asked());
   group_.start(follow_health());
   group_.start(sweep_forever());
   group_.start(audit_->run());
@@ -257,6 +276,7 @@ asio::awaitable<void> Agent::Core::adopt_existing() {
   const std::vector<AssignedTask> first = first_wanted_->tasks;
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
+  for (const auto& [id, plain] : owned_) containers.push_back(id);
   // From here on the drivers may remove anything that was not listed.
   const Status done = co_await runtime_.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
@@ -415,6 +435,14 @@ asio::awaitable<void> Agent::Core::checkpoint_database() {
   if (!settled) base::log_warning("agent", settled.error().message);
 }
 
+// No manager remembers a plain container, so its row must soon be safe from a power loss.
+asio::awaitable<void> Agent::Core::flush_when_asked() {
+  while (true) {
+    while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
+    co_await checkpoint_database();
+  }
+}
+
 asio::awaitable<void> Agent::Core::sweep() {
   if (adoption_pending_) co_return;
   const Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
@@ -424,7 +452,7 @@ asio::awaitable<void> Agent::Core::sweep() {
     std::set<std::string> strays;
     for (const drivers::ContainerState& container : *all) {
       if (owned_.contains(container.id)) continue;
-      base::log_info("agent", "container " + container.id + " belongs to no task and is removed");
+      base::log_info("agent", "container " + container.id + " has no owner and is removed");
       const Status gone = co_await runtime_.remove(container.id, /*force=*/true);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
       base::log_warning("agent", gone.error().message);

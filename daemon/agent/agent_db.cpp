@@ -35,6 +35,7 @@ constexpr const char* kSchema =
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
+    "CREATE TABLE IF NOT EXISTS plain(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT NULL);"
     "CREATE TABLE IF NOT EXISTS network(id TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
@@ -71,13 +72,12 @@ json health_json(const health::State& state) {
           {"log", std::move(log)}};
 }
 
-std::string more_of(const StoredTask& task) {
-  json more = {{"container_intended", task.container.intended},
-               {"container_handle", task.container.handle},
-               {"image_config", task.container.image_config},
-               {"service_labels", task.assigned.service_labels}};
-  if (task.container.health) more["health"] = health_json(*task.container.health);
-  for (const StoredEndpoint& one : task.container.endpoints) {
+json container_json(const StoredContainer& container) {
+  json more = {{"container_intended", container.intended},
+               {"container_handle", container.handle},
+               {"image_config", container.image_config}};
+  if (container.health) more["health"] = health_json(*container.health);
+  for (const StoredEndpoint& one : container.endpoints) {
     more["endpoints"].push_back({{"network", one.network},
                                  {"endpoint", one.endpoint},
                                  {"handle", one.handle},
@@ -85,6 +85,42 @@ std::string more_of(const StoredTask& task) {
                                  {"mac", one.mac},
                                  {"gateway", one.gateway}});
   }
+  return more;
+}
+
+std::string more_of(const StoredTask& task) {
+  json more = container_json(task.container);
+  more["service_labels"] = task.assigned.service_labels;
+  return more.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+// Calls `visit(name, member)` for all of a record that is stored as JSON. An enum is its number.
+template <class Record, class Visit>
+void each_plain_member(Record& record, const Visit& visit) {
+  visit("name", record.name);
+  visit("restart", record.spec.restart);
+  visit("restarts_max", record.spec.restarts_max);
+  visit("auto_remove", record.spec.auto_remove);
+  visit("stdin_once", record.spec.stdin_once);
+  visit("exposed_ports", record.spec.exposed_ports);
+  visit("as_given", record.spec.as_given);
+  visit("image_id", record.image_id);
+  visit("anonymous_volumes", record.anonymous_volumes);
+  visit("stage", record.stage);
+  visit("stopped_by_user", record.stopped_by_user);
+  visit("restarts", record.restarts);
+  visit("exit_code", record.exit_code);
+  visit("oom_killed", record.oom_killed);
+  visit("error", record.error);
+  visit("created_at", record.created_at.unix_ns);
+  visit("started_at", record.started_at.unix_ns);
+  visit("finished_at", record.finished_at.unix_ns);
+}
+
+std::string more_of(const StoredPlain& plain) {
+  json more = container_json(plain.container);
+  each_plain_member(plain.record,
+                    [&more](const char* name, const auto& value) { more[name] = value; });
   return more.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -136,20 +172,18 @@ health::State read_health(const json& stored) {
   return state;
 }
 
-Status read_more(std::string_view text, StoredTask* task) {
-  const json more = json::parse(text, nullptr, false);
+Status read_container(const json& more, StoredContainer* container) {
   if (!more.is_object() || !is_kind(more, "container_intended", json::value_t::boolean)) {
     return fail(ErrorKind::internal, "the stored text is damaged");
   }
-  task->container.intended = more.value("container_intended", false);
-  task->container.handle = member(more, "container_handle");
-  task->container.image_config = member(more, "image_config");
-  if (more.contains("health")) task->container.health = read_health(more.at("health"));
-  task->assigned.service_labels = texts(more, "service_labels");
+  container->intended = more.value("container_intended", false);
+  container->handle = member(more, "container_handle");
+  container->image_config = member(more, "image_config");
+  if (more.contains("health")) container->health = read_health(more.at("health"));
   for (const json& one : more.value("endpoints", json::array())) {
-    task->container.endpoints.push_back({member(one, "network"), member(one, "endpoint"),
-                                         member(one, "handle"), member(one, "address"),
-                                         member(one, "mac"), member(one, "gateway")});
+    container->endpoints.push_back({member(one, "network"), member(one, "endpoint"),
+                                    member(one, "handle"), member(one, "address"),
+                                    member(one, "mac"), member(one, "gateway")});
   }
   return {};
 }
@@ -205,7 +239,9 @@ Result<StoredTask> decode_task(const Statement& row) {
   SKEP_TRY_ASSIGN(model::TaskSpec spec, decoded<proto::TaskSpec>(row.bytes(2)));
   task.assigned.spec = std::make_shared<const model::TaskSpec>(std::move(spec));
   SKEP_TRY_ASSIGN(task.status, decoded<proto::TaskStatus>(row.bytes(3)));
-  SKEP_TRY(read_more(row.bytes(4), &task));
+  const json more = json::parse(row.bytes(4), nullptr, false);
+  SKEP_TRY(read_container(more, &task.container));
+  task.assigned.service_labels = texts(more, "service_labels");
   return task;
 }
 
@@ -213,6 +249,24 @@ Result<StoredTask> read_task(const Statement& row) {
   Result<StoredTask> task = decode_task(row);
   if (!task) return fail(task.error().within("task " + std::string(row.bytes(0))));
   return task;
+}
+
+Result<StoredPlain> read_plain(const Statement& row) {
+  StoredPlain plain;
+  plain.record.id = row.bytes(0);
+  const auto damaged = fail(ErrorKind::internal, "container " + plain.record.id + " is damaged");
+  const json more = json::parse(row.bytes(2), nullptr, false);
+  Result<model::TaskSpec> spec = decoded<proto::TaskSpec>(row.bytes(1));
+  if (!spec || !read_container(more, &plain.container)) return damaged;
+  plain.record.spec.task = std::move(*spec);
+  try {
+    each_plain_member(plain.record, [&more](const char* name, auto& value) {
+      if (more.contains(name)) more.at(name).get_to(value);
+    });
+  } catch (const json::exception&) {
+    return damaged;
+  }
+  return plain;
 }
 
 Result<StoredNetwork> read_network(const Statement& row) {
@@ -295,6 +349,19 @@ Status AgentDb::put_status(model::TaskId id, const model::TaskStatus& status) {
 
 Status AgentDb::remove(model::TaskId id) {
   return write("DELETE FROM task WHERE id = ?", Text{id.str()});
+}
+
+Result<std::vector<StoredPlain>> AgentDb::plain_containers() {
+  return read_all(connection_, "SELECT id, spec, more FROM plain ORDER BY id", read_plain);
+}
+
+Status AgentDb::put(const StoredPlain& plain) {
+  return write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{plain.record.id},
+               encoded<proto::TaskSpec>(plain.record.spec.task), Text{more_of(plain)});
+}
+
+Status AgentDb::remove_plain(const std::string& id) {
+  return write("DELETE FROM plain WHERE id = ?", Text{id});
 }
 
 Result<std::vector<StoredNetwork>> AgentDb::networks() {

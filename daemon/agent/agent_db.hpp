@@ -1,7 +1,7 @@
 // The state that must survive an agent restart: this node's tasks and volumes, their progress, and
 // their driver handles.
 //
-// There is one row per task or volume. It is written before a driver creates anything, so that no
+// There is one row per task, plain container or volume. It is written before a driver creates anything, so that no
 // resource goes untracked, and again with the driver's response. The database is one SQLite file in
 // WAL mode with synchronous=NORMAL, so starting a task never waits for a disk flush. Rows survive
 // an agent crash; after a power loss the managers and the runtime are authoritative anyway.
@@ -106,6 +106,10 @@ class AgentDb {
   // Updates only the status of a stored task.
   Status put_status(model::TaskId id, const model::TaskStatus& status);
   Status remove(model::TaskId id);
+
+  Result<std::vector<StoredPlain>> plain_containers();
+  Status put(const StoredPlain& plain);
+  Status remove_plain(const std::string& id);
 
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);

@@ -8,6 +8,7 @@
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/node_events.hpp"
+#include "daemon/agent/plain/plain_containers.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 
 namespace skep::agent {
@@ -18,6 +19,7 @@ struct NodeResources {
   Volumes& volumes;
   Networks& networks;
   NodeEvents& events;
+  PlainContainers& plain;
 };
 
 }  // namespace skep::agent

@@ -8,6 +8,7 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
+#include "daemon/api/docker_json/plain_container.hpp"
 
 namespace skep::api {
 namespace {
@@ -40,6 +41,10 @@ std::string age_in_words(model::Nanoseconds age) {
   return plural(days / 365, "years");
 }
 
+bool in_stage(const Container& c, agent::PlainStage stage) {
+  return c.plain && c.plain->stage == stage;
+}
+
 std::string health_words(const Container& c) {
   if (!c.health) return "";
   const bool starting = c.health->condition == health::Condition::starting;
@@ -55,8 +60,8 @@ std::string status_words(const Container& c, model::WallTime now) {
     case ContainerState::paused:
       return "Up " + age_in_words(now - c.started_at) + " (Paused)";
     case ContainerState::exited:
-      return "Exited (" + std::to_string(c.exit_code) + ") " + age_in_words(now - c.finished_at) +
-             " ago";
+      return (in_stage(c, agent::PlainStage::restarting) ? "Restarting (" : "Exited (") +
+             std::to_string(c.exit_code) + ") " + age_in_words(now - c.finished_at) + " ago";
     case ContainerState::dead:
       return "Dead";
   }
@@ -84,6 +89,10 @@ Json networks_json(const Container& container) {
 }
 
 std::string network_mode(const Container& container) {
+  if (container.plain && container.networks.empty()) {
+    const std::vector<model::NetworkAttachment>& wanted = container.plain->spec.task.networks;
+    return wanted.empty() ? "bridge" : wanted.front().target;
+  }
   return container.networks.empty() ? "none" : container.networks.front().name;
 }
 
@@ -179,10 +188,12 @@ Json health_json(const health::State& state) {
 }
 
 Json state_json(const Container& c) {
+  const bool restarting = in_stage(c, agent::PlainStage::restarting);
   Json json = {{"Status", container_state(c)},
-               {"Running", c.state == ContainerState::running || c.state == ContainerState::paused},
+               {"Running", c.state == ContainerState::running ||
+                               c.state == ContainerState::paused || restarting},
                {"Paused", c.state == ContainerState::paused},
-               {"Restarting", false},
+               {"Restarting", restarting},
                {"OOMKilled", c.oom_killed},
                {"Dead", c.state == ContainerState::dead},
                {"Pid", c.pid},
@@ -256,7 +267,12 @@ Json host_config_json(const Container& c) {
   Json json = {{"NetworkMode", network_mode(c)},
                {"RestartPolicy", Json{{"Name", "no"}, {"MaximumRetryCount", 0}}},
                {"AutoRemove", false},
-               {"Privileged", false},
+               {"Privileged", c.spec.privileged},
+               {"PidMode", c.spec.host_pid ? "host" : ""},
+               {"Devices", Json::array()},
+               {"CpuShares", c.spec.cpu_shares},
+               {"CpusetCpus", c.spec.cpuset_cpus},
+               {"MemoryReservation", c.spec.memory_reservation_bytes},
                {"ReadonlyRootfs", c.spec.read_only},
                {"Binds", nullptr},
                {"PortBindings", bindings_json(c)},
@@ -273,7 +289,24 @@ Json host_config_json(const Container& c) {
     json["MemorySwap"] = *swap < 0 ? *swap : c.limits->memory_bytes + *swap;
   }
   if (c.spec.swappiness.value_or(-1) >= 0) json["MemorySwappiness"] = *c.spec.swappiness;
+  for (const model::Device& device : c.spec.devices) {
+    json["Devices"].push_back(Json{{"PathOnHost", device.source},
+                                   {"PathInContainer", device.target},
+                                   {"CgroupPermissions", device.permissions}});
+  }
   return json;
+}
+
+// Adds to the result of `inspect` what only a plain container has.
+void add_plain_members(const agent::PlainRecord& record, Json& json) {
+  json["RestartCount"] = record.restarts;
+  json["Config"]["StdinOnce"] = record.spec.stdin_once;
+  json["HostConfig"]["AutoRemove"] = record.spec.auto_remove;
+  json["HostConfig"]["RestartPolicy"] =
+      Json{{"Name", docker_json::restart_rule_name(record.spec.restart)},
+           {"MaximumRetryCount", record.spec.restarts_max}};
+  const Json given = Json::parse(record.spec.as_given, nullptr, false);
+  if (given.is_object()) json.merge_patch(given);
 }
 
 Json network_settings_json(const Container& c) {
@@ -295,6 +328,8 @@ Json network_settings_json(const Container& c) {
 }  // namespace
 
 std::string_view container_state(const Container& container) {
+  if (in_stage(container, agent::PlainStage::restarting)) return "restarting";
+  if (in_stage(container, agent::PlainStage::removing)) return "removing";
   switch (container.state) {
     case ContainerState::created:
       return "created";
@@ -321,26 +356,27 @@ std::string summary_to_json(const Container& container, model::WallTime now) {
 std::string container_to_json(const Container& c) {
   Json args = Json::array();
   for (size_t i = 1; i < c.argv.size(); ++i) args.push_back(c.argv[i]);
-  const Json json = {{"Id", c.id},
-                     {"Created", model::time_text(c.created_at)},
-                     {"Path", c.argv.empty() ? "" : c.argv.front()},
-                     {"Args", std::move(args)},
-                     {"State", state_json(c)},
-                     {"Image", c.image_id},
-                     {"LogPath", c.log_path},
-                     {"Name", "/" + c.name},
-                     {"RestartCount", 0},
-                     {"Driver", "containerd"},
-                     {"Platform", "linux"},
-                     {"MountLabel", ""},
-                     {"ProcessLabel", ""},
-                     {"AppArmorProfile", ""},
-                     {"ExecIDs", nullptr},
-                     {"HostConfig", host_config_json(c)},
-                     {"GraphDriver", Json{{"Name", "containerd"}, {"Data", nullptr}}},
-                     {"Mounts", mounts_json(c)},
-                     {"Config", config_json(c)},
-                     {"NetworkSettings", network_settings_json(c)}};
+  Json json = {{"Id", c.id},
+               {"Created", model::time_text(c.created_at)},
+               {"Path", c.argv.empty() ? "" : c.argv.front()},
+               {"Args", std::move(args)},
+               {"State", state_json(c)},
+               {"Image", c.image_id},
+               {"LogPath", c.log_path},
+               {"Name", "/" + c.name},
+               {"RestartCount", 0},
+               {"Driver", "containerd"},
+               {"Platform", "linux"},
+               {"MountLabel", ""},
+               {"ProcessLabel", ""},
+               {"AppArmorProfile", ""},
+               {"ExecIDs", nullptr},
+               {"HostConfig", host_config_json(c)},
+               {"GraphDriver", Json{{"Name", "containerd"}, {"Data", nullptr}}},
+               {"Mounts", mounts_json(c)},
+               {"Config", config_json(c)},
+               {"NetworkSettings", network_settings_json(c)}};
+  if (c.plain) add_plain_members(*c.plain, json);
   return container_text(json);
 }
 

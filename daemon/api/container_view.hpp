@@ -9,7 +9,7 @@
 
 namespace skep::api {
 
-// "created", "running", "paused", "exited", "dead".
+// "created", "running", "paused", "restarting", "exited", "removing", "dead".
 std::string_view container_state(const agent::Container& container);
 // "starting", "healthy", "unhealthy", or "none" without a check.
 std::string_view container_health(const agent::Container& container);

@@ -36,6 +36,7 @@ struct Context {
   EventLog& events;
   ReadPool& reads;
   const Options& options;
+  agent::PlainContainers& plain;
   ImageLookups image_lookups{};
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
@@ -74,6 +75,7 @@ std::span<const Route> node_routes();
 std::span<const Route> service_routes();
 std::span<const Route> task_routes();
 std::span<const Route> container_routes();
+std::span<const Route> plain_container_routes();
 std::span<const Route> service_log_routes();
 std::span<const Route> node_log_routes();
 std::span<const Route> stats_routes();

@@ -93,6 +93,15 @@ def the_database_is_dumped_and_restored_from_another_node():
 
 
 @scene
+def a_volume_is_backed_up_by_docker_run():
+    run_in("site_db", "sh", "-c", "echo kept >/var/lib/postgresql/data/note")
+    mounts = f"-v {VARIABLES['BACKUPS']}/made:/backups --entrypoint sh postgres:1 -c"
+    docker(f"run --rm -v site_db:/data:ro {mounts}", "cp -a /data/note /data/PG_VERSION /backups", node=2)
+    expect("the restored file", docker(f"run --rm -v /restored {mounts}", "cp -a /backups/* /restored; cat /restored/note", node=2), "kept")
+    expect("what is left", docker("ps -aq --filter is-task=false", node=2), "")
+
+
+@scene
 def reports_about_docker_do_not_hold_here():
     """Each check failed once. Numbers name the public reports."""
     share = f"{VARIABLES['BACKUPS']}/share"

@@ -1,4 +1,4 @@
-"""A service's lifecycle through docker-py: list, create, scale, update, inspect, remove.
+"""A service's lifecycle through docker-py: list, create, scale, update, inspect, remove. Then a plain container's.
 
 docker_py_test.sh has already started the playground. The test uses the client's own methods and types, so requests
 have docker-py's spelling: {"replicated": {"Replicas": 2}} for the mode, limit=-1 for "no limit", filters as lists,
@@ -123,6 +123,27 @@ def look_inside(clients):
     expect(b"", found[0].logs(tail=5, since=1))
 
 
+def plain_containers(client):
+    expect(b"out\n", client.containers.run(IMAGE, ["echo", "out"], remove=True))
+    made = client.containers.create(IMAGE, "sleep 600", name="plain", labels={"Team": "a"}, environment={"WHO": "py"},
+                                    volumes={"kept": {"bind": "/data", "mode": "rw"}}, mem_limit="32m",
+                                    restart_policy={"Name": "on-failure", "MaximumRetryCount": 2})
+    expect(("created", ["kept:/data:rw"]), (made.status, made.attrs["HostConfig"]["Binds"]))
+    made.start()
+    made.exec_run(["sh", "-c", "echo $WHO >/file"])
+    made.update(mem_limit="64m", memswap_limit="128m")
+    made.restart(timeout=0)
+    expect((0, b"py\n"), tuple(made.exec_run("cat /file")))
+    made.pause()
+    made.rename("renamed")
+    expect(["renamed"], [one.name for one in client.containers.list(filters={"status": "paused", "label": "Team=a"})])
+    made.unpause()
+    made.kill()
+    expect(137, made.wait()["StatusCode"])
+    expect([made.id], client.containers.prune()["ContainersDeleted"])
+    client.volumes.get("kept").remove()
+
+
 def names(clients):
     return [container.name for client in clients for container in client.containers.list(all=True, ignore_removed=True)]
 
@@ -147,6 +168,7 @@ def main():
         raise AssertionError("a removed service was found")
     except docker.errors.NotFound:
         pass
+    plain_containers(clients[1])
     for each in clients:
         each.close()
     print("docker-py: ok")

@@ -50,6 +50,7 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
   request.spec.hostname = container_hostname(config);
   request.limits = config.spec.limits.value_or(model::Resources());
   request.netns = netns_path;
+  request.keep_files = config.keeps_files;
   request.cgroup_parent = options.cgroup_parent;
   const ContainerFiles files{container_files_folder(options, request.id)};
   request.mounts = {bind_mount(files.hosts(), "/etc/hosts"),
@@ -101,6 +102,14 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   return container;
 }
 
+void apply_process(const drivers::ContainerState& state, Container* container) {
+  container->image_id = state.image_id;
+  container->argv = state.argv;
+  container->env = state.env;
+  container->working_dir = state.working_dir;
+  container->user = state.user;
+}
+
 void apply_state(const drivers::ContainerState& state, Container* container) {
   using Seen = drivers::ContainerState::State;
   switch (state.state) {
@@ -117,14 +126,10 @@ void apply_state(const drivers::ContainerState& state, Container* container) {
       container->state = ContainerState::exited;
       break;
   }
-  container->image_id = state.image_id;
+  apply_process(state, container);
   container->pid = state.state == Seen::stopped ? 0 : state.pid;
   container->exit_code = state.exit_code.value_or(0);
   container->oom_killed = state.oom_killed;
-  container->argv = state.argv;
-  container->env = state.env;
-  container->working_dir = state.working_dir;
-  container->user = state.user;
   container->created_at = model::time_or_unset(state.created_at);
   container->started_at = model::time_or_unset(state.started_at);
   container->finished_at = model::time_or_unset(state.finished_at);

@@ -15,12 +15,14 @@
 
 namespace skep::agent {
 
-// It is the same for a container's whole life.
+// A task's is the same for its whole life.
 struct ContainerConfig {
   std::string id;  // 64 hex
   std::string name;
-  model::TaskId sandbox;  // the key of its namespace and endpoints in TaskNetworks
-  model::TaskSpec spec;   // final: the steps take every value as it is
+  model::TaskId sandbox;     // the key of its namespace and endpoints in TaskNetworks
+  model::TaskSpec spec;      // final: the steps take every value as it is
+  bool keeps_files = false;  // it can be prepared and started again after it has ended
+  std::vector<std::string> own_volumes{};  // named ones that are removed with it, unless in use
 };
 
 // The container's hostname: the spec's, or else the first 12 digits of the id.
@@ -43,7 +45,9 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
 // The initial row for the container table, before any state from the runtime.
 Container container_record(const ContainerConfig& config, const ImageConfig& image);
 
-// Updates the row with the state reported by the runtime.
+// Updates the row with what the runtime made of the image and the spec: the command, for example.
+void apply_process(const drivers::ContainerState& state, Container* container);
+// The same, and with the state reported by the runtime.
 void apply_state(const drivers::ContainerState& state, Container* container);
 
 // The grace period for stopping a container.

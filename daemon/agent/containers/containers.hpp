@@ -21,6 +21,7 @@
 #include "core/health/health.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
+#include "daemon/agent/plain/plain_spec.hpp"
 
 namespace skep::agent {
 
@@ -50,7 +51,7 @@ struct ContainerMount {
 
 struct Container {
   std::string id;             // 64 hex
-  std::string name;           // task name, "web.1.TASKID"
+  std::string name;           // a task's is "web.1.TASKID"
   std::string image;          // reference as in the spec
   std::string image_id;       // sha256:...
   model::Labels labels;       // user's and com.docker.swarm.*
@@ -77,6 +78,7 @@ struct Container {
   std::vector<ContainerNetwork> networks;
   std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
+  std::shared_ptr<const PlainRecord> plain{};  // null for a task's container
 };
 
 struct LogLine {

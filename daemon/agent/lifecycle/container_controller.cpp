@@ -20,6 +20,7 @@ namespace {
 
 // How long to wait for the exit notification after the runtime's stop has returned.
 constexpr std::chrono::seconds kExitEventWaitMax{2};
+constexpr int64_t kUnknownExitCode = 255;  // as in Docker
 
 // Runs both to their end. If both fail, the error is that of `first`.
 asio::awaitable<Status> both(asio::awaitable<Status> first, asio::awaitable<Status> second) {
@@ -60,12 +61,37 @@ asio::awaitable<Status> ContainerController::prefetch() {
   co_return Status();
 }
 
-asio::awaitable<Status> ContainerController::prepare() {
+asio::awaitable<Status> ContainerController::prepare_steps() {
   shared_.stored.intended = true;
   SKEP_CO_TRY(shared_.owner.save_container());
   shared_.mounts.clear();
   SKEP_CO_TRY(co_await prepare_from(0));
-  SKEP_CO_TRY(shared_.owner.save_container());
+  co_return shared_.owner.save_container();
+}
+
+asio::awaitable<Status> ContainerController::prepare_dormant() {
+  shared_.dormant = true;
+  SKEP_CO_TRY(co_await prepare_steps());
+  SKEP_CO_TRY_ASSIGN(const drivers::ContainerState state, co_await node_.runtime.inspect(id_));
+  Container row = new_row();
+  apply_process(state, &row);
+  shown_ = true;
+  node_.table.publish(row, "create", {});
+  node_.table.put(std::move(row));
+  co_return Status();
+}
+
+asio::awaitable<Status> ContainerController::prepare() {
+  shared_.dormant = false;
+  SKEP_CO_TRY(co_await prepare_steps());
+  if (config().keeps_files) {
+    exit_.reset();
+    node_.table.change(id_, [this](Container& shown) {
+      shown.networks = node_.networks.shown(stored().endpoints);
+      shown.health = stored().health;
+    });
+    co_return Status();
+  }
   Container row = new_row();
   row.created_at = node_.options.clock();
   row.networks = node_.networks.shown(stored().endpoints);
@@ -95,6 +121,8 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
   node_.table.change(id_, [&](Container& row) {
     row.state = ContainerState::running;
     row.pid = started->pid;
+    row.exit_code = 0;
+    row.oom_killed = false;
     row.started_at = at ? at : node_.options.clock();
   });
   publish("start");
@@ -102,16 +130,21 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
   co_return started->pid;
 }
 
-asio::awaitable<Status> ContainerController::stop() {
+asio::awaitable<Status> ContainerController::stop(std::string signal,
+                                                  std::optional<model::Nanoseconds> grace) {
   if (!stored().intended) co_return Status();
   const model::ContainerSpec& spec = config().spec.container;
-  if (const auto row = node_.table.get(id_); row && row->state == ContainerState::running) {
-    publish("kill");
+  if (signal.empty()) signal = spec.stop_signal;
+  const int64_t grace_ms = grace ? *grace / std::chrono::milliseconds(1) : stop_grace_ms(spec);
+  if (const auto row = node_.table.get(id_); row && row->pid != 0) {
+    model::Labels more;
+    more["signal"] = signal.empty() ? "SIGTERM" : signal;
+    publish("kill", std::move(more));
   }
-  Status stopped = co_await node_.runtime.stop(id_, spec.stop_signal, stop_grace_ms(spec));
+  Status stopped = co_await node_.runtime.stop(id_, signal, grace_ms);
   if (!stopped && stopped.error().kind == ErrorKind::invalid) {
     // The runtime doesn't recognize the service's or image's stop signal.
-    stopped = co_await node_.runtime.stop(id_, "SIGTERM", stop_grace_ms(spec));
+    stopped = co_await node_.runtime.stop(id_, "SIGTERM", grace_ms);
   }
   if (!stopped && stopped.error().kind != ErrorKind::not_found) co_return stopped;
   const auto limit = base::mono_time() + kExitEventWaitMax;
@@ -167,7 +200,16 @@ Container ContainerController::new_row() const {
     row.log_path = current_log_file(container_log_folder(node_.options, id_));
   }
   row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
+  shared_.owner.complete_row(row);
   return row;
+}
+
+// Between the runs of a container that keeps its files, its owner knows more than the runtime.
+void ContainerController::show_state(const drivers::ContainerState& state) {
+  using State = drivers::ContainerState::State;
+  const bool runs = state.state == State::running || state.state == State::paused;
+  const auto apply = runs || !config().keeps_files ? &apply_state : &apply_process;
+  node_.table.change(id_, [&](Container& row) { apply(state, &row); });
 }
 
 void ContainerController::publish(std::string action, model::Labels more) {
@@ -200,7 +242,7 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   if (!state) co_return after(state.error());
   // It was running before, so a reboot must have ended its process.
   if (state->state == drivers::ContainerState::State::created) co_return vanished;
-  node_.table.change(id_, [&state](Container& row) { apply_state(*state, &row); });
+  show_state(*state);
   const Result<drivers::ContainerExit> end = co_await wait_and_monitor();
   if (!end) co_return after(end.error());
   const ProcessExit exit{.exit_code = end->exit_code,
@@ -219,6 +261,7 @@ asio::awaitable<Result<drivers::ContainerExit>> ContainerController::wait_and_mo
 }
 
 void ContainerController::note_exit(ProcessExit exit) {
+  if (exit.vanished && config().keeps_files) exit = {.exit_code = kUnknownExitCode};
   if (!exit.finished_at) exit.finished_at = node_.options.clock();
   exit_ = exit;
   node_.table.change(id_, [&exit](Container& row) {
@@ -229,6 +272,7 @@ void ContainerController::note_exit(ProcessExit exit) {
     row.finished_at = exit.finished_at;
     row.networks.clear();
   });
+  if (exit.oom_killed) publish("oom");
   publish("die", {{"exitCode", std::to_string(exit.exit_code)}});
 }
 
@@ -240,8 +284,8 @@ asio::awaitable<void> ContainerController::describe() {
     state = co_await node_.runtime.inspect(id_);
   }
   if (state) {
-    node_.table.change(id_, [&state](Container& row) { apply_state(*state, &row); });
-  } else {
+    show_state(*state);
+  } else if (!config().keeps_files) {
     node_.table.erase(id_);
   }
   describing_ = false;

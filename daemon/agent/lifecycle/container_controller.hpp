@@ -49,10 +49,17 @@ class ContainerController {
   // Creates the container and shows it. Requires: the stored endpoints are reserved. Errors: the
   // steps'.
   asio::awaitable<Status> prepare();
+  // The same without a network and a process, so it needs a prepare() before each start. Requires:
+  // ContainerConfig::keeps_files.
+  asio::awaitable<Status> prepare_dormant();
+  // Counts from the next call on. Requires: the same id, and no call is being awaited.
+  void reconfigure(ContainerConfig config) { shared_.config = std::move(config); }
   // Returns the PID, above 0. Errors: a temporary one, or a sentence that says why it will never start.
   asio::awaitable<Result<int64_t>> start();
-  // Returns once the process has ended, or if there is none. Errors: the runtime's.
-  asio::awaitable<Status> stop();
+  // Returns once the process has ended, or if there is none. The defaults are the spec's. Errors:
+  // the runtime's.
+  asio::awaitable<Status> stop(std::string signal = {},
+                               std::optional<model::Nanoseconds> grace = {});
   // Requires: the process doesn't run. Errors: the drivers'; the other steps are undone all the
   // same. After Undo::remove the owner saves or deletes what it stores.
   asio::awaitable<Status> undo(Undo extent);
@@ -70,9 +77,11 @@ class ContainerController {
   async::Signal& changed() { return shared_.changed; }
 
  private:
+  asio::awaitable<Status> prepare_steps();
   asio::awaitable<Status> prepare_from(size_t step);
   asio::awaitable<Status> undo_from(size_t step, Undo extent);
   Container new_row() const;
+  void show_state(const drivers::ContainerState& state);
   void publish(std::string action, model::Labels more = {});  // if it has a row
 
   void begin_watch();

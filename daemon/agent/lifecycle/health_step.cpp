@@ -29,13 +29,13 @@ class HealthStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     container_.stored.health.reset();
-    if (check_of(container_)) container_.stored.health.emplace();
+    if (check_of(container_) && !container_.dormant) container_.stored.health.emplace();
     co_return Status();
   }
 
   std::string warning() const override {
     const std::optional<model::HealthCheck>& own = container_.config.spec.container.health_check;
-    if (container_.stored.health || !own || !own->test.empty()) return {};
+    if (container_.stored.health || container_.dormant || !own || !own->test.empty()) return {};
     return "no health check runs: neither the service nor the image has a command for it";
   }
 };
@@ -114,6 +114,11 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
     co_await async::sleep_for(due - base::mono_time());
     const model::Nanoseconds age = base::mono_time() - start;
+    if (const auto row = node.table.get(container.config.id);
+        row && row->state == ContainerState::paused) {
+      last = base::mono_time();
+      continue;
+    }
     Result<health::Probe> probe = co_await prober.probe(check.timeout);
     last = base::mono_time();
     if (probe) {

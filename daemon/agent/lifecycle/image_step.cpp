@@ -22,6 +22,12 @@ class ImageStep final : public ContainerStep {
 asio::awaitable<Status> ensure_image(StepContext& container) {
   if (container.image) co_return Status();
   ImageNeed need = container.owner.image_need();
+  if (container.config.keeps_files && !container.stored.handle.empty()) {
+    // Its files exist, so it does without the image.
+    container.image = TaskImage{
+        .reference = need.image, .config_json = container.stored.image_config, .id = need.image};
+    co_return Status();
+  }
   // A container that had its image before skepd restarted has asked the registry already.
   if (!container.stored.image_config.empty()) need.is_restart = true;
   SKEP_CO_TRY_ASSIGN(

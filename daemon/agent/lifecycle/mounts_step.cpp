@@ -41,6 +41,7 @@ class MountsStep final : public ContainerStep {
   asio::awaitable<Status> prefetch() override { return check_binds(); }
 
   asio::awaitable<Status> prepare() override {
+    unmounted_ = false;
     SKEP_CO_TRY(co_await check_binds());
     std::vector<model::Mount> own = wanted();
     SKEP_CO_TRY(co_await make_room_for_socket(&own));
@@ -62,7 +63,7 @@ class MountsStep final : public ContainerStep {
 
   asio::awaitable<Status> undo(Undo extent) override {
     NodeVolumes& volumes = container_.node.volumes;
-    if (extent == Undo::remove) co_return co_await volumes.release(container_.config.id);
+    if (extent == Undo::remove) co_return co_await release_volumes();
     if (!unmounted_) SKEP_CO_TRY(co_await volumes.unmount(container_.config.id));
     unmounted_ = true;
     co_return Status();
@@ -78,6 +79,17 @@ class MountsStep final : public ContainerStep {
   }
 
  private:
+  asio::awaitable<Status> release_volumes() {
+    NodeVolumes& volumes = container_.node.volumes;
+    SKEP_CO_TRY(co_await volumes.release(container_.config.id));
+    for (const std::string& name : container_.config.own_volumes) {
+      const Status gone = co_await volumes.remove(name, /*force=*/false);
+      const ErrorKind kind = gone ? ErrorKind::not_found : gone.error().kind;
+      if (kind != ErrorKind::not_found && kind != ErrorKind::conflict) co_return gone;
+    }
+    co_return Status();
+  }
+
   // `inspect` goes on showing Docker's paths, by which programs recognise these binds.
   std::vector<model::Mount> wanted() const {
     return model::node_mounts(container_.config.spec, node_paths());

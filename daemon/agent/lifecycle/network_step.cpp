@@ -21,10 +21,12 @@ class NetworkStep final : public ContainerStep {
   using ContainerStep::ContainerStep;
 
   asio::awaitable<Status> prepare() override {
-    return container_.node.networks.open(container_.config.sandbox);
+    if (container_.dormant) co_return Status();
+    co_return co_await container_.node.networks.open(container_.config.sandbox);
   }
 
   asio::awaitable<Status> prepare_concurrently() override {
+    if (container_.dormant) co_return Status();
     const ContainerConfig& config = container_.config;
     TaskNetworks& networks = container_.node.networks;
     SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));

@@ -25,6 +25,12 @@ class RuntimeStep final : public ContainerStep {
     co_return Status();
   }
 
+  asio::awaitable<Status> undo(Undo extent) override {
+    if (extent != Undo::release || !container_.config.keeps_files) co_return Status();
+    const Status released = co_await container_.node.runtime.release(container_.config.id);
+    co_return released || released.error().kind == ErrorKind::not_found ? Status() : released;
+  }
+
   std::string warning() const override { return warning_; }
 
  private:
@@ -33,6 +39,7 @@ class RuntimeStep final : public ContainerStep {
     NodeContext& node = container_.node;
     drivers::ContainerRequest request = container_request(
         container_.config, node.options, node.networks.namespace_path(container_.config.sandbox));
+    request.dormant = container_.dormant;
     put_mounts(container_.mounts, &request);
     request.spec.image = container_.image->reference;
     SKEP_CO_TRY(

@@ -56,8 +56,8 @@ struct NodeContext {
   async::Signal& runtime_recovered;  // notified when the runtime recovers
 };
 
-// Decides when a container is prepared, started and removed, and stores its state. Today that is
-// always a task.
+// Decides when a container is prepared, started and removed, and stores its state. That is a
+// task, or a plain container.
 class ContainerOwner {
  public:
   enum class Intent : uint8_t {
@@ -75,6 +75,8 @@ class ContainerOwner {
   virtual Result<std::vector<SecretFile>> secret_files() const = 0;
   // Writes the StoredContainer to disk. Errors: internal.
   virtual Status save_container() = 0;
+  // Adds to a new row of the table what only the owner knows.
+  virtual void complete_row(Container&) const {}
 };
 
 // What the steps of one container share.
@@ -82,12 +84,13 @@ struct StepContext {
   NodeContext& node;
   ContainerOwner& owner;
   StoredContainer& stored;
-  const ContainerConfig config;
-  async::Signal changed;  // the owner's intent, the process, its health, or background work
+  ContainerConfig config;  // never changes during a call of a step
+  async::Signal changed;   // the owner's intent, the process, its health, or background work
   std::optional<TaskImage> image{};  // once it is known to be on the node
   // For the runtime's request. Each attempt to prepare begins with none.
   std::vector<drivers::ContainerMount> mounts{};
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
+  bool dormant = false;                    // this preparation makes no network and no process
 };
 
 // How much to undo. Each extent includes the ones before it. The process never runs by then.

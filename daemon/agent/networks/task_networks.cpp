@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/task_networks.hpp"
 
+#include <algorithm>
 #include <fstream>
 
 #include "core/model/networks.hpp"
@@ -31,6 +32,10 @@ bool TaskNetworks::Reservation::on_host() const {
   return model::joins(*spec, model::kHostNetwork);
 }
 
+bool TaskNetworks::Reservation::on_bridge() const {
+  return !on_host() && !model::joins(*spec, model::kNoNetwork);
+}
+
 TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                            NetworkDrivers drivers, async::CoroutineGroup& background)
     : options_(options),
@@ -48,7 +53,7 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
     const Endpoints& endpoints = task.container.endpoints;
     if (endpoints.empty()) continue;
     add_reservation(task.assigned, endpoints).attached = has_interfaces(task.status.state);
-    if (!tasks_.at(task.assigned.task.id).on_host())
+    if (tasks_.at(task.assigned.task.id).on_bridge())
       cluster_.restore_host_ports(task.assigned.task.id, task.status);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
@@ -80,6 +85,10 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
                                   " could not be adopted: " + adopted.error().message);
     }
   }
+  for (const auto& [id, task] : tasks_) {  // plain containers don't wait for this
+    const std::string& endpoint = task.endpoints.front().endpoint;
+    if (std::ranges::count(kept, endpoint) == 0) kept.push_back(endpoint);
+  }
   all_known_ = true;
   co_await bridge_.end_restore(std::move(kept));
   co_await cluster_.end_restore();
@@ -94,8 +103,9 @@ TaskNetworks::Endpoints TaskNetworks::reserve(const AssignedTask& task) {
   const model::TaskId id = task.task.id;
   if (knows(id)) return tasks_.at(id).endpoints;
   Endpoints endpoints = {bridge_.planned(id)};
-  if (model::joins(*task.spec, model::kHostNetwork))
-    endpoints.front().network = model::kHostNetwork;
+  for (const char* name : {model::kHostNetwork, model::kNoNetwork}) {
+    if (model::joins(*task.spec, name)) endpoints.front().network = name;
+  }
   for (const model::NetworkAddress& one : task.task.addresses) {
     endpoints.push_back(
         {.network = one.network.str(),
@@ -146,7 +156,7 @@ drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   Reservation& task = tasks_.at(id);
-  if (task.on_host()) co_return task.endpoints;
+  if (!task.on_bridge()) co_return task.endpoints;
   if (!task.spec->host_ports.empty()) cluster_.expect_host_ports(id);
   if (cluster_.plane().configured() && !cluster_.plane().guarded()) {
     const Status guarded = co_await cluster_.plane().guard_tunnels();
@@ -230,7 +240,7 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
     }
     task.endpoints.pop_back();
   }
-  if (!task.on_host())
+  if (task.on_bridge())
     SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
   SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
   std::error_code missing;
@@ -301,7 +311,7 @@ asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   Status outcome;
   for (const model::TaskId id : ids) {
     const async::NameLocks::Held lock = co_await locks_.hold(id.str());
-    if (!knows(id) || !tasks_.at(id).attached || tasks_.at(id).on_host()) continue;
+    if (!knows(id) || !tasks_.at(id).attached || !tasks_.at(id).on_bridge()) continue;
     const Status attached = co_await step(tasks_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
   }
@@ -327,7 +337,7 @@ asio::awaitable<void> TaskNetworks::sweep() {
 LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {
   Endpoints all;
   for (const auto& [id, task] : tasks_) {
-    if (!task.on_host()) all.push_back(task.endpoints.front());
+    if (task.on_bridge()) all.push_back(task.endpoints.front());
   }
   return {std::move(all), all_known_};
 }
@@ -395,6 +405,7 @@ std::vector<Networks::Local> TaskNetworks::local_networks() const {
 std::vector<ContainerNetwork> TaskNetworks::shown(const Endpoints& endpoints) const {
   std::vector<ContainerNetwork> all;
   for (const StoredEndpoint& endpoint : endpoints) {
+    if (endpoint.network == model::kNoNetwork) return {{.name = model::kNoNetwork}};
     if (endpoint.network == model::kHostNetwork) {
       const Local host = local_networks().back();
       return {{.name = host.name, .network_id = host.id, .endpoint_id = endpoint.endpoint}};

@@ -5,7 +5,7 @@
 // anything exists, and release() works after a crash at any step. Every step is idempotent.
 //
 // A task on the host network has one endpoint too, but no driver knows it, and its namespace is the
-// node's.
+// node's. The same goes for a plain container on the network none, but it has its own namespace.
 //
 // A task on internal networks only has its eth0 too, so that a port can be published at any time.
 // That endpoint is confined: it passes replies and nothing else.
@@ -110,6 +110,7 @@ class TaskNetworks final : public Networks {
     bool attached = false;  // all interfaces were added, by this skepd or an earlier one
 
     bool on_host() const;
+    bool on_bridge() const;  // neither on the host network nor on none
   };
 
   std::filesystem::path resolver_mark(const std::string& task) const;

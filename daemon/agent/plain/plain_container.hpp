@@ -6,10 +6,15 @@
 // start prepares it again, with the steps that tasks use. A user's request makes one attempt, and
 // its error is the answer. Work that no user waits for is retried by run().
 //
-// Changes take turns: each holds the container's lock. Runs on the loop.
+// Changes take turns: each holds the container's lock, and first does what is due after an exit.
+// So whoever has seen the container exit can start or remove it at once.
+//
+// Errors of all requests: not_found once it is being removed; conflict if its state forbids them; the
+// steps' and the runtime's. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <optional>
 #include <string>
@@ -17,14 +22,16 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/base/async/name_locks.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::agent {
 
 // What the plain containers of a node share. It outlives them.
 struct PlainContext {
-  NodeContext& node;
+  NodeContext node;
   AgentDb& db;
-  async::NameLocks locks;  // by container id
+  std::function<void()> flush_db;  // has its rows written to the disk soon; doesn't wait
+  async::NameLocks locks;          // by container id
 };
 
 // The container as TaskNetworks sees it: a task without a service, whose id is the sandbox's.
@@ -32,35 +39,84 @@ StoredTask as_network_user(const StoredPlain& stored);
 
 class PlainContainer final : private ContainerOwner {
  public:
+  struct Stop {
+    std::string signal{};                       // a valid one; empty: the container's own
+    std::optional<model::Nanoseconds> grace{};  // absent: the container's own
+  };
+  struct Removal {
+    bool force = false;    // also if it runs
+    bool volumes = false;  // with its anonymous volumes
+  };
+
   PlainContainer(PlainContext& context, StoredPlain stored);
 
-  // Follows the process, and does what is due after its exit. Returns once the container is gone.
+  // Call one of these two first, and then run(). After a failed create(), run() removes what is left.
+  asio::awaitable<Status> create();
+  void adopt();  // from an earlier run of skepd
+  // Follows the process, and does what is due after its exit. Returns once the container is gone and
+  // no request is left.
   asio::awaitable<void> run();
 
-  asio::awaitable<Status> create();
-  // Returns false if it was running already.
+  // Each of these two returns false if there was nothing to do.
   asio::awaitable<Result<bool>> start();
+  // A grace of zero doesn't wait for an earlier stop to end.
+  asio::awaitable<Result<bool>> stop(Stop how);
+  asio::awaitable<Status> restart(Stop how);
+  asio::awaitable<Status> remove(Removal how);
+  asio::awaitable<Status> set_paused(bool paused);
+  // `edit` may change the limits and the restart rule. Its error is returned.
+  asio::awaitable<Status> update(std::function<Status(PlainSpec&)> edit);
+  // Requires: the name is valid and free.
+  Status rename(std::string name);
 
   const PlainRecord& record() const { return stored_.record; }
+  // What it doesn't get as it was asked for. Usually empty.
+  std::string warnings() const { return container_.warnings(); }
 
  private:
+  using Turn = async::NameLocks::Held;
+
   Intent intent() const override;
   ImageNeed image_need() const override;
   Result<std::vector<SecretFile>> secret_files() const override;
   Status save_container() override;
+  void complete_row(Container& row) const override;
 
-  // Every start, a user's or by the rule: reserves the endpoints, prepares, and calls begin_process().
+  // Waits for the lock, and for settle(). If `kills`, first ends a process that a stop waits for.
+  asio::awaitable<Result<Turn>> take_turn(bool kills = false);
+
+  // All of the following require the lock.
+
+  // Does what is due: notes an exit, releases an ended container, or removes it.
+  asio::awaitable<Status> settle();
+  // Every start, a user's or by the rule. After a failure the container is left for settle().
   asio::awaitable<Status> launch();
-  // The runtime has created the process by now, and the network is attached. Ports are opened and
-  // waiting clients attached here, before the process starts.
+  // Reserves the endpoints, prepares, and starts the process.
   asio::awaitable<Status> begin_process();
   // After each exit or failed start: gives up the process's remains, the network and the ports.
   asio::awaitable<Status> release();
+  asio::awaitable<Status> start_for_user();
+  // Ends the process, and leaves the container idle, also if it is to be removed after its exit.
+  asio::awaitable<Status> halt(Stop how);
+  void note_exit();
+  // Chooses the stage that follows an exit or a failed start, and the time of a restart.
+  void plan_next();
+  // Stores and shows the record with this stage.
+  Status enter(PlainStage stage);
+  void enter_or_warn(PlainStage stage);
+  void publish(std::string action, model::Labels more = {});
+  bool has_process() const;
 
   PlainContext& context_;
   NodeContext& node_;
   StoredPlain stored_;
   ContainerController container_;
+  bool released_ = true;    // since its last start
+  bool discarded_ = false;  // a user waits for its removal
+  bool gone_ = false;
+  size_t waiting_ = 0;                  // requests that don't have the lock yet
+  std::chrono::milliseconds delay_{0};  // before its last restart
+  base::MonoTime restart_at_;
 };
 
 }  // namespace skep::agent

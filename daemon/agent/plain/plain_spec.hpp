@@ -14,6 +14,7 @@
 
 namespace skep::agent {
 
+// agent.db stores the numbers of this enum and of PlainStage, so only append to them.
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 
 struct PlainSpec {
@@ -26,6 +27,16 @@ struct PlainSpec {
   std::vector<std::string> exposed_ports{};  // "80/tcp", beside the image's
   // JSON: the members of the client's request that `inspect` shows as they were given.
   std::string as_given{};
+};
+
+// What `docker create` asks for.
+struct PlainRequest {
+  std::string name;  // empty: one is made up
+  PlainSpec spec;
+  std::vector<std::string>
+      volumes{};                // paths that get an anonymous volume, unless they have a mount
+  std::string volume_driver{};  // of those and of the image's; empty: local
+  std::vector<std::string> volumes_from{};  // "NAME[:ro|:rw]"; the API turns them into mounts
 };
 
 // How far the owner has come. It is stored before the work, so the next skepd can finish that.

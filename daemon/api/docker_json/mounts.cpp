@@ -191,16 +191,15 @@ Status refuse_unknown_options(const Json& mount, const std::string& key) {
 
 }  // namespace
 
-Status refuse_unsupported_mounts(const Json& service_spec) {
-  const Json* mounts = find_path(service_spec, "TaskTemplate.ContainerSpec.Mounts");
+Status refuse_unsupported_mounts(const Json& json, std::string_view path) {
+  const Json* mounts = find_path(json, path);
   if (!mounts || !mounts->is_array()) return {};
   for (const Json& mount : *mounts) {
     const Json* type = find_member(mount, "Type");
     for (const char* known : {"npipe", "cluster", "image"}) {
       if (type && type->is_string() && same_word(type->get_ref<const std::string&>(), known)) {
-        return fail(
-            ErrorKind::unimplemented,
-            "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type " + std::string(known));
+        return fail(ErrorKind::unimplemented,
+                    "not implemented yet: " + std::string(path) + ": type " + known);
       }
     }
     SKEP_TRY(refuse_unsupported("Mount", mount));

@@ -23,6 +23,8 @@ SKEP_TABLE(NodeView);
 SKEP_TABLE(model::EnginePlugin);
 SKEP_TABLE(model::TaskSpec);
 SKEP_TABLE(model::ContainerSpec);
+SKEP_TABLE(model::HealthCheck);
+SKEP_TABLE(model::Ulimit);
 SKEP_TABLE(model::Mount);
 SKEP_TABLE(model::Platform);
 SKEP_TABLE(model::LogDriver);
@@ -154,7 +156,8 @@ Field<model::ContainerSpec> references_row();
 Status refuse_unsupported(std::string_view noun, const Json& json);
 // The same for each element of the list at `path` in `json`, if there is such a list.
 Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
-// The same for each of a service's mounts. Also checks their types.
-Status refuse_unsupported_mounts(const Json& service_spec);
+// The same for each of the mounts at `path`. Also checks their types.
+Status refuse_unsupported_mounts(const Json& json,
+                                 std::string_view path = "TaskTemplate.ContainerSpec.Mounts");
 
 }  // namespace skep::docker_json

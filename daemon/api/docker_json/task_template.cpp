@@ -35,18 +35,15 @@ struct Words<model::AppArmorMode> {
   };
 };
 
-template <>
-struct Table<model::Ulimit> {
-  static std::span<const Field<model::Ulimit>> fields() {
-    using T = model::Ulimit;
-    static const Field<T> rows[] = {
-        field<T, &T::name>("Name"),
-        field<T, &T::soft>("Soft"),
-        field<T, &T::hard>("Hard"),
-    };
-    return rows;
-  }
-};
+std::span<const Field<model::Ulimit>> Table<model::Ulimit>::fields() {
+  using T = model::Ulimit;
+  static const Field<T> rows[] = {
+      field<T, &T::name>("Name"),
+      field<T, &T::soft>("Soft"),
+      field<T, &T::hard>("Hard"),
+  };
+  return rows;
+}
 
 template <>
 struct Table<model::DnsConfig> {
@@ -61,21 +58,18 @@ struct Table<model::DnsConfig> {
   }
 };
 
-template <>
-struct Table<model::HealthCheck> {
-  static std::span<const Field<model::HealthCheck>> fields() {
-    using T = model::HealthCheck;
-    static const Field<T> rows[] = {
-        field<T, &T::test>("Test", Show::if_not_empty),
-        field<T, &T::interval>("Interval", Show::if_not_empty),
-        field<T, &T::timeout>("Timeout", Show::if_not_empty),
-        field<T, &T::start_period>("StartPeriod", Show::if_not_empty),
-        field<T, &T::start_interval>("StartInterval", Show::if_not_empty),
-        field<T, &T::retries>("Retries", Show::if_not_empty),
-    };
-    return rows;
-  }
-};
+std::span<const Field<model::HealthCheck>> Table<model::HealthCheck>::fields() {
+  using T = model::HealthCheck;
+  static const Field<T> rows[] = {
+      field<T, &T::test>("Test", Show::if_not_empty),
+      field<T, &T::interval>("Interval", Show::if_not_empty),
+      field<T, &T::timeout>("Timeout", Show::if_not_empty),
+      field<T, &T::start_period>("StartPeriod", Show::if_not_empty),
+      field<T, &T::start_interval>("StartInterval", Show::if_not_empty),
+      field<T, &T::retries>("Retries", Show::if_not_empty),
+  };
+  return rows;
+}
 
 namespace {
 

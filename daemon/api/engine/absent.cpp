@@ -14,6 +14,12 @@ Answer not_yet(Context&, const Request& request, Exchange&) {
                  "not implemented yet: " + request.method + " " + request.path);
 }
 
+Answer no_builds(Context&, const Request&, Exchange&) {
+  co_return fail(ErrorKind::unimplemented,
+                 "skep doesn't build images: build with Docker, BuildKit or Buildah, and bring the "
+                 "image here with `skep image push`, `docker load` or a registry");
+}
+
 // Only cluster volumes can be updated after creation.
 Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
   co_return fail(ErrorKind::unimplemented, "not implemented yet: cluster volumes (volume update)");
@@ -27,29 +33,21 @@ std::span<const Route> absent_routes() {
       {"POST", "/networks/{id}/connect", &not_yet, Role::admin},
       {"POST", "/networks/{id}/disconnect", &not_yet, Role::admin},
       {"GET", "/system/df", &not_yet, Role::admin},
-      {"POST", "/containers/create", &not_yet, Role::admin},
-      {"POST", "/containers/prune", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/start", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/restart", &not_yet, Role::admin},
       {"POST", "/containers/{id}/attach", &not_yet, Role::admin},
       {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/pause", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/unpause", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/rename", &not_yet, Role::admin},
       {"POST", "/containers/{id}/resize", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/update", &not_yet, Role::admin},
       {"GET", "/containers/{id}/changes", &not_yet, Role::admin},
       {"GET", "/containers/{id}/export", &not_yet, Role::admin},
       {"GET", "/containers/{id}/archive", &not_yet, Role::admin},
       {"PUT", "/containers/{id}/archive", &not_yet, Role::admin},
       {"POST", "/containers/{id}/checkpoints", &not_yet, Role::admin},
       {"GET", "/containers/{id}/checkpoints", &not_yet, Role::admin},
-      {"POST", "/build", &not_yet, Role::admin},
-      {"POST", "/build/prune", &not_yet, Role::admin},
-      {"POST", "/build/cancel", &not_yet, Role::admin},
-      {"POST", "/commit", &not_yet, Role::admin},
-      {"POST", "/session", &not_yet, Role::admin},
-      {"POST", "/grpc", &not_yet, Role::admin},
+      {"POST", "/build", &no_builds, Role::admin, Fresh::no, kStreamedBody},
+      {"POST", "/build/prune", &no_builds, Role::admin},
+      {"POST", "/build/cancel", &no_builds, Role::admin},
+      {"POST", "/commit", &no_builds, Role::admin},
+      {"POST", "/session", &no_builds, Role::admin},
+      {"POST", "/grpc", &no_builds, Role::admin},
       {"POST", "/images/load", &not_yet, Role::admin},
       {"POST", "/images/prune", &not_yet, Role::admin},
       {"GET", "/images/get", &not_yet, Role::admin},

@@ -1,9 +1,9 @@
-// This node's containers: list, inspect, logs, stop, kill, wait, remove. Manual create and start
-// aren't implemented, because skep's containers are tasks.
+// This node's containers: list, inspect, logs, wait. What changes them is in plain_containers.cpp.
 //
 // `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <cstdlib>
 #include <nlohmann/json.hpp>
 
 #include "core/model/roles.hpp"
@@ -23,6 +23,19 @@ bool same_image(const agent::Container& container, const std::string& wanted) {
          container.image_id.starts_with("sha256:" + wanted) ||
          image.substr(0, image.find('@')) == wanted ||
          (image.starts_with(wanted + ":") && wanted.find(':') == std::string::npos);
+}
+
+// `port` is "80/tcp", and `range` is "80", "80/udp" or "80-90/tcp".
+bool in_port_range(const std::string& port, const std::string& range) {
+  const auto protocol = [](const std::string& text) {
+    return text.find('/') == text.npos ? std::string("tcp") : text.substr(text.find('/') + 1);
+  };
+  const auto number = [](const std::string& text) {
+    return std::strtoul(text.c_str(), nullptr, 10);
+  };
+  const std::string last = range.substr(range.find('-') + 1);  // all of it without a dash
+  return protocol(port) == protocol(range) && number(range) <= number(port) &&
+         number(port) <= number(last);
 }
 
 // `named` is the name filter, compiled once for all containers.
@@ -57,8 +70,18 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
                                              });
                         }) &&
          filters.allows_equal("health", container_health(container)) &&
-         // Host-mode ports don't exist yet.
-         !filters.has("publish") && !filters.has("expose");
+         filters.allows("publish",
+                        [&](const std::string& wanted) {
+                          return std::ranges::any_of(
+                              container.host_ports, [&](const model::PortConfig& port) {
+                                return in_port_range(model::port_text(port.on_node()), wanted);
+                              });
+                        }) &&
+         filters.allows("expose", [&](const std::string& wanted) {
+           return std::ranges::any_of(container.exposed_ports, [&](const std::string& port) {
+             return in_port_range(port, wanted);
+           });
+         });
 }
 
 // before=X and since=X: created earlier or later than container X.
@@ -83,8 +106,8 @@ Result<List> select_containers(std::vector<Row> rows, const Filters& filters,
       request.query_flag("all") || filters.has("status") || filters.has("exited") || limit > 0;
   const std::function<bool(std::string_view)> named = filters.pattern("name");
   std::erase_if(rows, [&](const Row& row) {
-    return (!all && row->state != agent::ContainerState::running &&
-            row->state != agent::ContainerState::paused) ||
+    const std::string_view state = container_state(*row);
+    return (!all && state != "running" && state != "paused" && state != "restarting") ||
            (is_task && *is_task != row->labels.contains("com.docker.swarm.task.id")) ||
            !listed(filters, named, *row);
   });
@@ -113,6 +136,11 @@ asio::awaitable<Result<Response>> inspect_container(Context& context, const Requ
   SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
   agent::Container shown = *container;
   if (request.principal.role == Role::read) shown.env.clear();
+  if (request.principal.role == Role::read && shown.plain) {
+    agent::PlainRecord record = *shown.plain;
+    record.spec.as_given.clear();  // it has the options of volumes
+    shown.plain = std::make_shared<const agent::PlainRecord>(std::move(record));
+  }
   model::hide_from(request.principal.role, shown.spec);
   co_return Response::json(container_to_json(shown));
 }
@@ -138,36 +166,6 @@ asio::awaitable<Result<Response>> logs(Context& context, const Request& request,
   if (!co_await exchange.begin_stream(200, format.content_type())) co_return Response::sent();
   co_await exchange.until_gone(send_logs(context, container->id, query, format, exchange));
   co_return Response::sent();
-}
-
-asio::awaitable<Result<Response>> stop(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  // A negative number means never kill. One day is close enough, and keeps the call bounded.
-  constexpr int64_t kGraceMax = 3600 * 24;
-  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> seconds, request.query_number("t"));
-  std::optional<model::Nanoseconds> grace;
-  if (seconds) {
-    grace = std::chrono::seconds(*seconds < 0 ? kGraceMax : std::min(*seconds, kGraceMax));
-  }
-  SKEP_CO_TRY_ASSIGN(const bool was_running,
-                     co_await context.containers.stop(
-                         container->id, std::string(request.query_value("signal")), grace));
-  co_return Response::empty(was_running ? 204 : 304);
-}
-
-asio::awaitable<Result<Response>> kill(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  std::string signal(request.query_value("signal"));
-  if (signal.empty()) signal = "SIGKILL";
-  SKEP_CO_TRY(co_await context.containers.kill(container->id, std::move(signal)));
-  co_return Response::empty(204);
-}
-
-asio::awaitable<Result<Response>> remove_container(Context& context, const Request& request,
-                                                   Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
-  SKEP_CO_TRY(co_await context.containers.remove(container->id, request.query_flag("force")));
-  co_return Response::empty(204);
 }
 
 asio::awaitable<void> send_exit(Context& context, const std::string& id,
@@ -205,10 +203,7 @@ std::span<const Route> container_routes() {
       {"GET", "/containers/json", &list_containers, Role::read},
       {"GET", "/containers/{id}/json", &inspect_container, Role::read},
       {"GET", "/containers/{id}/logs", &logs, Role::read},
-      {"POST", "/containers/{id}/stop", &stop, Role::deploy},
-      {"POST", "/containers/{id}/kill", &kill, Role::deploy},
       {"POST", "/containers/{id}/wait", &wait, Role::read},
-      {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
   };
   return routes;
 }

@@ -49,7 +49,7 @@ struct ApiServer::Impl {
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
         context{io,      control, node.containers, node.images, node.volumes, node.networks,
-                drivers, events,  reads,           options} {}
+                drivers, events,  reads,           options,     node.plain} {}
 
   struct Listener {
     Protocol::acceptor acceptor;

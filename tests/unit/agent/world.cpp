@@ -52,6 +52,8 @@ Reply<drivers::CreatedContainer> FakeRuntime::create(drivers::ContainerRequest r
     co_return fail(ErrorKind::not_found, "No such image: " + request.spec.image);
   }
   containers[request.id].request = request;
+  if (request.keep_files)
+    containers[request.id].state = request.dormant ? State::stopped : State::created;
   while (fills) co_await changed.changed();
   SKEP_CO_TRY(told("create"));
   drivers::CreatedContainer made;
@@ -108,6 +110,12 @@ Reply<void> FakeRuntime::remove(std::string id, bool) {
   containers.erase(id);
   changed.notify();
   co_return told("remove");
+}
+
+Reply<void> FakeRuntime::release(std::string id) {
+  SKEP_CO_TRY(hindered("release"));
+  if (containers.contains(id)) containers.at(id).state = State::stopped;
+  co_return Status();
 }
 
 drivers::ContainerState FakeRuntime::state_of(const std::string& id) const {

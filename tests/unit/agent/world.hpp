@@ -41,6 +41,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Reply<void> stop(std::string id, std::string signal, int64_t grace_ms) override;
   Reply<void> signal(std::string id, std::string signal) override;
   Reply<void> remove(std::string id, bool force) override;
+  Reply<void> release(std::string id) override;
   Reply<drivers::ContainerState> inspect(std::string id) override;
   Reply<std::vector<drivers::ContainerState>> list() override;
   Reply<drivers::ImageInfo> image_pull(std::string reference,

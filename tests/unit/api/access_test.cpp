@@ -24,6 +24,8 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/services/create POST:/services/{id}/update DELETE:/services/{id}
   POST:/containers/{id}/stop POST:/containers/{id}/kill DELETE:/containers/{id}
   POST:/containers/{id}/exec POST:/exec/{id}/start POST:/exec/{id}/resize GET:/exec/{id}/json
+  POST:/containers/create POST:/containers/prune POST:/containers/{id}/start POST:/containers/{id}/restart
+  POST:/containers/{id}/pause POST:/containers/{id}/unpause POST:/containers/{id}/rename POST:/containers/{id}/update
   POST:/images/create DELETE:/images/{name...} GET:/distribution/{name...}/json POST:/auth
   POST:/networks/create POST:/networks/prune DELETE:/networks/{id}
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
@@ -182,6 +184,30 @@ TEST_CASE("deploy can neither create nor update a service that reaches beyond it
   CHECK(needs_admin("", R"("Networks":[{"Target":"host"}],)"));
   CHECK(needs_admin(
       "", R"("LogDriver":{"Name":"syslog","Options":{"syslog-address":"unix:///run/x"}},)"));
+}
+
+TEST_CASE("deploy can neither create nor start a plain container that reaches beyond itself") {
+  RolesWorld world;
+  const auto needs_admin = [&](const std::string& host) {
+    return world.needs_admin("/containers/create",
+                             R"({"Image":"app","HostConfig":{)" + host + "}}");
+  };
+  CHECK_FALSE(needs_admin(R"("Binds":["data:/t"],"NetworkMode":"none")"));
+  agent::Container& other = world.add_container("bound");
+  other.spec.mounts = {{.type = model::MountType::bind, .source = "/", .target = "/t"}};
+  other.mounts = {{.source = "/", .target = "/t"}};
+  for (const char* host : {R"("Binds":["/:/t"])", R"("Privileged":true)", R"("PidMode":"host")",
+                           R"("NetworkMode":"host")", R"("CapAdd":["SYS_ADMIN"])",
+                           R"("Devices":[{"PathOnHost":"/dev/sda"}])", R"("VolumesFrom":["bound"])",
+                           R"("SecurityOpt":["seccomp=unconfined"])"}) {
+    INFO(host);
+    CHECK(needs_admin(host));
+  }
+  agent::PlainRecord record;
+  record.spec.task.container = other.spec;
+  other.plain = std::make_shared<const agent::PlainRecord>(record);
+  CHECK(world.needs_admin("/containers/bound/start", ""));
+  CHECK(world.needs_admin("/containers/bound/update", "{}"));
 }
 
 TEST_CASE("deploy gets no more through a rollback, a volume or an exec") {

@@ -151,6 +151,15 @@ class FakeContainers final : public agent::Containers {
   const ApiWorld& world_;
 };
 
+class FakePlainContainers final : public agent::PlainContainers {
+ public:
+  asio::awaitable<Result<agent::CreatedPlain>> create(agent::PlainRequest) override {
+    co_return fail(not_here());
+  }
+  Result<agent::PlainContainer*> owner(const std::string&) override { return fail(not_here()); }
+  Status rename(const std::string&, std::string) override { return fail(not_here()); }
+};
+
 class FakeImages final : public agent::Images {
   drivers::ContentDriver content_{nullptr, ""};
   drivers::ContentDriver& content() override { return content_; }
@@ -311,12 +320,13 @@ struct ApiWorld::Node {
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginEnvironment()))),
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
-        context{loop,     control,  containers, images, world.volumes,
-                networks, *drivers, log,        reads,  options} {}
+        context{loop,     control, containers, images,  world.volumes, networks,
+                *drivers, log,     reads,      options, plain} {}
 
   Options options = options_of_test();
   FakeControl control;
   FakeContainers containers;
+  FakePlainContainers plain;
   FakeImages images;
   FakeNetworks networks;
   agent::NodeEvents events;

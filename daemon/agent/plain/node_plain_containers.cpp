@@ -1,0 +1,131 @@
+// A name is taken by a row of the table, or by a container that is being created and has no row yet.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/plain/node_plain_containers.hpp"
+
+#include <algorithm>
+#include <cctype>
+#include <utility>
+
+#include "core/model/image_reference.hpp"
+#include "core/model/mounts.hpp"
+#include "core/model/networks.hpp"
+#include "daemon/agent/identity_text.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr size_t kPlainNameBytesMax = 255;
+
+// Unlike a task's anonymous volumes, these outlive the container unless the user says otherwise.
+void name_anonymous_volumes(const PlainRequest& request, ImageConfig image, PlainRecord* record) {
+  for (const std::string& path : request.volumes) {
+    const std::string target = model::clean_path(path);
+    if (std::ranges::count(image.volumes, target) == 0) image.volumes.push_back(target);
+  }
+  std::vector<model::Mount>& mounts = record->spec.task.container.mounts;
+  mounts = with_image_volumes(mounts, image);
+  for (model::Mount& mount : mounts) {
+    if (mount.type != model::MountType::volume || !mount.source.empty()) continue;
+    mount.source = NodeVolumes::name_of(record->id, mount);
+    if (!mount.volume) mount.volume = model::VolumeOptions();
+    mount.volume->labels[kAnonymousVolumeLabel] = "";
+    if (!mount.volume->driver)
+      mount.volume->driver =
+          model::VolumeDriverConfig{model::volume_driver_name(request.volume_driver), {}};
+    record->anonymous_volumes.push_back(mount.source);
+  }
+}
+
+}  // namespace
+
+NodePlainContainers::NodePlainContainers(PlainContext context, Images& images,
+                                         std::vector<StoredPlain> stored)
+    : context_(std::move(context)), images_(images) {
+  for (StoredPlain& one : stored) {
+    const std::string id = one.record.id;
+    owners_[id] = std::make_unique<PlainContainer>(context_, std::move(one));
+  }
+}
+
+void NodePlainContainers::begin() {
+  std::vector<std::string> ids;
+  for (const auto& [id, container] : owners_) {
+    container->adopt();
+    ids.push_back(id);
+  }
+  for (const std::string& id : ids) context_.node.background.start(run(id));
+}
+
+asio::awaitable<void> NodePlainContainers::run(std::string id) {
+  co_await owners_.at(id)->run();
+  owners_.erase(id);
+}
+
+asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest request) {
+  const AgentOptions& options = context_.node.options;
+  const std::string reference = request.spec.task.container.image;
+  const Result<Image> image = co_await images_.find(reference);
+  // A runtime may keep no images. Its create then finds the image by its own means.
+  if (!image && image.error().kind != ErrorKind::unimplemented) co_return fail(image.error());
+  StoredPlain stored;
+  PlainRecord& record = stored.record;
+  SKEP_CO_TRY_ASSIGN(record.id, random_hex_id());
+  if (request.name.empty()) request.name = "container_" + record.id.substr(0, 12);
+  SKEP_CO_TRY_ASSIGN(record.name, free_name(request.name));
+  record.spec = request.spec;
+  record.image_id = image && !image->id.empty() ? image->id : model::full_image_name(reference);
+  record.created_at = options.clock();
+  model::TaskSpec& task = record.spec.task;
+  task.maps_docker_paths = true;
+  if (task.container.hostname.empty() && model::joins(task, model::kHostNetwork))
+    task.container.hostname = options.hostname;
+  name_anonymous_volumes(request, parse_image_config(image ? image->config_json : ""), &record);
+  SKEP_CO_TRY(model::validate_mounts(task.container.mounts));
+
+  CreatedPlain created{record.id, ""};
+  owners_[created.id] = std::make_unique<PlainContainer>(context_, std::move(stored));
+  PlainContainer& container = *owners_.at(created.id);
+  const Status made = co_await container.create();
+  created.warning = container.warnings();
+  context_.node.background.start(run(created.id));
+  if (!made) co_return fail(made.error());
+  co_return created;
+}
+
+Result<PlainContainer*> NodePlainContainers::owner(const std::string& id) {
+  const auto found = owners_.find(id);
+  if (found == owners_.end()) return fail(ErrorKind::not_found, "No such container: " + id);
+  return found->second.get();
+}
+
+Status NodePlainContainers::rename(const std::string& id, std::string name) {
+  SKEP_TRY_ASSIGN(PlainContainer* const container, owner(id));
+  SKEP_TRY_ASSIGN(std::string checked, free_name(std::move(name)));
+  return container->rename(std::move(checked));
+}
+
+Result<std::string> NodePlainContainers::free_name(std::string name) const {
+  if (name.starts_with('/')) name.erase(0, 1);
+  const auto is_word = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
+  const auto is_allowed = [&](char c) { return is_word(c) || c == '_' || c == '.' || c == '-'; };
+  if (name.empty() || name.size() > kPlainNameBytesMax || !is_word(name.front()) ||
+      !std::ranges::all_of(name, is_allowed)) {
+    return fail(ErrorKind::invalid,
+                "a container's name has 1 to 255 letters, digits, '_', '.' or '-', and begins with "
+                "a letter or digit");
+  }
+  std::string holder;
+  for (const std::shared_ptr<const Container>& row : context_.node.table.list()) {
+    if (row->name == name) holder = row->id;
+  }
+  for (const auto& [id, container] : owners_) {
+    const PlainRecord& record = container->record();
+    if (record.stage == PlainStage::creating && record.name == name) holder = id;
+  }
+  if (holder.empty()) return name;
+  // Clients look for these words.
+  return fail(ErrorKind::conflict, "Conflict. The container name \"/" + name +
+                                       "\" is already in use by container \"" + holder + "\"");
+}
+
+}  // namespace skep::agent

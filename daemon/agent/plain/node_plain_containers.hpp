@@ -1,0 +1,41 @@
+// Implements PlainContainers: owns the owners, and keeps names unique.
+//
+// A request is completed here before it is stored: its image becomes an id, and each anonymous
+// volume gets a name. So nothing about a container depends on what a tag means later.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/images/images.hpp"
+#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/plain/plain_containers.hpp"
+
+namespace skep::agent {
+
+class NodePlainContainers final : public PlainContainers {
+ public:
+  // Takes over the stored containers, and does nothing with them before begin(). What `context` and
+  // `images` refer to must outlive this object.
+  NodePlainContainers(PlainContext context, Images& images, std::vector<StoredPlain> stored);
+  // Call once, after the drivers' state is restored.
+  void begin();
+
+  asio::awaitable<Result<CreatedPlain>> create(PlainRequest request) override;
+  Result<PlainContainer*> owner(const std::string& id) override;
+  Status rename(const std::string& id, std::string name) override;
+
+ private:
+  // Returns it without the slash that Docker allows in front.
+  Result<std::string> free_name(std::string name) const;
+  asio::awaitable<void> run(std::string id);
+
+  PlainContext context_;
+  Images& images_;
+  std::map<std::string, std::unique_ptr<PlainContainer>> owners_;  // by id
+};
+
+}  // namespace skep::agent

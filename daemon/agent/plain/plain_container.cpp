@@ -1,0 +1,407 @@
+// The requests come first, then the work that they share.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/plain/plain_container.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "core/model/validate.hpp"
+#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+// Docker's pauses before a restart. They double, and begin anew after a run of kSteadyRun.
+constexpr std::chrono::milliseconds kRestartDelayFirst{100};
+constexpr std::chrono::milliseconds kRestartDelayMax{60'000};
+constexpr std::chrono::seconds kSteadyRun{10};
+
+// The first half of the container's id.
+model::TaskId sandbox_of(std::string_view id) {
+  model::TaskId sandbox;
+  for (uint64_t* word : {&sandbox.bits.high, &sandbox.bits.low}) {
+    const std::string_view digits = id.substr(0, 16);
+    std::from_chars(digits.data(), digits.data() + digits.size(), *word, 16);
+    id.remove_prefix(digits.size());
+  }
+  return sandbox;
+}
+
+ContainerConfig plain_config(const PlainRecord& record) {
+  return {record.id,        record.name,          sandbox_of(record.id),
+          record.spec.task, /*keeps_files=*/true, record.anonymous_volumes};
+}
+
+bool wants_restart(const PlainRecord& record) {
+  const PlainSpec& spec = record.spec;
+  if (record.stopped_by_user || spec.restart == RestartRule::no) return false;
+  if (spec.restart != RestartRule::on_failure) return true;
+  return record.exit_code != 0 && (spec.restarts_max == 0 || record.restarts < spec.restarts_max);
+}
+
+// As a shell would report it, and Docker does.
+int64_t exit_code_for(const Error& failed_start) {
+  const auto says = [&](const char* text) {
+    return failed_start.message.find(text) != std::string::npos;
+  };
+  if (says("executable file not found") || says("no such file or directory")) return 127;
+  return says("permission denied") ? 126 : 128;
+}
+
+}  // namespace
+
+StoredTask as_network_user(const StoredPlain& stored) {
+  StoredTask user{.container = stored.container};
+  user.assigned.task.id = sandbox_of(stored.record.id);
+  user.assigned.spec = std::make_shared<const model::TaskSpec>(stored.record.spec.task);
+  const PlainStage stage = stored.record.stage;
+  const bool may_run = stage == PlainStage::starting || stage == PlainStage::running;
+  user.status.state = may_run ? model::TaskState::running : model::TaskState::complete;
+  return user;
+}
+
+PlainContainer::PlainContainer(PlainContext& context, StoredPlain stored)
+    : context_(context),
+      node_(context.node),
+      stored_(std::move(stored)),
+      container_(node_, *this, stored_.container, plain_config(stored_.record)) {}
+
+asio::awaitable<Status> PlainContainer::create() {
+  const Turn turn = co_await context_.locks.hold(record().id);
+  Status made = co_await container_.prepare_dormant();
+  if (made) made = enter(PlainStage::idle);
+  if (made) co_return made;
+  enter_or_warn(PlainStage::removing);
+  const Status removed = co_await settle();
+  if (!removed) base::log_warning("agent", record().name + ": " + removed.error().message);
+  co_return made;
+}
+
+void PlainContainer::adopt() {
+  PlainRecord& own = stored_.record;
+  released_ = false;
+  if (own.stage == PlainStage::creating) own.stage = PlainStage::removing;
+  // Docker's difference between `always` and `unless-stopped`.
+  if (own.stage == PlainStage::idle && own.spec.restart == RestartRule::always && own.started_at) {
+    own.stopped_by_user = false;
+    own.stage = PlainStage::restarting;
+  }
+  // A stop or a restart was interrupted.
+  if (own.stage == PlainStage::idle && own.spec.auto_remove && own.finished_at)
+    own.stage = PlainStage::removing;
+  using Phase = ContainerController::Phase;
+  container_.adopt(has_process() ? Phase::running : Phase::ended);
+}
+
+asio::awaitable<void> PlainContainer::run() {
+  while (true) {
+    Status done;
+    {
+      const Turn turn = co_await context_.locks.hold(record().id);
+      done = co_await settle();
+      if (gone_ && waiting_ == 0) co_return;
+      if (done && record().stage == PlainStage::restarting && base::mono_time() >= restart_at_) {
+        ++stored_.record.restarts;
+        const Status started = co_await launch();
+        if (started) continue;
+        base::log_warning("agent", record().name + " isn't restarted: " + started.error().message);
+        // An outage, as after a reboot, uses up no attempts and is soon tried again.
+        if (is_temporary(started.error().kind)) {
+          --stored_.record.restarts;
+          delay_ = std::min(delay_, node_.options.retry_max / 2);
+        }
+        plan_next();
+        continue;
+      }
+    }
+    if (!done) {
+      base::log_warning("agent", record().name + ": " + done.error().message);
+      using asio::experimental::awaitable_operators::operator||;
+      co_await (node_.runtime_recovered.changed_within(node_.options.retry_max) ||
+                container_.changed().changed());
+    } else if (record().stage == PlainStage::restarting) {
+      co_await container_.changed().changed_within(restart_at_ - base::mono_time());
+    } else if (!has_process() || !container_.exit()) {
+      co_await container_.changed().changed();
+    }
+  }
+}
+
+asio::awaitable<Result<PlainContainer::Turn>> PlainContainer::take_turn(bool kills) {
+  ++waiting_;
+  if (kills && has_process() && context_.locks.is_held(record().id)) {
+    // If this fails, so does the stop that follows it, or that has nothing to do.
+    const Status sent = co_await node_.runtime.signal(record().id, "SIGKILL");
+    if (!sent) base::log_debug("agent", record().name + ": " + sent.error().message);
+  }
+  Turn turn = co_await context_.locks.hold(record().id);
+  --waiting_;
+  container_.changed().notify();  // run() looks again after this turn
+  SKEP_CO_TRY(co_await settle());
+  if (gone_) co_return fail(ErrorKind::not_found, "No such container: " + record().id);
+  co_return Result<Turn>(std::move(turn));
+}
+
+asio::awaitable<Result<bool>> PlainContainer::start() {
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  if (node_.table.get(record().id)->state == ContainerState::paused)
+    co_return fail(ErrorKind::conflict, "container " + record().name + " is paused: unpause it");
+  if (has_process()) co_return false;
+  SKEP_CO_TRY(co_await start_for_user());
+  co_return true;
+}
+
+asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
+  const bool kills = how.grace == model::Nanoseconds(0);
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn(kills));
+  if (record().stage == PlainStage::idle) co_return false;
+  SKEP_CO_TRY(co_await halt(std::move(how)));
+  plan_next();
+  SKEP_CO_TRY(co_await settle());
+  co_return true;
+}
+
+asio::awaitable<Status> PlainContainer::restart(Stop how) {
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY(co_await halt(std::move(how)));
+  SKEP_CO_TRY(co_await settle());
+  SKEP_CO_TRY(co_await start_for_user());
+  publish("restart");
+  co_return Status();
+}
+
+asio::awaitable<Status> PlainContainer::remove(Removal how) {
+  discarded_ = how.force || !has_process();
+  container_.changed().notify();
+  const Result<Turn> turn = co_await take_turn(how.force);
+  if (gone_) co_return Status();
+  if (!turn) co_return fail(turn.error());
+  if (record().stage != PlainStage::idle && !how.force) {
+    discarded_ = false;
+    co_return fail(ErrorKind::conflict, "container " + record().name +
+                                            " is running: stop it first, or force its removal");
+  }
+  const Stop at_once{"SIGKILL", model::Nanoseconds(0)};
+  SKEP_CO_TRY(co_await halt(at_once));
+  if (!how.volumes && !record().spec.auto_remove) stored_.record.anonymous_volumes.clear();
+  SKEP_CO_TRY(enter(PlainStage::removing));
+  co_return co_await settle();
+}
+
+asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  const auto refusal = [this](const char* state) {
+    return fail(ErrorKind::conflict, "container " + record().name + " is " + state);
+  };
+  if (!has_process()) co_return refusal("not running");
+  if (paused == (node_.table.get(record().id)->state == ContainerState::paused))
+    co_return refusal(paused ? "already paused" : "not paused");
+  const Status done = co_await node_.runtime.pause(record().id, paused);
+  if (container_.exit() || (!done && done.error().kind == ErrorKind::precondition))
+    co_return refusal("not running");
+  if (!done) co_return done;
+  node_.table.change(record().id, [paused](Container& row) {
+    row.state = paused ? ContainerState::paused : ContainerState::running;
+  });
+  publish(paused ? "pause" : "unpause");
+  co_return Status();
+}
+
+asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)> edit) {
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  PlainSpec spec = record().spec;
+  SKEP_CO_TRY(edit(spec));
+  if (has_process() && spec.task != record().spec.task) {
+    drivers::ContainerRequest limits;
+    limits.id = record().id;
+    limits.spec = spec.task.container;
+    limits.limits = spec.task.limits.value_or(model::Resources());
+    const Status done = co_await node_.runtime.update(std::move(limits));
+    // If it has just ended, its next start has the new limits.
+    if (!done && done.error().kind != ErrorKind::precondition) co_return done;
+  }
+  stored_.record.spec = std::move(spec);
+  const bool gives_up = record().stage == PlainStage::restarting && !wants_restart(record());
+  SKEP_CO_TRY(enter(gives_up ? PlainStage::idle : record().stage));
+  publish("update");
+  co_return Status();
+}
+
+Status PlainContainer::rename(std::string name) {
+  const std::string before = std::exchange(stored_.record.name, std::move(name));
+  const Status saved = enter(record().stage);
+  if (saved) {
+    publish("rename", {{"oldName", "/" + before}});
+  } else {
+    stored_.record.name = before;
+    enter_or_warn(record().stage);
+  }
+  return saved;
+}
+
+asio::awaitable<Status> PlainContainer::settle() {
+  if (has_process() && container_.exit()) {
+    note_exit();
+    plan_next();
+  }
+  if (gone_ || has_process()) co_return Status();
+  if (record().stage != PlainStage::removing) co_return co_await release();
+  container_.reconfigure(plain_config(record()));
+  SKEP_CO_TRY(co_await container_.undo(Undo::remove));
+  SKEP_CO_TRY(context_.db.remove_plain(record().id));
+  gone_ = true;
+  co_return Status();
+}
+
+asio::awaitable<Status> PlainContainer::start_for_user() {
+  stored_.record.stopped_by_user = false;
+  stored_.record.restarts = 0;
+  delay_ = std::chrono::milliseconds(0);
+  const Status started = co_await launch();
+  if (started) co_return started;
+  // The user gets the error, so the rule doesn't try again.
+  stored_.record.stopped_by_user = true;
+  plan_next();
+  const Status settled = co_await settle();
+  if (!settled) base::log_warning("agent", record().name + ": " + settled.error().message);
+  co_return started;
+}
+
+asio::awaitable<Status> PlainContainer::launch() {
+  PlainRecord& own = stored_.record;
+  own.stage = PlainStage::starting;  // stored when the preparation begins
+  released_ = false;
+  container_.reconfigure(plain_config(own));
+  const Status begun = co_await begin_process();
+  own.error = begun ? "" : begun.error().message;
+  own.exit_code = begun ? 0 : exit_code_for(begun.error());
+  own.oom_killed = false;
+  if (begun) {
+    own.started_at = node_.table.get(own.id)->started_at;
+    enter_or_warn(PlainStage::running);
+    co_return begun;
+  }
+  node_.table.change(own.id, [](Container& row) { row.networks.clear(); });
+  co_return begun;
+}
+
+asio::awaitable<Status> PlainContainer::begin_process() {
+  stored_.container.endpoints = node_.networks.reserve(as_network_user(stored_).assigned);
+  SKEP_CO_TRY(co_await container_.prepare());
+  // The runtime has created the process, and the network is attached. Nothing runs yet.
+  SKEP_CO_TRY(co_await container_.start());
+  co_return Status();
+}
+
+asio::awaitable<Status> PlainContainer::release() {
+  if (released_) co_return Status();
+  Status done = co_await container_.undo(Undo::release);
+  if (!done && done.error().kind == ErrorKind::precondition) {
+    // A start took effect although it reported a failure.
+    SKEP_CO_TRY(co_await node_.runtime.stop(record().id, "", 0));
+    done = co_await container_.undo(Undo::release);
+  }
+  released_ = done.has_value();
+  co_return done;
+}
+
+asio::awaitable<Status> PlainContainer::halt(Stop how) {
+  stored_.record.stopped_by_user = true;
+  if (has_process()) {
+    SKEP_CO_TRY(enter(record().stage));
+    SKEP_CO_TRY(co_await container_.stop(std::move(how.signal), how.grace));
+    if (!container_.exit())
+      co_return fail(ErrorKind::unavailable, "the runtime hasn't reported the container's exit");
+    note_exit();
+  }
+  enter_or_warn(PlainStage::idle);
+  co_return Status();
+}
+
+void PlainContainer::note_exit() {
+  PlainRecord& own = stored_.record;
+  const ProcessExit& exit = *container_.exit();
+  own.exit_code = exit.exit_code;
+  own.oom_killed = exit.oom_killed;
+  own.finished_at = exit.finished_at;
+  if (!own.started_at) own.started_at = exit.finished_at;  // skepd ended during the first start
+  if (own.finished_at - own.started_at >= kSteadyRun) delay_ = std::chrono::milliseconds(0);
+}
+
+void PlainContainer::plan_next() {
+  if (!wants_restart(record()))
+    return enter_or_warn(record().spec.auto_remove ? PlainStage::removing : PlainStage::idle);
+  delay_ = std::clamp(delay_ * 2, kRestartDelayFirst, kRestartDelayMax);
+  restart_at_ = base::mono_time() + delay_;
+  enter_or_warn(PlainStage::restarting);
+}
+
+Status PlainContainer::enter(PlainStage stage) {
+  stored_.record.stage = stage;
+  node_.table.change(record().id, [this](Container& row) { complete_row(row); });
+  SKEP_TRY(save_container());
+  if (!record().spec.auto_remove) context_.flush_db();
+  return {};
+}
+
+// For what has happened, whether or not it can be stored.
+void PlainContainer::enter_or_warn(PlainStage stage) {
+  const Status saved = enter(stage);
+  if (!saved) base::log_error("agent", record().name + ": " + saved.error().message);
+}
+
+void PlainContainer::complete_row(Container& row) const {
+  const PlainRecord& own = record();
+  const bool is_new = !row.plain;
+  row.plain = std::make_shared<const PlainRecord>(own);
+  row.name = own.name;
+  row.image_id = own.image_id;
+  row.created_at = own.created_at;
+  row.error = own.error;
+  row.limits = own.spec.task.limits;
+  const std::optional<model::HealthCheck> effective = row.spec.health_check;
+  row.spec = own.spec.task.container;
+  row.spec.health_check = effective;
+  for (const std::string& port : own.spec.exposed_ports) {
+    if (std::ranges::count(row.exposed_ports, port) == 0) row.exposed_ports.push_back(port);
+  }
+  // An image must not pass it off as a task.
+  std::erase_if(row.labels,
+                [](const auto& label) { return label.first.starts_with(model::kTaskLabelPrefix); });
+  if (has_process() && !is_new) return;  // the controller follows the process
+  const ContainerState idle = own.started_at ? ContainerState::exited : ContainerState::created;
+  row.state = has_process() ? ContainerState::running : idle;
+  row.exit_code = own.exit_code;
+  row.oom_killed = own.oom_killed;
+  row.started_at = own.started_at;
+  row.finished_at = own.finished_at;
+}
+
+void PlainContainer::publish(std::string action, model::Labels more) {
+  const std::shared_ptr<const Container> row = node_.table.get(record().id);
+  if (row) node_.table.publish(*row, std::move(action), std::move(more));
+}
+
+bool PlainContainer::has_process() const {
+  return record().stage == PlainStage::starting || record().stage == PlainStage::running;
+}
+
+ContainerOwner::Intent PlainContainer::intent() const {
+  return discarded_ && !has_process() ? Intent::discard : Intent::run;
+}
+
+ImageNeed PlainContainer::image_need() const {
+  return {.image = record().image_id, .deploy = record().id, .is_restart = true};
+}
+
+Result<std::vector<SecretFile>> PlainContainer::secret_files() const {
+  return std::vector<SecretFile>();
+}
+
+Status PlainContainer::save_container() {
+  return context_.db.put(stored_);
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,480 @@
+// The tables read into AskedContainer. What Docker writes as text ("-v", "--tmpfs") is parsed next.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/plain_container.hpp"
+
+#include <algorithm>
+#include <charconv>
+
+#include "core/model/networks.hpp"
+#include "core/model/size.hpp"
+#include "daemon/api/docker_json/tables.hpp"
+
+namespace skep::docker_json {
+
+template <>
+struct Words<agent::RestartRule> {
+  static constexpr std::pair<agent::RestartRule, std::string_view> kWords[] = {
+      {agent::RestartRule::no, "no"},
+      {agent::RestartRule::on_failure, "on-failure"},
+      {agent::RestartRule::unless_stopped, "unless-stopped"},
+      {agent::RestartRule::always, "always"},
+  };
+};
+
+template <>
+struct Table<model::Device> {
+  static std::span<const Field<model::Device>> fields() {
+    using T = model::Device;
+    static const Field<T> rows[] = {field<T, &T::source>("PathOnHost"),
+                                    field<T, &T::target>("PathInContainer"),
+                                    field<T, &T::permissions>("CgroupPermissions")};
+    return rows;
+  }
+};
+
+namespace {
+
+using TextList = std::vector<std::string>;
+
+// Its ContainerSpec has the members that need no conversion.
+struct AskedContainer : agent::PlainRequest {
+  model::DnsConfig dns;
+  model::LogDriver logs;
+  TextList binds, extra_hosts, security;
+  std::map<std::string, std::string> tmpfs;
+  std::string network, pid_mode, cpuset;
+  bool network_disabled = false;
+  std::optional<int64_t> stop_seconds, pids;
+  // Zero: not given.
+  int64_t shm_bytes = 0, memory = 0, memory_and_swap = 0, reservation = 0;
+  int64_t nano_cpus = 0, cpu_quota = 0, cpu_period = 0, cpu_shares = 0;
+};
+using AskedRows = std::span<const Field<AskedContainer>>;
+
+// Values that ask for what skep does anyway. Without a value: any, because only the client uses it.
+constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
+    {"ConsoleSize", ""},      {"ContainerIDFile", ""}, {"IpcMode", "private"},
+    {"IpcMode", "shareable"}, {"UsernsMode", "host"},  {"Runtime", "runc"},
+};
+// `inspect` shows these as they were sent.
+constexpr const char* kGivenConfig[] = {"AttachStdin", "AttachStdout", "AttachStderr",
+                                        "StopTimeout"};
+constexpr const char* kGivenHostConfig[] = {
+    "Binds", "Mounts",    "Tmpfs",      "VolumesFrom", "VolumeDriver", "ShmSize", "ExtraHosts",
+    "Dns",   "DnsSearch", "DnsOptions", "GroupAdd",    "Ulimits",      "Sysctls", "NetworkMode"};
+
+tl::unexpected<Error> not_honoured(const std::string& what) {
+  return fail(ErrorKind::unimplemented, "not implemented yet: " + what.substr(0, 200));
+}
+
+TextList split_at(std::string_view text, char separator) {
+  TextList parts;
+  while (!text.empty()) {
+    const size_t end = std::min(text.find(separator), text.size());
+    parts.emplace_back(text.substr(0, end));
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return parts;
+}
+
+// One string counts as a list of one.
+Status parse_words(const Json& json, TextList& out, const Path& path) {
+  return Codec<TextList>::parse(json.is_string() ? Json::array({json}) : json, out, path);
+}
+
+// Docker writes a set as an object.
+Status parse_keys(const Json& json, TextList& out, const Path& path) {
+  if (json.is_array() && json.empty()) return {};
+  if (!json.is_object()) return wrong_type(path, "an object", json);
+  for (const auto& item : json.items()) out.push_back(item.key());
+  return {};
+}
+
+// clang-format off
+#define SKEP_ASKED(key, member) field<AskedContainer, [](auto& a) -> auto& { return a.member; }>(key)
+#define SKEP_ASKED_SPEC(key, member) SKEP_ASKED(key, spec.task.container.member)
+#define SKEP_ASKED_BY(key, parser, member) \
+  Field<AskedContainer>{key, Show::always, [](const Json& json, AskedContainer& a, const Path& path) { return parser(json, a.member, path); }}
+
+AskedRows asked_restart_rows() {
+  static const Field<AskedContainer> rows[] = {
+      SKEP_ASKED("Name", spec.restart),
+      SKEP_ASKED("MaximumRetryCount", spec.restarts_max),
+  };
+  return rows;
+}
+
+// An update without a name leaves the rule as it is.
+Status parse_restart_rule(const Json& json, AskedContainer& asked, const Path& path) {
+  if (json.is_object() && is_empty_value(json)) return {};
+  asked.spec.restarts_max = 0;
+  return parse_fields<AskedContainer>(json, asked, path, asked_restart_rows());
+}
+
+AskedRows asked_log_rows() {
+  static const Field<AskedContainer> rows[] = {
+      SKEP_ASKED("Type", logs.name),
+      SKEP_ASKED("Config", logs.options),
+  };
+  return rows;
+}
+
+// The members of HostConfig that an update can change.
+AskedRows asked_update_rows() {
+  static const Field<AskedContainer> rows[] = {
+      SKEP_ASKED("Memory", memory),
+      SKEP_ASKED("MemorySwap", memory_and_swap),
+      SKEP_ASKED("MemoryReservation", reservation),
+      SKEP_ASKED("NanoCpus", nano_cpus),
+      SKEP_ASKED("CpuQuota", cpu_quota),
+      SKEP_ASKED("CpuPeriod", cpu_period),
+      SKEP_ASKED("CpuShares", cpu_shares),
+      SKEP_ASKED("CpusetCpus", cpuset),
+      SKEP_ASKED("PidsLimit", pids),
+      Field<AskedContainer>{"RestartPolicy", Show::always, &parse_restart_rule},
+  };
+  return rows;
+}
+
+AskedRows asked_host_rows() {
+  static const Field<AskedContainer> rows[] = {
+      SKEP_ASKED("AutoRemove", spec.auto_remove),
+      SKEP_ASKED("Binds", binds),
+      SKEP_ASKED_SPEC("CapAdd", capability_add),
+      SKEP_ASKED_SPEC("CapDrop", capability_drop),
+      SKEP_ASKED_SPEC("Devices", devices),
+      SKEP_ASKED("Dns", dns.nameservers),
+      SKEP_ASKED("DnsOptions", dns.options),
+      SKEP_ASKED("DnsSearch", dns.search),
+      SKEP_ASKED("ExtraHosts", extra_hosts),
+      SKEP_ASKED_SPEC("GroupAdd", groups),
+      SKEP_ASKED_SPEC("Init", init),
+      SKEP_ASKED_SPEC("Isolation", isolation),
+      group<AskedContainer, &asked_log_rows>("LogConfig"),
+      SKEP_ASKED_SPEC("MemorySwappiness", swappiness),
+      SKEP_ASKED_SPEC("Mounts", mounts),
+      SKEP_ASKED("NetworkMode", network),
+      SKEP_ASKED_SPEC("OomScoreAdj", oom_score_adj),
+      SKEP_ASKED("PidMode", pid_mode),
+      SKEP_ASKED_SPEC("Privileged", privileged),
+      SKEP_ASKED_SPEC("ReadonlyRootfs", read_only),
+      SKEP_ASKED("SecurityOpt", security),
+      SKEP_ASKED("ShmSize", shm_bytes),
+      SKEP_ASKED_SPEC("Sysctls", sysctls),
+      SKEP_ASKED("Tmpfs", tmpfs),
+      SKEP_ASKED_SPEC("Ulimits", ulimits),
+      SKEP_ASKED("VolumeDriver", volume_driver),
+      SKEP_ASKED("VolumesFrom", volumes_from),
+  };
+  return rows;
+}
+
+AskedRows asked_config_rows() {
+  static const Field<AskedContainer> rows[] = {
+      SKEP_ASKED_BY("Cmd", parse_words, spec.task.container.args),
+      SKEP_ASKED_BY("Entrypoint", parse_words, spec.task.container.command),
+      SKEP_ASKED_SPEC("Env", env),
+      SKEP_ASKED_BY("ExposedPorts", parse_keys, spec.exposed_ports),
+      SKEP_ASKED_SPEC("Healthcheck", health_check),
+      SKEP_ASKED_SPEC("Hostname", hostname),
+      SKEP_ASKED_SPEC("Image", image),
+      SKEP_ASKED_SPEC("Labels", labels),
+      SKEP_ASKED("NetworkDisabled", network_disabled),
+      SKEP_ASKED_SPEC("OpenStdin", stdin_open),
+      SKEP_ASKED("StdinOnce", spec.stdin_once),
+      SKEP_ASKED_SPEC("StopSignal", stop_signal),
+      SKEP_ASKED("StopTimeout", stop_seconds),
+      SKEP_ASKED_SPEC("Tty", tty),
+      SKEP_ASKED_SPEC("User", user),
+      SKEP_ASKED_BY("Volumes", parse_keys, volumes),
+      SKEP_ASKED_SPEC("WorkingDir", working_dir),
+  };
+  return rows;
+}
+
+#undef SKEP_ASKED_BY
+#undef SKEP_ASKED_SPEC
+#undef SKEP_ASKED
+// clang-format on
+
+// Reads the rows of all `tables`, and refuses any other member that asks for something.
+Status parse_all_members(const Json& json, AskedContainer& asked, const Path& path,
+                         std::initializer_list<AskedRows> tables) {
+  for (const AskedRows rows : tables)
+    SKEP_TRY(parse_fields<AskedContainer>(json, asked, path, rows));
+  for (const auto& item : json.items()) {
+    const std::string key = item.key();
+    const Json& value = item.value();
+    // For these two an empty list means "none".
+    const bool lifts =
+        value.is_array() && (same_word(key, "MaskedPaths") || same_word(key, "ReadonlyPaths"));
+    bool passes = is_empty_value(value) && !lifts;
+    for (const AskedRows rows : tables) {
+      for (const Field<AskedContainer>& row : rows) passes = passes || same_word(row.key, key);
+    }
+    for (const auto& setting : kHarmlessSettings) {
+      passes = passes || (same_word(setting.first, key) &&
+                          (setting.second.empty() || value == std::string(setting.second)));
+    }
+    if (!passes) return not_honoured(Path{&path, key}.text());
+  }
+  return {};
+}
+
+// Zero leaves a limit as it is.
+Status apply_limits(AskedContainer& asked) {
+  model::ContainerSpec& container = asked.spec.task.container;
+  model::Resources limits = asked.spec.task.limits.value_or(model::Resources());
+  const auto wrong = [](const char* text) { return fail(ErrorKind::invalid, text); };
+  if (asked.memory != 0) limits.memory_bytes = asked.memory;
+  if (asked.memory_and_swap > 0) {
+    if (limits.memory_bytes <= 0 || asked.memory_and_swap < limits.memory_bytes)
+      return wrong("MemorySwap: needs a memory limit, and must not be below it");
+    container.swap_bytes = asked.memory_and_swap - limits.memory_bytes;
+  }
+  if (asked.memory_and_swap < 0 && limits.memory_bytes > 0) container.swap_bytes = -1;
+  if (asked.nano_cpus != 0) limits.nano_cpus = asked.nano_cpus;
+  if (asked.cpu_quota != 0) {
+    constexpr int64_t kUsualPeriodUs = 100'000, kSecondUs = 1'000'000, kOneCpu = 1'000'000'000;
+    const int64_t period = asked.cpu_period == 0 ? kUsualPeriodUs : asked.cpu_period;
+    if (asked.nano_cpus != 0) return wrong("CpuQuota: can't be combined with NanoCpus");
+    if (period < 1000 || period > kSecondUs)
+      return wrong("CpuPeriod: must be between 1 ms and 1 s");
+    if (asked.cpu_quota > kOneCpu) return wrong("CpuQuota: must be at most 1000 s");
+    limits.nano_cpus = std::max<int64_t>(asked.cpu_quota, 0) * kOneCpu / period;
+  }
+  if (asked.pids) limits.pids = std::max<int64_t>(*asked.pids, 0);
+  asked.spec.task.limits = limits == model::Resources() ? std::nullopt : std::optional(limits);
+  if (asked.reservation != 0) container.memory_reservation_bytes = asked.reservation;
+  if (asked.cpu_shares != 0) container.cpu_shares = asked.cpu_shares;
+  if (!asked.cpuset.empty()) container.cpuset_cpus = asked.cpuset;
+
+  const agent::PlainSpec& spec = asked.spec;
+  if (spec.restarts_max < 0 ||
+      (spec.restarts_max > 0 && spec.restart != agent::RestartRule::on_failure))
+    return wrong("RestartPolicy.MaximumRetryCount: only on-failure has one, and it isn't negative");
+  if (spec.auto_remove && spec.restart != agent::RestartRule::no)
+    return wrong("AutoRemove: can't be combined with a RestartPolicy");
+  return {};
+}
+
+// "TARGET", "SOURCE:TARGET" or "SOURCE:TARGET:OPTION,OPTION".
+Result<model::Mount> bind_text_mount(const std::string& text, const std::string& volume_driver) {
+  const auto wrong = fail(ErrorKind::invalid, "invalid volume specification: '" + text + "'");
+  TextList parts = split_at(text, ':');
+  if (parts.size() == 1) parts.insert(parts.begin(), "");
+  if (parts.empty() || parts.size() > 3) return wrong;
+  parts.resize(3);
+  model::Mount mount{.source = parts[0], .target = parts[1]};
+  if (mount.source.starts_with('/')) {
+    mount.type = model::MountType::bind;
+    mount.bind = model::BindOptions{.create_mountpoint = true};
+  } else {
+    mount.volume = model::VolumeOptions();
+    if (!volume_driver.empty()) mount.volume->driver = model::VolumeDriverConfig{volume_driver, {}};
+  }
+  // Containers get no SELinux label unless they ask for one, so nothing needs relabelling.
+  const TextList no_effect = {"rw", "z", "Z", "consistent", "cached", "delegated"};
+  for (const std::string& option : split_at(parts[2], ',')) {
+    if (option == "ro") {
+      mount.read_only = true;
+    } else if (option == "nocopy" && mount.volume) {
+      mount.volume->no_copy = true;
+    } else if (std::ranges::count(no_effect, option) == 0) {
+      if (!mount.bind || !mount.bind->propagation.empty()) return wrong;
+      mount.bind->propagation = option;
+    }
+  }
+  return mount;
+}
+
+// `options` is as for mount(8): "rw,size=1m".
+Result<model::Mount> tmpfs_text_mount(const std::string& target, const std::string& options) {
+  model::Mount mount{.type = model::MountType::tmpfs, .target = target};
+  model::TmpfsOptions tmpfs;
+  for (const std::string& option : split_at(options, ',')) {
+    const auto wrong = fail(ErrorKind::invalid, "Tmpfs: invalid option '" + option + "'");
+    if (option == "ro" || option == "rw") {
+      mount.read_only = option == "ro";
+    } else if (option == "exec" || option == "noexec") {
+      tmpfs.options.push_back(option);
+    } else if (option.starts_with("size=")) {
+      const Result<int64_t> bytes = model::parse_size(option.substr(5));
+      if (!bytes) return wrong;
+      tmpfs.size_bytes = *bytes;
+    } else if (option.starts_with("mode=")) {
+      const char* const end = option.data() + option.size();
+      const auto read = std::from_chars(option.data() + 5, end, tmpfs.mode, 8);
+      if (read.ec != std::errc() || read.ptr != end) return wrong;
+    } else if (option != "nosuid" && option != "nodev") {
+      return not_honoured("HostConfig.Tmpfs: the option " + option);
+    }
+  }
+  mount.tmpfs = std::move(tmpfs);
+  return mount;
+}
+
+Status apply_mounts(AskedContainer& asked) {
+  std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
+  for (const std::string& text : asked.binds) {
+    SKEP_TRY_ASSIGN(model::Mount mount, bind_text_mount(text, asked.volume_driver));
+    mounts.push_back(std::move(mount));
+  }
+  constexpr int64_t kUsualShmBytes = 64 << 20;
+  if (asked.shm_bytes != 0 && asked.shm_bytes != kUsualShmBytes &&
+      std::ranges::count(mounts, std::string("/dev/shm"), &model::Mount::target) == 0) {
+    asked.tmpfs.try_emplace("/dev/shm", "size=" + std::to_string(asked.shm_bytes));
+  }
+  for (const auto& [target, options] : asked.tmpfs) {
+    SKEP_TRY_ASSIGN(model::Mount mount, tmpfs_text_mount(target, options));
+    mounts.push_back(std::move(mount));
+  }
+  // Otherwise the second run gets the mode of the folder that the first made (docker/for-linux 138).
+  for (model::Mount& mount : mounts) {
+    if (mount.type != model::MountType::tmpfs) continue;
+    if (!mount.tmpfs) mount.tmpfs = model::TmpfsOptions();
+    if (mount.tmpfs->mode == 0) mount.tmpfs->mode = 01777;
+  }
+  for (const std::string& path : asked.volumes) {
+    if (!path.starts_with('/'))
+      return fail(ErrorKind::invalid, "Volumes: '" + path + "' is not absolute");
+  }
+  return {};
+}
+
+// "NAME=VALUE", or as in older clients "NAME:VALUE".
+Status apply_security_option(const std::string& text, model::Privileges& privileges) {
+  const size_t cut = text.find_first_of("=:");
+  const std::string name = text.substr(0, cut);
+  const std::string value = cut == text.npos ? "" : text.substr(cut + 1);
+  model::SelinuxContext& label = privileges.selinux;
+  const std::map<std::string, std::string*> label_parts = {{"user:", &label.user},
+                                                           {"role:", &label.role},
+                                                           {"type:", &label.type},
+                                                           {"level:", &label.level}};
+  const auto part = label_parts.find(value.substr(0, value.find(':') + 1));
+  if (name == "no-new-privileges" && (value.empty() || value == "true" || value == "false")) {
+    privileges.no_new_privileges = value != "false";
+  } else if (name == "seccomp" && (value == "unconfined" || value == "builtin")) {
+    privileges.seccomp =
+        value == "builtin" ? model::SeccompMode::builtin : model::SeccompMode::unconfined;
+  } else if (name == "seccomp") {
+    privileges.seccomp = model::SeccompMode::custom;
+    privileges.seccomp_profile = value;
+  } else if (name == "apparmor" && (value == "unconfined" || value == "docker-default")) {
+    privileges.apparmor =
+        value == "unconfined" ? model::AppArmorMode::disabled : model::AppArmorMode::builtin;
+  } else if (name == "label" && value == "disable") {
+    label.disable = true;
+  } else if (name == "label" && part != label_parts.end()) {
+    *part->second = value.substr(part->first.size());
+  } else {
+    return not_honoured("HostConfig.SecurityOpt " + text);
+  }
+  return {};
+}
+
+Status apply_network(const Json& json, AskedContainer& asked) {
+  const std::string mode = asked.network_disabled ? model::kNoNetwork : asked.network;
+  if (mode == model::kHostNetwork || mode == model::kNoNetwork) {
+    asked.spec.task.networks = {{.target = mode}};
+  } else if (!mode.empty() && mode != "default" && mode != model::kBridgeNetwork) {
+    return not_honoured("HostConfig.NetworkMode " + mode);
+  }
+  const Json* endpoints = find_member(json, "NetworkingConfig");
+  if (endpoints && !is_empty_value(*endpoints)) return not_honoured("NetworkingConfig");
+  return {};
+}
+
+Status apply_rest(AskedContainer& asked) {
+  model::ContainerSpec& container = asked.spec.task.container;
+  if (!asked.pid_mode.empty() && asked.pid_mode != "host")
+    return not_honoured("HostConfig.PidMode " + asked.pid_mode);
+  container.host_pid = asked.pid_mode == "host";
+  for (const std::string& option : asked.security)
+    SKEP_TRY(apply_security_option(option, container.privileges));
+  for (const std::string& host : asked.extra_hosts) {
+    const size_t cut = host.find_first_of(":=");
+    if (cut == host.npos)
+      return fail(ErrorKind::invalid, "ExtraHosts: '" + host + "' is not NAME:ADDRESS");
+    container.hosts.push_back(host.substr(cut + 1) + " " + host.substr(0, cut));
+  }
+  for (model::Device& device : container.devices) {
+    if (device.target.empty()) device.target = device.source;
+    if (device.permissions.empty()) device.permissions = "rwm";
+  }
+  for (std::string& port : asked.spec.exposed_ports) {
+    if (port.find('/') == port.npos) port += "/tcp";
+  }
+  if (asked.dns != model::DnsConfig()) container.dns = asked.dns;
+  if (asked.logs != model::LogDriver()) asked.spec.task.log_driver = asked.logs;
+  if (asked.stop_seconds) container.stop_grace_period = stop_grace(*asked.stop_seconds);
+  if (container.health_check == model::HealthCheck()) container.health_check.reset();
+  return {};
+}
+
+Json given_members(const Json& object, std::span<const char* const> keys) {
+  Json given = Json::object();
+  for (const char* key : keys) {
+    if (const Json* value = find_member(object, key)) given[key] = *value;
+  }
+  return given;
+}
+
+}  // namespace
+
+Result<agent::PlainRequest> parse_container_create(std::string_view text) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  AskedContainer asked;
+  const Path top;
+  // Other members pass here: some clients copy their query and their own options into the body.
+  SKEP_TRY(parse_fields<AskedContainer>(json, asked, top, asked_config_rows()));
+  for (const char* key : {"Domainname", "MacAddress"}) {
+    const Json* value = find_member(json, key);
+    if (value && !is_empty_value(*value)) return not_honoured(key);
+  }
+  // An empty list sets the image's entrypoint aside.
+  if (find_member(json, "Entrypoint") && asked.spec.task.container.command.empty())
+    asked.spec.task.container.command = {""};
+  const Json* found = find_member(json, "HostConfig");
+  const Json host = found ? *found : Json::object();
+  SKEP_TRY(refuse_unsupported_mounts(json, "HostConfig.Mounts"));
+  const Path inner{&top, "HostConfig"};
+  SKEP_TRY(parse_all_members(host, asked, inner, {asked_host_rows(), asked_update_rows()}));
+  SKEP_TRY(apply_limits(asked));
+  SKEP_TRY(apply_mounts(asked));
+  SKEP_TRY(apply_network(json, asked));
+  SKEP_TRY(apply_rest(asked));
+  Json given = Json::object();
+  given["Config"] = given_members(json, kGivenConfig);
+  given["HostConfig"] = given_members(host, kGivenHostConfig);
+  asked.spec.as_given = document_text(given);
+  return static_cast<const agent::PlainRequest&>(asked);
+}
+
+Status apply_container_update(std::string_view text, agent::PlainSpec& spec) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  AskedContainer asked;
+  asked.spec = spec;
+  const Path top;
+  SKEP_TRY(parse_all_members(json, asked, top, {asked_update_rows()}));
+  // The runtime's update may keep a limit that is left out.
+  if (asked.cpu_quota < 0) return not_honoured("an update that lifts CpuQuota");
+  SKEP_TRY(apply_limits(asked));
+  spec = std::move(asked.spec);
+  return {};
+}
+
+std::string_view restart_rule_name(agent::RestartRule rule) {
+  for (const auto& [value, word] : Words<agent::RestartRule>::kWords) {
+    if (value == rule) return word;
+  }
+  return "no";
+}
+
+model::Nanoseconds stop_grace(int64_t seconds) {
+  constexpr int64_t kSecondsMax = 3600 * 24;
+  return std::chrono::seconds(seconds < 0 ? kSecondsMax : std::min(seconds, kSecondsMax));
+}
+
+}  // namespace skep::docker_json

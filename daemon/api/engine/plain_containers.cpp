@@ -1,0 +1,256 @@
+// The life cycle of plain containers: create, start, stop, pause, rename, update, remove, prune.
+//
+// A task's container can be stopped, killed and removed too, and its service then replaces it. The
+// other requests are refused for it, because the managers decide when it runs and with what.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "core/model/mounts.hpp"
+#include "core/model/roles.hpp"
+#include "core/model/signal.hpp"
+#include "core/model/validate.hpp"
+#include "daemon/agent/containers/log_request.hpp"
+#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/api/docker_json/same_word.hpp"
+#include "daemon/api/filters.hpp"
+#include "daemon/api/time_query.hpp"
+
+namespace skep::api {
+namespace {
+
+using ContainerRow = std::shared_ptr<const agent::Container>;
+using agent::PlainContainer;
+
+// The plain container that the request names. With `runs_it`, the user needs the role that it takes
+// to create such a container.
+enum class RunsIt : uint8_t { no, yes };
+Result<PlainContainer*> named_owner(Context& context, const Request& request, RunsIt runs_it) {
+  SKEP_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  if (!row->plain) {
+    return fail(ErrorKind::conflict,
+                "container " + row->name + " belongs to a service: use `docker service update`");
+  }
+  const std::string_view access = model::host_access(row->plain->spec.task);
+  if (runs_it == RunsIt::yes && !access.empty())
+    SKEP_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
+  return context.plain.owner(row->id);
+}
+
+Result<std::string> signal_query(const Request& request) {
+  const std::string signal(request.query_value("signal"));
+  if (signal.empty() || model::is_signal(signal)) return signal;
+  return fail(ErrorKind::invalid, "Invalid signal: " + signal);
+}
+
+Result<PlainContainer::Stop> stop_query(const Request& request) {
+  PlainContainer::Stop how;
+  SKEP_TRY_ASSIGN(how.signal, signal_query(request));
+  SKEP_TRY_ASSIGN(const std::optional<int64_t> seconds, request.query_number("t"));
+  if (seconds) how.grace = docker_json::stop_grace(*seconds);
+  return how;
+}
+
+// The container's own mounts win, and then those of the first container that is named.
+Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
+  std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
+  for (const std::string& text : asked.volumes_from) {
+    const std::string name = text.substr(0, text.find(':'));
+    const std::string mode = text.substr(name.size());
+    if (!mode.empty() && mode != ":ro" && mode != ":rw")
+      return fail(ErrorKind::invalid, "VolumesFrom: the mode of '" + text + "' is not ro or rw");
+    SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(name));
+    for (const agent::ContainerMount& shown : other->mounts) {
+      const auto is_there = [&shown](const model::Mount& one) {
+        return model::clean_path(one.target) == model::clean_path(shown.target);
+      };
+      if (shown.type == model::MountType::tmpfs || std::ranges::any_of(mounts, is_there)) continue;
+      const auto given = std::ranges::find_if(other->spec.mounts, is_there);
+      model::Mount mount = given == other->spec.mounts.end() ? model::Mount() : *given;
+      if (shown.type == model::MountType::volume) mount.source = shown.name;
+      mount.target = shown.target;
+      mount.read_only = shown.read_only || mode == ":ro";
+      mounts.push_back(std::move(mount));
+    }
+  }
+  return {};
+}
+
+// Clients pull after a 404, and so learn whether there is such an image for this node.
+asio::awaitable<Status> check_platform(Context& context, std::string platform, std::string image) {
+  if (platform.empty()) co_return Status();
+  SKEP_CO_TRY_ASSIGN(const agent::Image found, co_await context.images.find(image));
+  const std::string own = found.os + "/" + found.architecture;
+  if (platform == found.os || platform == found.architecture ||
+      (platform + "/").starts_with(own + "/"))
+    co_return Status();
+  co_return fail(ErrorKind::not_found,
+                 "No such image: " + image + " is for " + own + ", not " + platform);
+}
+
+asio::awaitable<Result<Response>> create_plain(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
+  asked.name = request.query_value("name");
+  SKEP_CO_TRY(add_volumes_from(context, asked));
+  const model::TaskSpec& task = asked.spec.task;
+  SKEP_CO_TRY(model::validate_plain_task(task));
+  SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));
+  SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(task)));
+  SKEP_CO_TRY(co_await check_platform(context, std::string(request.query_value("platform")),
+                                      task.container.image));
+  SKEP_CO_TRY_ASSIGN(const agent::CreatedPlain made,
+                     co_await context.plain.create(std::move(asked)));
+  nlohmann::json answer = {{"Id", made.id}, {"Warnings", nlohmann::json::array()}};
+  if (!made.warning.empty()) answer["Warnings"].push_back(made.warning);
+  co_return Response::json(answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace),
+                           201);
+}
+
+asio::awaitable<Result<Response>> start_plain(Context& context, const Request& request, Exchange&) {
+  if (!request.query_value("checkpoint").empty())
+    co_return fail(ErrorKind::unimplemented, "not implemented yet: checkpoint");
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(const bool started, co_await owner->start());
+  co_return Response::empty(started ? 204 : 304);
+}
+
+asio::awaitable<Result<Response>> restart_plain(Context& context, const Request& request,
+                                                Exchange&) {
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
+  SKEP_CO_TRY(co_await owner->restart(how));
+  co_return Response::empty(204);
+}
+
+// Returns false if it wasn't running.
+asio::awaitable<Result<bool>> stop_row(Context& context, ContainerRow row,
+                                       PlainContainer::Stop how) {
+  if (!row->plain) co_return co_await context.containers.stop(row->id, how.signal, how.grace);
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, context.plain.owner(row->id));
+  co_return co_await owner->stop(how);
+}
+
+asio::awaitable<Result<Response>> stop_container(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
+  SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, how));
+  co_return Response::empty(stopped ? 204 : 304);
+}
+
+// Only SIGKILL counts as a stop. After a HUP that reloads a program, its restart rule still holds
+// (moby 41302).
+asio::awaitable<Result<Response>> kill_container(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const std::string signal, signal_query(request));
+  const bool kills = signal.empty() || signal == "9" || docker_json::same_word(signal, "KILL") ||
+                     docker_json::same_word(signal, "SIGKILL");
+  if (!row->plain || !kills) {
+    SKEP_CO_TRY(co_await context.containers.kill(row->id, signal));
+    co_return Response::empty(204);
+  }
+  const bool was_running = row->state == agent::ContainerState::running;
+  const PlainContainer::Stop at_once{"SIGKILL", model::Nanoseconds(0)};
+  SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, at_once));
+  if (stopped || was_running) co_return Response::empty(204);
+  co_return fail(ErrorKind::conflict, "container " + row->id + " is not running");
+}
+
+asio::awaitable<Status> remove_row(Context& context, ContainerRow row,
+                                   PlainContainer::Removal how) {
+  if (!row->plain) co_return co_await context.containers.remove(row->id, how.force);
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, context.plain.owner(row->id));
+  co_return co_await owner->remove(how);
+}
+
+asio::awaitable<Result<Response>> remove_container(Context& context, const Request& request,
+                                                   Exchange&) {
+  if (request.query_flag("link"))
+    co_return fail(ErrorKind::unimplemented, "not implemented yet: link");
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  const PlainContainer::Removal how{request.query_flag("force"), request.query_flag("v")};
+  SKEP_CO_TRY(co_await remove_row(context, row, how));
+  co_return Response::empty(204);
+}
+
+template <bool Paused>
+asio::awaitable<Result<Response>> pause_plain(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::no));
+  SKEP_CO_TRY(co_await owner->set_paused(Paused));
+  co_return Response::empty(204);
+}
+
+asio::awaitable<Result<Response>> rename_plain(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY(context.plain.rename(owner->record().id, std::string(request.query_value("name"))));
+  co_return Response::empty(204);
+}
+
+asio::awaitable<Result<Response>> update_plain(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  std::function<Status(agent::PlainSpec&)> edit = [&request](agent::PlainSpec& spec) -> Status {
+    SKEP_TRY(docker_json::apply_container_update(request.body, spec));
+    return model::validate_plain_task(spec.task);
+  };
+  SKEP_CO_TRY(co_await owner->update(std::move(edit)));
+  co_return Response::json(R"({"Warnings":[]})");
+}
+
+// The containers of ended tasks stay: `service logs` reads them, and the managers remove them.
+asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
+  const model::WallTime now = context.options.now();
+  std::optional<model::WallTime> until;
+  for (const std::string& text : filters.values("until")) {
+    const std::optional<model::WallTime> moment = until ? std::nullopt : parse_moment(text, now);
+    if (!moment) co_return fail(ErrorKind::invalid, "the filter until takes one time or duration");
+    until = moment;
+  }
+  std::vector<std::string> removed;
+  const PlainContainer::Removal gently;
+  const std::vector<ContainerRow> rows = context.containers.list();
+  for (const ContainerRow& row : rows) {
+    const bool spared = filters.has("label!") && filters.allows_label("label!", row->labels);
+    if (!row->plain || row->plain->stage != agent::PlainStage::idle || spared ||
+        !filters.allows_label("label", row->labels) || (until && row->created_at >= *until)) {
+      continue;
+    }
+    const Status gone = co_await remove_row(context, row, gently);
+    if (gone) {
+      removed.push_back(row->id);
+    } else if (gone.error().kind != ErrorKind::conflict &&
+               gone.error().kind != ErrorKind::not_found) {
+      co_return fail(gone.error().within("container " + row->name));
+    }
+  }
+  context.events.record("container", "prune", "", model::Labels());
+  const nlohmann::json answer = {{"ContainersDeleted", removed}, {"SpaceReclaimed", 0}};
+  co_return Response::json(answer.dump());
+}
+
+}  // namespace
+
+std::span<const Route> plain_container_routes() {
+  static const Route routes[] = {
+      {"POST", "/containers/create", &create_plain, Role::deploy},
+      {"POST", "/containers/prune", &prune_plain, Role::deploy},
+      {"POST", "/containers/{id}/start", &start_plain, Role::deploy},
+      {"POST", "/containers/{id}/restart", &restart_plain, Role::deploy},
+      {"POST", "/containers/{id}/stop", &stop_container, Role::deploy},
+      {"POST", "/containers/{id}/kill", &kill_container, Role::deploy},
+      {"POST", "/containers/{id}/pause", &pause_plain<true>, Role::deploy},
+      {"POST", "/containers/{id}/unpause", &pause_plain<false>, Role::deploy},
+      {"POST", "/containers/{id}/rename", &rename_plain, Role::deploy},
+      {"POST", "/containers/{id}/update", &update_plain, Role::deploy},
+      {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,162 @@
+// Tests the life of plain containers: restart rules, removal, names, and restarts of the agent.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "daemon/agent/plain/plain_container.hpp"
+#include "tests/unit/agent/world.hpp"
+
+namespace skep::agent::test {
+namespace {
+
+struct PlainWorld : World {
+  PlainWorld() {
+    start_agent();
+    agent->assign_nothing();
+  }
+  ~PlainWorld() {
+    runtime.set_away(false);
+    for (const auto& one : agent->resources().containers.list())
+      CHECK(remove(one->id, {true, true}));
+  }
+
+  static PlainRequest request(RestartRule restart = RestartRule::no) {
+    PlainRequest asked;
+    asked.spec.task.container.image = "httpd";
+    asked.spec.restart = restart;
+    return asked;
+  }
+  Result<CreatedPlain> create(const PlainRequest& asked) {
+    return run(agent->resources().plain.create(asked));
+  }
+  std::string started(const PlainRequest& asked) {
+    const std::string made = create(asked).value().id;
+    REQUIRE(run(owner(made).start()).value());
+    return made;
+  }
+  Status remove(const std::string& which, PlainContainer::Removal how) {
+    return run(owner(which).remove(how));
+  }
+  PlainContainer& owner(const std::string& which) {
+    return *agent->resources().plain.owner(which).value();
+  }
+  std::shared_ptr<const Container> row(const std::string& which) {
+    return agent->resources().containers.find(which).value_or(nullptr);
+  }
+  bool reaches(const std::string& which, PlainStage stage) {
+    return until([&] { return row(which)->plain->stage == stage; });
+  }
+  void restart_agent() {
+    stop_agent();
+    start_agent();
+    agent->assign_nothing();
+  }
+};
+
+TEST_CASE("a plain container has a network only while it runs, and starts again") {
+  PlainWorld world;
+  const std::string id = world.create(PlainWorld::request()).value().id;
+  CHECK(world.row(id)->state == ContainerState::created);
+  CHECK(world.network.endpoints.empty());
+  for (const int runs : {1, 2}) {
+    CHECK(world.run(world.owner(id).start()).value());
+    CHECK_FALSE(world.run(world.owner(id).start()).value());
+    CHECK(world.runtime.starts == runs);
+    CHECK(world.network.endpoints.size() == 1);
+    CHECK(world.remove(id, {}).error().kind == ErrorKind::conflict);
+    CHECK(world.run(world.owner(id).stop({})).value());
+    CHECK_FALSE(world.run(world.owner(id).stop({})).value());
+    CHECK(world.network.endpoints.empty());
+  }
+  world.restart_agent();
+  CHECK(world.row(id)->state == ContainerState::exited);
+  CHECK(world.row(id)->exit_code == 143);
+}
+
+TEST_CASE("on-failure restarts a plain container as often as it may, and never after a success") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request(RestartRule::on_failure);
+  asked.spec.restarts_max = 1;
+  const std::string id = world.started(asked);
+  world.runtime.end(id, 1);
+  REQUIRE(world.until([&] { return world.runtime.starts == 2; }));
+  world.runtime.end(id, 2);
+  REQUIRE(world.reaches(id, PlainStage::idle));
+  CHECK(world.row(id)->plain->restarts == 1);
+  CHECK(world.row(id)->exit_code == 2);
+  REQUIRE(world.run(world.owner(id).start()).value());
+  world.runtime.end(id, 0);
+  REQUIRE(world.reaches(id, PlainStage::idle));
+  CHECK(world.row(id)->plain->restarts == 0);
+}
+
+TEST_CASE("a new agent restarts what has ended, and what a user stopped only with always") {
+  PlainWorld world;
+  const std::string ended = world.started(PlainWorld::request(RestartRule::unless_stopped));
+  const std::string stopped = world.started(PlainWorld::request(RestartRule::unless_stopped));
+  const std::string always = world.started(PlainWorld::request(RestartRule::always));
+  const std::string fresh = world.create(PlainWorld::request(RestartRule::always)).value().id;
+  for (const std::string& id : {stopped, always}) REQUIRE(world.run(world.owner(id).stop({})));
+  world.stop_agent();
+  world.runtime.end(ended, 255);
+  world.runtime.set_away(true);
+  world.start_agent();
+  world.runtime.set_away(false);
+  REQUIRE(world.until([&] { return world.runtime.starts == 5; }));
+  CHECK(world.reaches(ended, PlainStage::running));
+  CHECK(world.reaches(always, PlainStage::running));
+  CHECK(world.row(stopped)->state == ContainerState::exited);
+  CHECK(world.row(fresh)->state == ContainerState::created);
+}
+
+TEST_CASE("auto-remove survives a restart, and then takes the anonymous volumes along") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.spec.auto_remove = true;
+  asked.volumes = {"/data"};
+  const std::string id = world.started(asked);
+  REQUIRE(world.run(world.owner(id).restart({})));
+  CHECK(world.agent->resources().volumes.list().size() == 1);
+  world.runtime.end(id, 0);
+  REQUIRE(world.until([&] { return !world.row(id); }));
+  CHECK(world.agent->resources().volumes.list().empty());
+  CHECK(world.runtime.containers.empty());
+  CHECK(world.network.endpoints.empty());
+}
+
+TEST_CASE("a plain container's anonymous volume is removed only on request") {
+  PlainWorld world;
+  world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
+  const bool with_volumes = GENERATE(false, true);
+  REQUIRE(world.remove(world.create(PlainWorld::request()).value().id, {.volumes = with_volumes}));
+  CHECK(world.agent->resources().volumes.list().empty() == with_volumes);
+}
+
+TEST_CASE("a start that fails is the user's error, and the rule doesn't repeat it") {
+  PlainWorld world;
+  const std::string id = world.create(PlainWorld::request(RestartRule::always)).value().id;
+  world.runtime.start_error = "x: executable file not found in $PATH";
+  CHECK_FALSE(world.run(world.owner(id).start()));
+  CHECK(world.row(id)->plain->stage == PlainStage::idle);
+  CHECK(world.row(id)->exit_code == 127);
+  CHECK(world.network.endpoints.empty());
+}
+
+TEST_CASE("a name belongs to one container, and a failed create leaves nothing") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.name = "one";
+  world.runtime.lost = {"create"};
+  CHECK_FALSE(world.create(asked));
+  CHECK(world.runtime.containers.empty());
+  world.runtime.lost.clear();
+  const std::string id = world.create(asked).value().id;
+  CHECK(world.create(asked).error().kind == ErrorKind::conflict);
+  CHECK(world.agent->resources().plain.rename(id, "../x").error().kind == ErrorKind::invalid);
+  REQUIRE(world.agent->resources().plain.rename(id, "/two"));
+  world.restart_agent();
+  CHECK(world.row("two")->id == id);
+  CHECK(world.create(asked));
+}
+
+}  // namespace
+}  // namespace skep::agent::test

@@ -1,0 +1,96 @@
+// Tests the requests that create and update a plain container, and a service's labels for the same.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/plain_container.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/model/host_grants.hpp"
+#include "tests/unit/api/api_world.hpp"
+
+namespace skep::api::test {
+namespace {
+
+std::string create_body(const std::string& host) {
+  return R"({"Image":"app","HostConfig":{)" + host + "}}";
+}
+
+agent::PlainSpec plain_spec_of(const std::string& host) {
+  return docker_json::parse_container_create(create_body(host)).value().spec;
+}
+
+TEST_CASE("the empty values that clients send for a container ask for nothing") {
+  const auto asked = docker_json::parse_container_create(R"({
+    "Image":"app","name":"from dockerode","Domainname":"","Entrypoint":null,"Volumes":{},"OnBuild":null,
+    "NetworkingConfig":{"EndpointsConfig":{"default":{"IPAMConfig":null,"MacAddress":"","GwPriority":0}}},
+    "HostConfig":{"NetworkMode":"default","ConsoleSize":[0,0],"LogConfig":{"Type":"","Config":{}},
+      "RestartPolicy":{"Name":"no","MaximumRetryCount":0},"PortBindings":{},"OomKillDisable":false,
+      "PidsLimit":0,"BlkioDeviceReadBps":[],"MaskedPaths":null,"IpcMode":"private","Links":[],
+      "ShmSize":67108864,"Dns":[],"NewInDocker":""}})");
+  model::TaskSpec plain;
+  plain.container.image = "app";
+  CHECK(asked.value().spec.task == plain);
+}
+
+TEST_CASE("a setting of a container that skep can't honour, or that is wrong, is refused by name") {
+  const std::pair<const char*, const char*> cases[] = {
+      {R"("OomKillDisable":true)", "501 not implemented yet: HostConfig.OomKillDisable"},
+      {R"("NewInDocker":1)", "501 not implemented yet: HostConfig.NewInDocker"},
+      {R"("IpcMode":"host")", "501 not implemented yet: HostConfig.IpcMode"},
+      {R"("MaskedPaths":[])", "501 not implemented yet: HostConfig.MaskedPaths"},
+      {R"("PidMode":"container:x")", "501 not implemented yet: HostConfig.PidMode"},
+      {R"("Tmpfs":{"/t":"uid=1"})", "501 not implemented yet: HostConfig.Tmpfs: the option uid=1"},
+      {R"("SecurityOpt":["apparmor=own"])", "501 not implemented yet: HostConfig.SecurityOpt"},
+      {R"("Mounts":[{"Type":"image"}])", "501 not implemented yet: HostConfig.Mounts: type image"},
+      {R"("Binds":["a:b:c:d"])", "400 invalid volume specification"},
+      {R"("Binds":["/a:/t:odd"])", "400 Mounts: invalid mount config"},
+      {R"("Binds":["/a:/t","/b:/t/"])", "400 Mounts: duplicate mount point"},
+      {R"("Memory":1)", "400 MemoryBytes"},
+      {R"("MemorySwap":5)", "400 MemorySwap"},
+      {R"("Devices":[{"PathOnHost":"sda"}])", "400 Devices"},
+      {R"("AutoRemove":true,"RestartPolicy":{"Name":"always"})", "400 AutoRemove"},
+  };
+  ApiWorld world;
+  for (const auto& [host, answer] : cases) {
+    CHECK_THAT(told(world.ask("POST", "/containers/create", create_body(host))),
+               Catch::StartsWith(answer));
+  }
+  CHECK_THAT(told(world.ask("POST", "/build")), Catch::StartsWith("501 skep doesn't build images"));
+}
+
+TEST_CASE("-v and --tmpfs become mounts") {
+  const std::vector<model::Mount> mounts =
+      plain_spec_of(R"("Binds":["/a:/b:ro,rslave","data:/c:nocopy"],"Tmpfs":{"/t":"size=1k,exec"})")
+          .task.container.mounts;
+  REQUIRE(mounts.size() == 3);
+  CHECK(mounts[0].read_only);
+  CHECK(mounts[0].bind == model::BindOptions{.propagation = "rslave", .create_mountpoint = true});
+  CHECK(mounts[1].volume == model::VolumeOptions{.no_copy = true});
+  CHECK(mounts[2].tmpfs == model::TmpfsOptions{1024, 01777, {"exec"}});
+}
+
+TEST_CASE("an update of a container changes only what it sets") {
+  agent::PlainSpec spec = plain_spec_of(
+      R"("Memory":8388608,"PidsLimit":9,"RestartPolicy":{"Name":"on-failure","MaximumRetryCount":3})");
+  REQUIRE(docker_json::apply_container_update(
+      R"({"Memory":0,"CpuQuota":50000,"PidsLimit":null,"RestartPolicy":{"Name":""}})", spec));
+  CHECK(spec.task.limits == model::Resources{500'000'000, 8 << 20, 9});
+  CHECK(spec.restarts_max == 3);
+  REQUIRE(docker_json::apply_container_update(R"({"RestartPolicy":{"Name":"always"}})", spec));
+  CHECK(spec.restart == agent::RestartRule::always);
+  CHECK_FALSE(docker_json::apply_container_update(R"({"BlkioWeight":10})", spec));
+}
+
+TEST_CASE("a service's labels name its devices, and what its nodes must grant") {
+  model::ContainerSpec container;
+  REQUIRE(model::apply_host_labels(
+      {{"skep.device", "/dev/a,/dev/b:r,/dev/c:/dev/d"}, {"skep.pid", "host"}}, container));
+  const std::vector<model::Device> devices = {
+      {"/dev/a", "/dev/a", "rwm"}, {"/dev/b", "/dev/b", "r"}, {"/dev/c", "/dev/d", "rwm"}};
+  CHECK(container.devices == devices);
+  CHECK(model::grants_needed(container) == std::vector<std::string>{"devices", "host-pid"});
+  CHECK_FALSE(model::apply_host_labels({{"skep.privileged", "yes"}}, container));
+  CHECK_FALSE(model::apply_host_labels({{"skep.device", "/dev/a:x"}}, container));
+}
+
+}  // namespace
+}  // namespace skep::api::test
