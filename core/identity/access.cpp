@@ -35,6 +35,8 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::managers, "Managers", Access::worker, kSmall, kCertificate},
       {Method::tunnel, "Tunnel", Access::worker, kSmall, kTunnelMessage},
       {Method::tunnel_data, "TunnelData", Access::worker, kTunnelMessage, kSmall},
+      {Method::find_image, "FindImage", Access::worker, kSmall, kSmall},
+      {Method::image_blob, "ImageBlob", Access::worker, kSmall, kChunk},
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},
@@ -43,6 +45,8 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::write, "Write", Access::manager, kLarge, kLarge},
       {Method::get_config, "GetConfig", Access::manager, kSmall, kLarge},
       {Method::open_tunnel, "OpenTunnel", Access::manager, kSmall, kSmall},
+      {Method::keep_image, "KeepImage", Access::manager, kSmall, kSmall},
+      {Method::complete_images, "CompleteImages", Access::manager, kSmall, kLarge},
   };
   return methods;
 }

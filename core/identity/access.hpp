@@ -30,6 +30,8 @@ enum class Method : uint16_t {
   managers = 17,
   tunnel = 18,
   tunnel_data = 19,
+  find_image = 20,
+  image_blob = 21,
   raft = 30,
   snapshot = 31,
   forward = 32,
@@ -38,6 +40,8 @@ enum class Method : uint16_t {
   write = 35,
   get_config = 36,
   open_tunnel = 37,
+  keep_image = 38,
+  complete_images = 39,
 };
 
 // In order of increasing privilege: each level includes the previous one.

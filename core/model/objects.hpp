@@ -139,6 +139,19 @@ struct User {
   bool operator==(const User&) const = default;
 };
 
+// An image that the managers hold for the nodes (core/planner/image_requests.hpp).
+struct HeldImage {
+  std::string name;            // in full, with a tag
+  std::string digest;          // of its manifest: "sha256:..."
+  std::string media_type{};    // of its manifest
+  int64_t manifest_size = 0;   // bytes
+  int64_t size = 0;            // bytes of all its blobs
+  std::string architecture{};  // "amd64"
+  WallTime pushed_at{};
+  bool replaced = false;  // the name has moved to a newer build
+  bool operator==(const HeldImage&) const = default;
+};
+
 struct Cluster {
   ClusterId id;
   Meta meta;
@@ -166,6 +179,7 @@ struct Cluster {
   // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.
   std::string user_root_pem{};
   std::string user_root_key_pem{};  // secret
+  std::vector<HeldImage> images{};  // oldest first
   bool operator==(const Cluster&) const = default;
 };
 

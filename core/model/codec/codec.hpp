@@ -27,6 +27,7 @@
   X(FileSpec, "spec")               \
   X(Issuer, "issuer")               \
   X(Network, "network")             \
+  X(HeldImage, "image")             \
   X(NetworkAddress, "address")      \
   X(NetworkSpec, "network")         \
   X(Node, "node")                   \

@@ -116,6 +116,17 @@ void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
 }
 
+void fields(auto& visit, Is<model::HeldImage> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(digest);
+  SKEP_FIELD(media_type);
+  SKEP_FIELD(manifest_size);
+  SKEP_FIELD(size);
+  SKEP_FIELD(architecture);
+  SKEP_FIELD_AS(pushed_at, pushed_at_unix_ns);
+  SKEP_FIELD(replaced);
+}
+
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -137,6 +148,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(users);
   SKEP_FIELD(user_root_pem);
   SKEP_FIELD(user_root_key_pem);
+  SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
 }
 

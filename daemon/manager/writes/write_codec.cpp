@@ -84,6 +84,11 @@ struct Encoder {
     to->mutable_add_user()->set_root_key_pem(from.added.root_key_pem);
   }
   void operator()(const RemoveUser& from) { to->set_remove_user(from.name); }
+  void operator()(const AddImage& from) { codec::encode(from.image, to->mutable_add_image()); }
+  void operator()(const RemoveImage& from) {
+    to->mutable_remove_image()->set_reference(from.reference);
+    to->mutable_remove_image()->set_force(from.force);
+  }
   void operator()(const AdmitNode& from) {
     model::Node row;
     row.id = from.node;
@@ -218,6 +223,12 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
     }
     case rpc::ForwardRequest::kRemoveUser:
       return RemoveUser{from.remove_user()};
+    case rpc::ForwardRequest::kAddImage: {
+      SKEP_TRY_ASSIGN(model::HeldImage image, codec::decode(from.add_image()));
+      return AddImage{std::move(image)};
+    }
+    case rpc::ForwardRequest::kRemoveImage:
+      return RemoveImage{from.remove_image().reference(), from.remove_image().force()};
     case rpc::ForwardRequest::kAdmitNode:
       return decode_admitted(from.admit_node());
     case rpc::ForwardRequest::kJoinGroup: {

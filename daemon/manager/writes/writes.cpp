@@ -114,6 +114,14 @@ struct Performer {
   Result<std::string> operator()(const RemoveUser& write) {
     return nothing(planner::remove_user(draft, write.name));
   }
+  Result<std::string> operator()(const AddImage& write) {
+    return nothing(planner::add_held_image(draft, write.image));
+  }
+  Result<std::string> operator()(const RemoveImage& write) {
+    const planner::ImageUse spared =
+        write.force ? planner::ImageUse::present : planner::ImageUse::present_or_rollback;
+    return nothing(planner::remove_held_image(draft, write.reference, spared));
+  }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,
                         write.certificate_expires_at, write.issuer);

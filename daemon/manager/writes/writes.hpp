@@ -16,6 +16,7 @@
 #include "core/model/id_source.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
+#include "core/planner/image_requests.hpp"
 #include "core/planner/requests.hpp"
 #include "core/planner/user_requests.hpp"
 #include "core/raft/types.hpp"
@@ -86,6 +87,13 @@ struct AddUser {
 struct RemoveUser {
   std::string name;
 };
+struct AddImage {
+  model::HeldImage image;
+};
+struct RemoveImage {
+  std::string reference;
+  bool force = false;  // even if a rollback needs it
+};
 struct AdmitNode {
   model::NodeId node;
   model::NodeRole role = model::NodeRole::worker;
@@ -109,8 +117,8 @@ struct LeaveGroup {
   , CreateFile<model::Type>, UpdateFile<model::Type>, RemoveFile<model::Type>
 using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
-                 AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, RollbackService,
-                 CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+                 AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
+                 RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // The leader's state that isn't in the rows.

@@ -43,6 +43,7 @@ inline model::Cluster cluster() {
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
+  c.images = {{"docker.io/library/app:1", "sha256:a", "manifest", 1, 2, "amd64", {97}, true}};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;

@@ -115,6 +115,8 @@ TEST_CASE("every write round-trips through the wire format") {
       LeaveGroup{id},
       AddUser{{{"alice", model::Role::admin, "digest", {7}}, "root", "key"}},
       RemoveUser{"alice"},
+      AddImage{{.name = "app:1", .digest = "sha256:a", .size = 5}},
+      RemoveImage{"app:1", true},
       RollbackService{service_id, 44},
       CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}, true},
       RemoveNetwork{{{11, 12}}},

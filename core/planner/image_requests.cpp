@@ -1,0 +1,115 @@
+// Both requests rewrite the cluster's row.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/image_requests.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "core/model/image_reference.hpp"
+#include "core/planner/feature_level.hpp"
+
+namespace skep::planner {
+namespace {
+
+// Maps each image that is in use, as its spec writes it, to the name of one such service.
+std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
+  std::map<std::string, std::string> used;
+  view.each_service([&](const store::Row<model::Service>& service) {
+    std::set<uint64_t> versions = {service->spec_version};
+    if (use == ImageUse::present_or_rollback) versions.insert(service->previous_spec_version);
+    view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
+      if (task->status.state <= model::TaskState::running) versions.insert(task->spec_version);
+    });
+    for (const uint64_t version : versions) {
+      if (const auto spec = view.spec({service->id, version})) {
+        used.emplace(spec->task.container.image, service->name);
+      }
+    }
+  });
+  return used;
+}
+
+}  // namespace
+
+const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
+                                        const std::string& reference) {
+  const size_t at = reference.find('@');
+  const bool by_digest = at != std::string::npos;
+  const std::string key = by_digest ? reference.substr(at + 1) : model::full_image_name(reference);
+  const auto found = std::ranges::find_if(images, [&](const model::HeldImage& image) {
+    return by_digest ? image.digest == key : image.name == key && !image.replaced;
+  });
+  return found == images.end() ? nullptr : &*found;
+}
+
+bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  bool has = false;
+  view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+    const store::Row<model::ServiceSpec> spec = has ? nullptr : view.spec_of(*task);
+    if (!spec) return;
+    const model::HeldImage* image = find_held_image(cluster->images, spec->task.container.image);
+    has = image != nullptr && image->digest == digest;
+  });
+  return has;
+}
+
+Status held_images_are_readable(const store::View& view) {
+  return needs_level(view, model::FeatureLevel::operations, "pushing an image to the managers");
+}
+
+Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
+  if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
+  SKEP_TRY(held_images_are_readable(draft));
+  model::Cluster cluster = *draft.cluster();
+  std::set<std::string> needed;
+  for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {
+    if (const auto* held = find_held_image(cluster.images, use.first)) needed.insert(held->digest);
+  }
+  std::erase_if(cluster.images, [&](const model::HeldImage& held) {
+    return (held.replaced && !needed.contains(held.digest)) ||
+           (held.name == image.name && held.digest == image.digest);
+  });
+  if (cluster.images.size() >= kHeldImagesMax) {
+    return fail(ErrorKind::exhausted,
+                "the managers can hold " + std::to_string(kHeldImagesMax) +
+                    " images at most; remove some with `skep image rm --cluster`");
+  }
+  for (model::HeldImage& held : cluster.images) {
+    if (held.name == image.name) held.replaced = true;
+  }
+  cluster.images.push_back(image);
+  draft.put(std::move(cluster));
+  return {};
+}
+
+Status remove_held_image(store::Draft& draft, const std::string& reference, ImageUse spared) {
+  const store::Row<model::Cluster> before = draft.cluster();
+  if (!before) return fail(ErrorKind::not_found, "there is no cluster");
+  SKEP_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
+  const std::string repository = name.registry + "/" + name.repository + ":";
+  model::Cluster cluster = *before;
+  const size_t removed = std::erase_if(cluster.images, [&](const model::HeldImage& held) {
+    if (name.digest.empty()) return held.name == name.full();
+    if (held.digest != name.digest) return false;
+    return name.tag.empty() ? held.name.starts_with(repository)
+                            : held.name == repository + name.tag;
+  });
+  if (removed == 0) return fail(ErrorKind::not_found, "the managers hold no image " + reference);
+  for (const ImageUse use : {ImageUse::present, spared}) {
+    for (const auto& [image, service] : used_images(draft, use)) {
+      if (!find_held_image(before->images, image) || find_held_image(cluster.images, image)) {
+        continue;
+      }
+      return fail(ErrorKind::conflict, use == ImageUse::present
+                                           ? "image " + reference + " is used by service " + service
+                                           : "a rollback of service " + service + " needs image " +
+                                                 reference + "; use --force to remove it anyway");
+    }
+  }
+  draft.put(std::move(cluster));
+  return {};
+}
+
+}  // namespace skep::planner

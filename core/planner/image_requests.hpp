@@ -1,0 +1,44 @@
+// The list of the images that the managers hold: finding one, adding one and removing one.
+//
+// A push moves a name to a new build. The previous build stays listed as `replaced`, and only its
+// digest finds it. Each push first drops the replaced builds that no service needs. So the one that
+// it replaces outlives it, and a client that has just looked the name up can still deploy.
+// An error leaves the draft unchanged. The blobs are in daemon/membership/images.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+inline constexpr size_t kHeldImagesMax = 256;  // they are part of the cluster's row
+
+// The image that `reference` means, or null. A digest finds it under any name.
+const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
+                                        const std::string& reference);
+
+// Whether one of the node's tasks has the held image with this digest.
+bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
+
+// Whether all managers can store the list. Errors: those of needs_level().
+Status held_images_are_readable(const store::View& view);
+
+// Errors: exhausted, and those of held_images_are_readable().
+Status add_held_image(store::Draft& draft, const model::HeldImage& image);
+
+// Whose use of an image prevents its removal.
+enum class ImageUse : uint8_t {
+  present,              // a service's spec, or a task that hasn't ended
+  present_or_rollback,  // also the spec that a rollback would return to
+};
+
+// Removes all builds of a name, or the one of NAME@DIGEST. Errors: invalid, not_found, conflict
+// (names a service).
+Status remove_held_image(store::Draft& draft, const std::string& reference, ImageUse spared);
+
+}  // namespace skep::planner

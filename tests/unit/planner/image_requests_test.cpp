@@ -1,0 +1,136 @@
+// Which builds stay in the list of held images, and who may read them.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/image_requests.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/store/store.hpp"
+
+using namespace skep;
+
+namespace {
+
+std::string digest_of_build(char build) {
+  return "sha256:" + std::string(64, build);
+}
+
+struct ImageDraft {
+  ImageDraft() {
+    model::Cluster cluster;
+    cluster.id = {{1, 1}};
+    cluster.feature_level = model::FeatureLevel::operations;
+    draft.put(cluster);
+  }
+
+  // These two return the error's message, or "".
+  std::string push(const std::string& name, char build) {
+    const model::HeldImage image{.name = "docker.io/library/" + name,
+                                 .digest = digest_of_build(build)};
+    const Status added = planner::add_held_image(draft, image);
+    return added ? "" : added.error().message;
+  }
+  std::string remove(const std::string& reference,
+                     planner::ImageUse spared = planner::ImageUse::present_or_rollback) {
+    const Status removed = planner::remove_held_image(draft, reference, spared);
+    return removed ? "" : removed.error().message;
+  }
+
+  // Gives the service `web` its next spec.
+  void deploy(const std::string& image) {
+    model::ServiceSpec spec;
+    spec.name = "web";
+    spec.task.container.image = image;
+    ++version;
+    draft.put_spec({web, version}, spec);
+    model::Service service;
+    service.id = web;
+    service.name = "web";
+    service.spec_version = version;
+    service.previous_spec_version = version - 1;
+    draft.put(service);
+  }
+  void run_task_on(model::NodeId node) {
+    model::Task task;
+    task.id = {{9, version}};
+    task.service = web;
+    task.spec_version = version;
+    task.node = node;
+    task.status.state = model::TaskState::running;
+    draft.put(task);
+  }
+
+  // One letter for each listed build.
+  std::string builds() const {
+    std::string letters;
+    for (const model::HeldImage& image : draft.cluster()->images) letters += image.digest.back();
+    return letters;
+  }
+  char build_of(const std::string& reference) const {
+    const model::HeldImage* image = planner::find_held_image(draft.cluster()->images, reference);
+    return image ? image->digest.back() : '-';
+  }
+
+  const model::ServiceId web{{5, 5}};
+  uint64_t version = 0;
+  store::Store rows;
+  store::Draft draft{rows};
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(ImageDraft, "a replaced build stays until the next push, or while it is needed") {
+  REQUIRE(push("app:latest", 'a') == "");
+  REQUIRE(push("app:latest", 'a') == "");
+  deploy("app:latest@" + digest_of_build('a'));
+  REQUIRE(push("app:latest", 'b') == "");
+  REQUIRE(push("app:latest", 'c') == "");
+  CHECK(builds() == "abc");
+  CHECK(build_of("app") == 'c');
+  CHECK(build_of("app:1") == '-');
+  CHECK(build_of("other@" + digest_of_build('b')) == 'b');
+  deploy("app:latest@" + digest_of_build('c'));
+  REQUIRE(push("app:latest", 'd') == "");
+  CHECK(builds() == "acd");
+  deploy("app:latest@" + digest_of_build('d'));
+  REQUIRE(push("db:1", 'e') == "");
+  CHECK(builds() == "cde");
+}
+
+TEST_CASE_METHOD(ImageDraft, "a held image can't be removed while a service needs it") {
+  REQUIRE(push("app:1", 'a') == "");
+  REQUIRE(push("twin:1", 'a') == "");
+  deploy("app:1@" + digest_of_build('a'));
+  CHECK(remove("app") == "the managers hold no image app");
+  CHECK(remove("twin@" + digest_of_build('a')) == "");
+  CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
+  deploy("httpd");
+  CHECK(remove("app:1").starts_with("a rollback of service web needs image app:1"));
+  CHECK(builds() == "a");
+  CHECK(remove("app:1", planner::ImageUse::present) == "");
+  CHECK(builds() == "");
+}
+
+TEST_CASE_METHOD(ImageDraft, "a task keeps its held image, and only its node may read that") {
+  const model::NodeId node{{2, 2}};
+  const model::NodeId other{{3, 3}};
+  REQUIRE(push("app:1", 'a') == "");
+  REQUIRE(push("db:1", 'b') == "");
+  deploy("app:1");
+  run_task_on(node);
+  deploy("httpd");
+  CHECK(planner::has_task_with_image(draft, node, digest_of_build('a')));
+  CHECK_FALSE(planner::has_task_with_image(draft, node, digest_of_build('b')));
+  CHECK_FALSE(planner::has_task_with_image(draft, other, digest_of_build('a')));
+  CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
+}
+
+TEST_CASE_METHOD(ImageDraft, "held images need upgraded managers, and their number is limited") {
+  for (size_t i = 0; i < planner::kHeldImagesMax; ++i) {
+    REQUIRE(push("app:" + std::to_string(i), 'a') == "");
+  }
+  CHECK(push("app:more", 'a').starts_with("the managers can hold 256 images at most"));
+  model::Cluster old = *draft.cluster();
+  old.feature_level = model::FeatureLevel::stacks;
+  draft.put(old);
+  CHECK(push("app:0", 'a').starts_with("pushing an image to the managers will be possible"));
+}
