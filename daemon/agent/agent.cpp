@@ -176,6 +176,7 @@ asio::awaitable<Status> Agent::Core::start() {
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
   images_.emplace(runtime_, events_, group_, options_.run_dir + "/images");
+  images_->try_first(options_.pull_from_managers);
   task_images_.emplace(loop_, *images_, options_);
   const NodeContext node{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
                          disk_, paths_,   table_,   owned_,        group_,     runtime_recovered_};

@@ -13,6 +13,7 @@
 
 #include "core/model/objects.hpp"
 #include "core/model/time.hpp"
+#include "daemon/agent/images/images.hpp"
 
 namespace skep::agent {
 
@@ -31,6 +32,7 @@ struct AgentOptions {
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;
+  PullFromManagers pull_from_managers;  // tried before each pull. May be empty
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};

@@ -12,12 +12,12 @@ skep_library(skep_api
     engine/absent.cpp engine/containers.cpp engine/events.cpp engine/exec.cpp engine/files.cpp engine/images.cpp
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
-    http/stream.cpp http/tls_listener.cpp skep/users.cpp
+    http/stream.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
     engine/plain_containers.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
-  PRIVATE_LINK skep_agent skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
+  PRIVATE_LINK skep_agent skep_planner skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
     ${SKEP_RE2} skep_async skep_base fmt::fmt)
 
 add_executable(skep-socket socket/keeper.cpp)

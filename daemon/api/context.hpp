@@ -90,6 +90,7 @@ std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
 std::span<const Route> user_routes();
+std::span<const Route> held_image_routes();
 std::span<const Route> docker_plugin_routes();
 // Docker's other endpoints, which answer 501.
 std::span<const Route> absent_routes();

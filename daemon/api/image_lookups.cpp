@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/image_reference.hpp"
+#include "core/planner/image_requests.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::api {
@@ -60,6 +61,22 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
   return std::optional(agent::RegistryAuth{std::move(login.username), std::move(login.password),
                                            std::move(login.server_address),
                                            std::move(login.identity_token)});
+}
+
+std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
+                                                     const std::string& reference) {
+  const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
+  const auto* held = cluster ? planner::find_held_image(cluster->images, reference) : nullptr;
+  if (!held) return std::nullopt;
+  agent::RemoteImage found{held->digest, held->media_type, held->manifest_size, {}};
+  found.platforms.push_back({"linux", held->architecture, ""});
+  return found;
+}
+
+void pin_held_image(const store::View& store, const model::TaskSpec* before,
+                    model::TaskSpec& task) {
+  if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
+  if (const auto held = resolve_held_image(&store, task.container.image)) pin(task, *held);
 }
 
 void ImageLookups::note_failure(const std::string& image, Error error) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/model/objects.hpp"
+#include "core/store/view.hpp"
 #include "daemon/agent/images/images.hpp"
 #include "daemon/base/clock.hpp"
 
@@ -20,6 +21,15 @@ namespace skep::api {
 
 // Parses an X-Registry-Auth header. Returns nullopt if it is empty or anonymous.
 Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header);
+
+// What a registry would say of `reference`, if the managers hold that image. `store` is null on a
+// worker.
+std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
+                                                     const std::string& reference);
+
+// Records the digest of a held image in `task`, unless `before` (null for a new service) names the
+// same image. That asks nobody, so it is also done for a client that looks nothing up.
+void pin_held_image(const store::View& store, const model::TaskSpec* before, model::TaskSpec& task);
 
 // Runs on the loop.
 class ImageLookups {

@@ -13,6 +13,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -101,6 +102,12 @@ struct TrustInfo {
   std::string issuer_public_key_der;  // raw bytes
 };
 
+// How many managers have all blobs of each image. One that doesn't answer counts as having none.
+struct ImageCopies {
+  size_t managers = 0;  // in all
+  std::map<std::string, size_t> by_digest;
+};
+
 class Control {
  public:
   virtual ~Control() = default;
@@ -138,6 +145,14 @@ class Control {
   // Has the leader perform any other write. Returns what perform() returns (writes/writes.hpp).
   // Errors: those of the write's request in core/planner.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
+
+  // Has the managers hold this node's image `source` (a reference or an id) under the full `name`.
+  // Returns once a majority has stored it and it is listed. Cancel the coroutine to give up. Errors:
+  // the runtime's; exhausted (a disk, or the list); unavailable, with each manager's reason.
+  virtual asio::awaitable<Result<model::HeldImage>> push_image(std::string name,
+                                                               std::string source) = 0;
+  // Asks the other managers, for a few seconds at most.
+  virtual asio::awaitable<ImageCopies> image_copies() = 0;
 
   // Opens a tunnel on which `node` serves its Engine API for `principal`. Any node can open one to
   // itself. Errors don't name the node: unavailable if it is down, not connected or too old, if it

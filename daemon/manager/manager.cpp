@@ -109,6 +109,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   queue_events.reloaded = [self] {
     self->note_members();
     if (self->options_.lock_changed) self->options_.lock_changed();
+    if (self->options_.images_changed) self->options_.images_changed();
   };
   queue_events.send = [self](const raft::Message& message) { self->peers_->send(message); };
   queue_events.broken = [self](const Error& why) {
@@ -175,6 +176,7 @@ void Manager::build_components(asio::io_context& loop) {
   group_ =
       std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *dispatcher_, alive_);
   add_routes(*server_, *authority_, *dispatcher_, *group_, *tunnels_, alive_);
+  if (options_.more_routes) options_.more_routes(*server_);
 }
 
 Manager::~Manager() {
@@ -294,6 +296,8 @@ void Manager::on_applied(const store::Applied& applied) {
       const bool relocked = !cluster->before || !cluster->after ||
                             cluster->before->unlock_key != cluster->after->unlock_key;
       if (relocked && options_.lock_changed) options_.lock_changed();
+      const bool relisted = relocked || cluster->before->images != cluster->after->images;
+      if (relisted && options_.images_changed) options_.images_changed();
       readiness_.notify();
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {

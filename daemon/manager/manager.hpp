@@ -55,6 +55,10 @@ struct ManagerOptions {
   // Called on the loop when the cluster's unlock key may have changed. Must not destroy the
   // Manager.
   std::function<void()> lock_changed;
+  // The same for the list of held images.
+  std::function<void()> images_changed;
+  // Registers the owner's own methods. Their handlers may run after the Manager is destroyed.
+  std::function<void(transport::RpcServer&)> more_routes;
   // Called once, in its own loop iteration, when the log becomes unwritable. The manager has
   // stepped down and acknowledges nothing. The owner must close it and reload the log, unless the
   // error is `unimplemented`, which means that a newer version wrote it.
@@ -99,6 +103,7 @@ class Manager {
   Manager& operator=(const Manager&) = delete;
 
   Queue& queue() { return *queue_; }
+  const Roster& roster() const { return *roster_; }
   // Waits until this manager leads and the cluster object exists, or fails with the reason.
   asio::awaitable<Status> ready();
 

@@ -67,6 +67,8 @@ manager::ManagerOptions ManagerHost::manager_options(
   options.on_superseded = [this](raft::Generation present) { supersede(present); };
   options.unlock_keys = keyring_.keys();
   options.lock_changed = [this] { loops_.lock.wake(); };
+  options.images_changed = images_changed_;
+  options.more_routes = image_routes_;
   return options;
 }
 
@@ -102,6 +104,7 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
   ++starts_;
   node_ = node;
   loops_.lock.wake();
+  images_changed_();
   return {};
 }
 
@@ -147,6 +150,7 @@ Status ManagerHost::replace_log(raft::RaftId member, raft::Generation generation
 
 void ManagerHost::remove_log() {
   log_health_.clear();
+  images_changed_();
   std::error_code error;
   for (const fs::directory_entry& entry : fs::directory_iterator(data_dir_, error)) {
     const std::string name = entry.path().filename().string();

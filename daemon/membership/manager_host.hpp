@@ -32,6 +32,14 @@ class ManagerHost {
               const AddressBook& addresses, const Keyring& keyring, EventSubscribers& subscribers,
               ReconcileLoops& loops);
 
+  // Call before start(). `routes` adds methods to each Manager's server. `changed` is called when
+  // the list of held images may have changed, or has come or gone with the log.
+  void set_image_hooks(std::function<void(transport::RpcServer&)> routes,
+                       std::function<void()> changed) {
+    image_routes_ = std::move(routes);
+    images_changed_ = std::move(changed);
+  }
+
   bool running() const { return manager_ != nullptr; }
   // Requires: running().
   manager::Manager* operator->() const { return manager_.get(); }
@@ -82,6 +90,8 @@ class ManagerHost {
   const Keyring& keyring_;
   EventSubscribers& subscribers_;
   ReconcileLoops& loops_;
+  std::function<void(transport::RpcServer&)> image_routes_;
+  std::function<void()> images_changed_ = [] {};
   LogHealth log_health_;
   model::NodeId node_;  // that the Manager was started as
   uint64_t starts_ = 0;

@@ -22,12 +22,14 @@ Node::Node(asio::io_context& loop, base::Config config)
       host_(loop.get_executor(), config_, host_events()),
       manager_(loop, config_.data_dir, state_, addresses_, keyring_, subscribers_, loops_),
       session_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, loops_),
+      held_images_(loop.get_executor(), config_.data_dir, state_, host_, manager_),
+      image_pull_(loop.get_executor(), state_, addresses_, host_, session_),
       role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
       lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
       control_(state_, addresses_, host_, manager_, session_, subscribers_, lifecycle_, lock_,
-               recovery_) {}
+               recovery_, held_images_) {}
 
 Node::~Node() = default;
 
@@ -37,6 +39,7 @@ TaskHost::Events Node::host_events() {
   events.report = [this](std::vector<agent::TaskReport> reports) {
     session_.report(std::move(reports));
   };
+  events.pull_from_managers = std::bind_front(&ImagePull::pull, &image_pull_);
   return events;
 }
 
@@ -46,6 +49,7 @@ asio::awaitable<Status> Node::start() {
   host_.start_monitoring(background_);
   background_.start(role_keeper_.run());
   background_.start(lock_.run());
+  held_images_.start();
   co_return Status{};
 }
 
@@ -53,6 +57,7 @@ asio::awaitable<void> Node::stop() {
   host_.stop_monitoring();
   loops_.role.stop();
   loops_.lock.stop();
+  held_images_.stop();
   // Stop the session before the leadership transfer. A session with the new leader would signal
   // that the node is back.
   co_await session_.stop();

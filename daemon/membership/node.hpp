@@ -7,6 +7,8 @@
 //   TaskHost       the drivers and the agent
 //   ManagerHost    the Manager and its raft log
 //   NodeSession    the session with the managers
+//   HeldImages     a manager's copies of pushed images
+//   ImagePull      brings those into this node's runtime
 //   RoleKeeper     promotion and demotion
 //   Lifecycle      init, join, leave, restart
 //   SwarmLock      unlock, and changes of the unlock key
@@ -24,6 +26,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"
+#include "daemon/membership/images/image_pull.hpp"
 #include "daemon/membership/node_control.hpp"
 #include "daemon/membership/role_keeper.hpp"
 
@@ -65,6 +68,8 @@ class Node {
   TaskHost host_;
   ManagerHost manager_;
   NodeSession session_;
+  HeldImages held_images_;
+  ImagePull image_pull_;
   RoleKeeper role_keeper_;
   Lifecycle lifecycle_;
   SwarmLock lock_;

@@ -12,7 +12,8 @@ namespace skep::membership {
 
 NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
                          ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
-                         Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery)
+                         Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery,
+                         HeldImages& images)
     : state_(state),
       addresses_(addresses),
       host_(host),
@@ -21,7 +22,8 @@ NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskH
       subscribers_(subscribers),
       lifecycle_(lifecycle),
       lock_(lock),
-      recovery_(recovery) {}
+      recovery_(recovery),
+      images_(images) {}
 
 manager::Membership NodeControl::membership() const {
   using manager::LocalState;

@@ -12,6 +12,7 @@
 #include <string>
 
 #include "daemon/manager/control.hpp"
+#include "daemon/membership/images/held_images.hpp"
 #include "daemon/membership/lifecycle.hpp"
 #include "daemon/membership/recovery.hpp"
 #include "daemon/membership/swarm_lock.hpp"
@@ -24,7 +25,7 @@ class NodeControl final : public manager::Control {
  public:
   NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
               ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
-              Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery);
+              Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery, HeldImages& images);
 
   manager::Membership membership() const override;
   const store::Store* store() const override;
@@ -43,6 +44,11 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal) override;
+  asio::awaitable<Result<model::HeldImage>> push_image(std::string name,
+                                                       std::string source) override {
+    return images_.push(std::move(name), std::move(source));
+  }
+  asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
   void serve_tunnels(transport::TunnelHandler handler) override;
   asio::awaitable<netcheck::NodeReport> audit_networks() override;
   void renew_session() override;
@@ -59,6 +65,7 @@ class NodeControl final : public manager::Control {
   Lifecycle& lifecycle_;
   SwarmLock& lock_;
   Recovery& recovery_;
+  HeldImages& images_;
 };
 
 }  // namespace skep::membership

@@ -76,6 +76,13 @@ void NodeSession::reconnect(const std::string& why) {
   if (session_) session_->reconnect(why);
 }
 
+asio::awaitable<Result<std::string>> NodeSession::call(transport::Method method,
+                                                       std::string payload,
+                                                       std::chrono::milliseconds deadline) {
+  if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
+  co_return co_await session_->call(method, std::move(payload), deadline);
+}
+
 transport::OwnedTunnel NodeSession::open_own_tunnel(model::Principal principal) {
   auto ends = transport::local_tunnel(loop_);
   if (tunnel_handler_) tunnel_handler_(std::move(ends.second), std::move(principal));

@@ -44,6 +44,10 @@ class NodeSession {
   void update_description();
   void reconnect(const std::string& why);
 
+  // See AgentSession::call().
+  asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
+                                            std::chrono::milliseconds deadline);
+
   // See Control::serve_tunnels().
   void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }
   // Opens a tunnel to this node. It needs no session.

@@ -155,6 +155,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   std::string local_name(model::kLocalVolumePlugin);
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;
+  options.pull_from_managers = events_.pull_from_managers;
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {

@@ -31,6 +31,7 @@ class TaskHost {
     std::function<void()> description_changed;
     // The status of these tasks has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;
+    agent::PullFromManagers pull_from_managers;
   };
 
   TaskHost(asio::any_io_executor loop, const base::Config& config, Events events);

@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/image_reference.hpp"
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
 #include "daemon/drivers/content_driver.hpp"
@@ -65,6 +66,14 @@ struct ImageRemoval {
   std::vector<std::string> untagged;
   std::vector<std::string> deleted;
 };
+
+using OnPullProgress = std::function<void(const PullProgress&)>;  // may be empty
+
+enum class HeldByManagers : uint8_t { no, yes, unknown };  // unknown: none can be asked
+// If the managers hold the image and this node may read it, brings it into the runtime under that
+// name. Errors: the runtime's; unavailable if no manager can supply it.
+using PullFromManagers =
+    std::function<asio::awaitable<Result<HeldByManagers>>(model::ImageReference, OnPullProgress)>;
 
 class Images {
  public:

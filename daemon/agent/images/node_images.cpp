@@ -128,6 +128,14 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
+  HeldByManagers held = HeldByManagers::no;
+  if (from_managers_) {
+    SKEP_CO_TRY_ASSIGN(held, co_await from_managers_(name, progress));
+  }
+  if (held == HeldByManagers::yes) {
+    publish("pull", model::familiar_image_name(full));
+    co_return co_await find(full);
+  }
   std::optional<drivers::RegistryAuth> credentials = credentials_for(name.registry, auth);
   std::function<void(drivers::PullProgress)> pass;
   if (progress) {
@@ -140,10 +148,15 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
       progress(out);
     };
   }
-  SKEP_CO_TRY_ASSIGN(drivers::ImageInfo info,
-                     co_await runtime_.image_pull(full, std::move(credentials), std::move(pass)));
+  Result<drivers::ImageInfo> info =
+      co_await runtime_.image_pull(full, std::move(credentials), std::move(pass));
+  if (!info && held == HeldByManagers::unknown) {  // so a task tries again
+    co_return fail(ErrorKind::unavailable,
+                   info.error().message + "; no manager can be asked whether it holds the image");
+  }
+  if (!info) co_return fail(std::move(info).error());
   publish("pull", model::familiar_image_name(full));
-  co_return shown(std::move(info));
+  co_return shown(std::move(*info));
 }
 
 asio::awaitable<Result<RemoteImage>> NodeImages::resolve(std::string reference,

@@ -24,6 +24,9 @@ class NodeImages final : public Images {
   NodeImages(const NodeImages&) = delete;
   NodeImages& operator=(const NodeImages&) = delete;
 
+  // Sets what pull() tries before it asks a registry.
+  void try_first(PullFromManagers first) { from_managers_ = std::move(first); }
+
   asio::awaitable<Result<std::vector<Image>>> list() override;
   size_t count() const override { return count_; }
   // Recounts the images. Keeps the last count if the runtime is unavailable.
@@ -44,6 +47,7 @@ class NodeImages final : public Images {
   drivers::RuntimeDriver& runtime_;
   drivers::ContentDriver content_;
   NodeEvents& events_;
+  PullFromManagers from_managers_;
   uint64_t subscription_ = 0;
   size_t count_ = 0;
   bool counting_ = false;

@@ -193,7 +193,12 @@ asio::awaitable<Result<Response>> resolve_image(Context& context, const Request&
   // As for a service, a login that can't be read counts as none.
   const std::optional<agent::RegistryAuth> auth =
       parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
-  const Result<agent::RemoteImage> found = co_await context.images.resolve(name, auth);
+  Result<agent::RemoteImage> found;
+  if (const auto held = resolve_held_image(context.control.store(), name)) {
+    found = *held;
+  } else {
+    found = co_await context.images.resolve(name, auth);
+  }
   if (!found) {
     context.image_lookups.note_failure(name, found.error());
     co_return fail(found.error());
@@ -234,7 +239,7 @@ std::span<const Route> image_routes() {
       {"POST", "/images/create", &create_image, Role::deploy},
       {"GET", "/images/{name...}/json", &inspect_image, Role::read},
       {"DELETE", "/images/{name...}", &remove_image, Role::deploy},
-      {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy},
+      {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy, Fresh::preferred},
       {"POST", "/auth", &check_login, Role::deploy},
   };
   return routes;

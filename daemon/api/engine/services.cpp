@@ -76,6 +76,7 @@ asio::awaitable<Result<Response>> create_service(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request));
   spec.task.registry_auth = request.registry_auth.value_or("");
+  pin_held_image(*store, nullptr, spec.task);
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
   settle_spec(spec, nullptr, cluster->spec, warnings);
@@ -198,6 +199,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
     attachment.target = network->id.str();
   }
   const store::Row<model::Cluster> cluster = store->cluster();
+  pin_held_image(*store, &before->task, after.task);
   // The store must not be used after this wait.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);

@@ -202,7 +202,7 @@ Dispatcher::Dispatcher() {
         stats_routes(),  service_stats_routes(),   exec_routes(),        image_routes(),
         event_routes(),  network_routes(),         file_routes(),        net_routes(),
         volume_routes(), snapshot_routes(),        plugin_routes(),      docker_plugin_routes(),
-        user_routes(),   plain_container_routes(), absent_routes()}) {
+        user_routes(),   plain_container_routes(), held_image_routes(),  absent_routes()}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

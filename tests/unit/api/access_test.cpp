@@ -18,7 +18,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/containers/{id}/stats POST:/containers/{id}/wait GET:/images/json GET:/images/{name...}/json
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
-  GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
+  GET:/skep/v1/images GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
 )";
 constexpr char kOpenToDeploy[] = R"(
   POST:/services/create POST:/services/{id}/update DELETE:/services/{id}
@@ -31,6 +31,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
+  POST:/skep/v1/images/{name...} DELETE:/skep/v1/images/{name...}
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
 )";
 

@@ -72,6 +72,12 @@ class FakeControl final : public manager::Control {
     if (!cluster_.open_tunnel) co_return fail(not_here());
     co_return cluster_.open_tunnel(node);
   }
+  asio::awaitable<Result<model::HeldImage>> push_image(std::string, std::string) override {
+    co_return fail(not_here());
+  }
+  asio::awaitable<manager::ImageCopies> image_copies() override {
+    co_return manager::ImageCopies();
+  }
   void serve_tunnels(transport::TunnelHandler) override {}
   asio::awaitable<netcheck::NodeReport> audit_networks() override {
     co_return netcheck::NodeReport();

@@ -1,0 +1,119 @@
+// skep's own endpoints for the images that the managers hold.
+//
+//   GET    /skep/v1/images               [{"Name", "Digest", "Size", "Architecture", "PushedAt",
+//                                          "Replaced", "Copies", "Managers"}..]
+//   POST   /skep/v1/images/NAME?load=    {"Name", "Digest"}
+//   DELETE /skep/v1/images/NAME?force=
+//
+// POST takes this node's image NAME. With `load`, the body is an archive that is loaded first.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "core/model/image_reference.hpp"
+#include "core/model/roles.hpp"
+#include "core/model/time_text.hpp"
+#include "daemon/api/context.hpp"
+
+namespace skep::api {
+namespace {
+
+asio::awaitable<Result<Response>> list_held_images(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const store::Row<model::Cluster> cluster = store->cluster();
+  manager::ImageCopies copies = co_await context.control.image_copies();
+  nlohmann::json list = nlohmann::json::array();
+  for (const model::HeldImage& image : cluster->images) {
+    nlohmann::json& row = list.emplace_back();
+    row["Name"] = model::familiar_image_name(image.name);
+    row["Digest"] = image.digest;
+    row["Size"] = image.size;
+    row["Architecture"] = image.architecture;
+    row["PushedAt"] = model::time_text(image.pushed_at);
+    row["Replaced"] = image.replaced;
+    row["Copies"] = copies.by_digest[image.digest];
+    row["Managers"] = copies.managers;
+  }
+  co_return Response::json(list.dump());
+}
+
+// A push decides what a name means, so it must not get code into a service that only an
+// administrator may change.
+Status may_push_image(const store::View& store, const Request& request, const std::string& name) {
+  SKEP_TRY(planner::held_images_are_readable(store));
+  Status allowed;
+  store.each_service([&](const store::Row<model::Service>& service) {
+    const auto spec = store.spec_of(*service);
+    if (!spec || model::host_access(*spec).empty()) return;
+    const std::string& image = spec->task.container.image;
+    if (model::full_image_name(image.substr(0, image.find('@'))) != name) return;
+    allowed = model::admin_only(request.principal, "the image of service " + service->name);
+  });
+  return allowed;
+}
+
+// Returns the id of the archive's image: the one of this name, or else its only one.
+asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchange& exchange,
+                                                       std::string name) {
+  const drivers::Source body = [&exchange] { return exchange.read_body(); };
+  SKEP_CO_TRY_ASSIGN(const std::vector<drivers::LoadedImage> loaded,
+                     co_await context.images.content().load(body));
+  const auto named = std::ranges::find(loaded, name, &drivers::LoadedImage::name);
+  if (named != loaded.end()) co_return named->id;
+  const auto differs = [&](const drivers::LoadedImage& one) { return one.id != loaded[0].id; };
+  if (!loaded.empty() && std::ranges::none_of(loaded, differs)) co_return loaded[0].id;
+  co_return fail(ErrorKind::invalid,
+                 "the archive has no image named " + model::familiar_image_name(name));
+}
+
+asio::awaitable<void> push_into(Context& context, std::string name, std::string image,
+                                Result<model::HeldImage>& outcome) {
+  outcome = co_await context.control.push_image(std::move(name), std::move(image));
+}
+
+asio::awaitable<Result<Response>> push_held_image(Context& context, const Request& request,
+                                                  Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference reference,
+                     model::parse_image_reference(request.parameter("name")));
+  if (!reference.digest.empty() || model::is_image_id(request.parameter("name"))) {
+    co_return fail(ErrorKind::invalid, "an image is pushed under a name and a tag");
+  }
+  const std::string name = reference.full();
+  SKEP_CO_TRY(may_push_image(*store, request, name));
+  std::string image = request.parameter("name");
+  if (request.query_flag("load")) {
+    SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
+  }
+  Result<model::HeldImage> pushed;
+  const bool ended = co_await exchange.until_gone(push_into(context, name, image, pushed));
+  if (!ended) co_return Response::sent();
+  if (!pushed) co_return fail(pushed.error());
+  nlohmann::json json;
+  json["Name"] = model::familiar_image_name(name);
+  json["Digest"] = pushed->digest;
+  co_return Response::json(json.dump(), 201);
+}
+
+asio::awaitable<Result<Response>> remove_held_image(Context& context, const Request& request,
+                                                    Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const manager::RemoveImage remove{request.parameter("name"), request.query_flag("force")};
+  SKEP_CO_TRY(planner::held_images_are_readable(*store));
+  SKEP_CO_TRY(co_await context.control.write(remove));
+  co_return Response::empty(204);
+}
+
+}  // namespace
+
+std::span<const Route> held_image_routes() {
+  static const Route routes[] = {
+      {"GET", "/skep/v1/images", &list_held_images, Role::read, Fresh::required},
+      {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::deploy, Fresh::required,
+       kStreamedBody},
+      {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::deploy},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,338 @@
+// The calls from other nodes, then a push, then the rounds that follow the list.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/images/held_images.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/model/codec/codec.hpp"
+#include "core/planner/image_requests.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/consensus/roster.hpp"
+#include "daemon/membership/images/image_download.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::minutes kReservationTime{60};
+constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
+constexpr std::chrono::seconds kCopiesDeadline{2};
+constexpr std::chrono::seconds kImageRetryDelay{5};
+
+}  // namespace
+
+// The outcomes of one call to all other managers, so far.
+struct HeldImages::Answers {
+  explicit Answers(const asio::any_io_executor& loop) : changed(loop) {}
+  size_t waiting = 0;
+  std::vector<std::string> replies;
+  std::string failures;  // each begins with "; "
+  async::Signal changed;
+};
+
+HeldImages::HeldImages(const asio::any_io_executor& loop, const std::string& data_dir,
+                       const State& state, TaskHost& host, ManagerHost& manager)
+    : loop_(loop),
+      state_(state),
+      host_(host),
+      manager_(manager),
+      folders_(data_dir + "/held-images"),
+      locks_(loop),
+      woken_(loop),
+      background_(loop) {
+  manager_.set_image_hooks([this](transport::RpcServer& server) { add_routes(server); },
+                           [this] { wake(); });
+}
+
+// --- the node RPC --------------------------------------------------------------------------
+
+void HeldImages::add_routes(transport::RpcServer& server) {
+  using transport::Method;
+  server.handle(Method::find_image, std::bind_front(&HeldImages::find_image, this));
+  server.handle(Method::image_blob, std::bind_front(&HeldImages::image_blob, this));
+  server.handle(Method::keep_image, std::bind_front(&HeldImages::keep_image, this));
+  server.handle(Method::complete_images, std::bind_front(&HeldImages::complete_images, this));
+}
+
+bool HeldImages::may_read(const transport::Caller& caller, const std::string& digest) const {
+  const store::Store* rows = manager_.store();
+  return caller.identity->role == model::NodeRole::manager ||
+         (rows != nullptr && planner::has_task_with_image(*rows, caller.identity->node, digest));
+}
+
+// A worker doesn't learn of images that it may not read.
+HeldImages::Handled HeldImages::find_image(transport::Caller caller, std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));
+  if (!manager_.store()) co_return manager::manager_stopping();
+  const store::Row<model::Cluster> cluster = manager_.store()->cluster();
+  const model::HeldImage* image = planner::find_held_image(cluster->images, request.reference());
+  rpc::FindImageReply reply;
+  if (image && may_read(caller, image->digest)) codec::encode(*image, reply.mutable_image());
+  co_return reply.SerializeAsString();
+}
+
+HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::ImageBlobRequest>(payload));
+  // One node's many calls must not fill the disk's queue.
+  const async::NameLocks::Held turn = co_await locks_.hold(caller.identity->node.str());
+  if (!may_read(caller, request.image())) {
+    co_return fail(ErrorKind::denied, "none of this node's tasks has that image");
+  }
+  Result<std::string> piece;
+  if (!request.damaged()) {
+    piece = co_await folders_.read(request.image(), request.blob(), request.offset());
+  }
+  if ((request.damaged() || !piece) && complete_.erase(request.image()) > 0) {
+    suspect_.insert(request.image());
+    wake();
+  }
+  if (!piece && piece.error().kind == ErrorKind::not_found) {
+    co_return fail(ErrorKind::not_found, "it has no copy");
+  }
+  co_return piece;
+}
+
+HeldImages::Handled HeldImages::keep_image(transport::Caller caller, std::string payload) {
+  SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::KeepImageRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(request.image()));
+  reserve(image);
+  suspect_.insert(image.digest);  // pushing an image again repairs it
+  SKEP_CO_TRY(co_await fetch(image, caller.identity->node));
+  co_return std::string();
+}
+
+HeldImages::Handled HeldImages::complete_images(transport::Caller, std::string) {
+  rpc::CompleteImagesReply reply;
+  for (const std::string& digest : complete_) reply.add_digests(digest);
+  co_return reply.SerializeAsString();
+}
+
+std::vector<std::string> HeldImages::others(model::NodeId first) const {
+  std::vector<std::string> addresses;
+  if (!manager_.running() || !state_.member()) return addresses;
+  for (const manager::PeerAddress& one : manager_->roster().managers()) {
+    if (one.node == state_.identity().node) continue;
+    addresses.insert(one.node == first ? addresses.begin() : addresses.end(), one.address);
+  }
+  return addresses;
+}
+
+asio::awaitable<void> HeldImages::ask(std::shared_ptr<Answers> answers, std::string address,
+                                      transport::NodeCredentials credentials,
+                                      transport::Method method, std::string payload,
+                                      std::chrono::milliseconds deadline) {
+  const auto client = co_await dial_manager(address, std::move(credentials));
+  Result<std::string> reply;
+  if (client) {
+    reply = co_await (*client)->call(method, std::move(payload), deadline);
+  } else {
+    reply = fail(client.error());
+  }
+  if (reply) {
+    answers->replies.push_back(std::move(*reply));
+  } else {
+    answers->failures += "; " + address + ": " + reply.error().message;
+  }
+  --answers->waiting;
+  answers->changed.notify();
+}
+
+std::shared_ptr<HeldImages::Answers> HeldImages::ask_others(transport::Method method,
+                                                            const std::string& payload,
+                                                            std::chrono::milliseconds deadline) {
+  auto answers = std::make_shared<Answers>(loop_);
+  for (const std::string& address : others()) {
+    ++answers->waiting;
+    background_.start(ask(answers, address, state_.credentials(), method, payload, deadline));
+  }
+  return answers;
+}
+
+asio::awaitable<manager::ImageCopies> HeldImages::copies() {
+  const auto answers = ask_others(transport::Method::complete_images, "", kCopiesDeadline);
+  manager::ImageCopies counted;
+  counted.managers = others().size() + 1;
+  while (answers->waiting > 0) co_await answers->changed.changed();
+  for (const std::string& digest : complete_) ++counted.by_digest[digest];
+  for (const std::string& text : answers->replies) {
+    rpc::CompleteImagesReply reply;
+    if (!reply.ParseFromString(text)) continue;
+    for (const std::string& digest : reply.digests()) ++counted.by_digest[digest];
+  }
+  co_return counted;
+}
+
+// --- a push --------------------------------------------------------------------------------
+
+void HeldImages::reserve(const model::HeldImage& image) {
+  reserved_[image.digest] = {image.pushed_at, base::mono_time() + kReservationTime};
+  wake();
+}
+
+asio::awaitable<Status> HeldImages::copy_from_runtime(model::HeldImage image,
+                                                      std::vector<drivers::Blob> blobs) {
+  const async::NameLocks::Held turn = co_await locks_.hold(image.digest);
+  drivers::ContentDriver& content = host_.agent().resources().images.content();
+  for (const drivers::Blob& blob : blobs) {
+    SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest,
+                                                               ImageFolders::Check::content));
+    if (here) continue;
+    const ImageFolders::Fill fill = [&](drivers::Sink sink) {
+      return content.read(blob.digest, 0, std::move(sink));
+    };
+    SKEP_CO_TRY(co_await folders_.write(image.digest, blob, fill));
+  }
+  complete_.insert(image.digest);
+  co_return Status();
+}
+
+// The slower managers go on fetching after this has returned.
+asio::awaitable<Status> HeldImages::wait_for_majority(model::HeldImage image) {
+  rpc::KeepImageRequest request;
+  codec::encode(image, request.mutable_image());
+  const size_t needed = (others().size() + 1) / 2;  // besides this one
+  const auto answers =
+      ask_others(transport::Method::keep_image, request.SerializeAsString(), kKeepImageDeadline);
+  while (answers->replies.size() < needed) {
+    if (answers->replies.size() + answers->waiting < needed) {
+      co_return fail(ErrorKind::unavailable,
+                     "a majority of the managers must store the image" + answers->failures);
+    }
+    co_await answers->changed.changed();
+  }
+  co_return Status();
+}
+
+asio::awaitable<Result<model::HeldImage>> HeldImages::push(std::string name, std::string source) {
+  agent::Images& images = host_.agent().resources().images;
+  SKEP_CO_TRY_ASSIGN(const agent::Image local, co_await images.find(source));
+  SKEP_CO_TRY_ASSIGN(drivers::ImageManifest parts, co_await images.content().manifest(local.id));
+  if (static_cast<uint64_t>(parts.manifest.size) > ImageFolders::kPieceBytes) {
+    co_return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
+  }
+  const model::HeldImage image{.name = std::move(name),
+                               .digest = parts.manifest.digest,
+                               .media_type = parts.manifest.media_type,
+                               .manifest_size = parts.manifest.size,
+                               .size = local.size,
+                               .architecture = local.architecture,
+                               .pushed_at = base::wall_now()};
+  parts.blobs.push_back(parts.manifest);
+  reserve(image);
+  SKEP_CO_TRY(co_await copy_from_runtime(image, std::move(parts.blobs)));
+  SKEP_CO_TRY(manager_.require());
+  SKEP_CO_TRY(co_await wait_for_majority(image));
+  SKEP_CO_TRY(manager_.require());
+  manager::Write add = manager::AddImage{image};
+  SKEP_CO_TRY(co_await manager_->write(std::move(add)));
+  SKEP_CO_TRY(co_await manager_.fresh());  // the caller's next request may name the image
+  co_return image;
+}
+
+// --- following the list --------------------------------------------------------------------
+
+asio::awaitable<Status> HeldImages::fetch(model::HeldImage image, model::NodeId first) {
+  const async::NameLocks::Held turn = co_await locks_.hold(image.digest);
+  const bool suspect = suspect_.contains(image.digest);
+  if (!suspect && complete_.contains(image.digest)) co_return Status();
+  if (!state_.member()) co_return manager::manager_stopping();
+  const ImageFolders::Check check =
+      suspect ? ImageFolders::Check::content : ImageFolders::Check::name;
+  ImageDownload from(image, others(first), state_.credentials());
+  const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
+  Result<std::vector<drivers::Blob>> blobs = blobs_of_manifest(own.value_or(""), image.digest);
+  if (!blobs) blobs = co_await from.blobs();
+  if (!blobs) co_return fail(blobs.error());
+  for (const drivers::Blob& blob : *blobs) {
+    const ImageFolders::Check how =
+        blob.digest == image.digest ? ImageFolders::Check::content : check;
+    SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest, how));
+    if (here) continue;
+    complete_.erase(image.digest);
+    const ImageDownload::Store store = [&](drivers::Source source) {
+      return folders_.write(image.digest, blob, std::bind_front(&copy_pieces, std::move(source)));
+    };
+    SKEP_CO_TRY(co_await from.copy(blob, store));
+  }
+  suspect_.erase(image.digest);
+  complete_.insert(image.digest);
+  co_return Status();
+}
+
+asio::awaitable<Status> HeldImages::fetch_missing() {
+  Status outcome;
+  if (!manager_.store()) co_return outcome;
+  const store::Row<model::Cluster> cluster = manager_.store()->cluster();
+  for (const model::HeldImage& image : cluster->images) {
+    const Status fetched = co_await fetch(image, model::NodeId());
+    if (!fetched) outcome = fetched;
+  }
+  co_return outcome;
+}
+
+// A manager that is locked, or whose log has failed, has a list but can't read it.
+bool HeldImages::is_unwanted(const std::string& digest) const {
+  const store::Store* rows = manager_.store();
+  if (rows == nullptr && manager_.has_log()) return false;
+  if (const auto found = reserved_.find(digest); found != reserved_.end()) {
+    if (base::mono_time() < found->second.until) return false;
+  }
+  return rows == nullptr || !planner::find_held_image(rows->cluster()->images, "@" + digest);
+}
+
+asio::awaitable<Status> HeldImages::remove_unlisted() {
+  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> digests, co_await folders_.list());
+  const store::Store* rows = manager_.store();
+  if (!std::exchange(knew_list_, rows != nullptr) || rows == nullptr) {
+    const Reservation unknown{model::WallTime(), base::mono_time() + kReservationTime};
+    for (const std::string& digest : digests) reserved_.emplace(digest, unknown);
+  }
+  if (const store::Row<model::Cluster> cluster = rows ? rows->cluster() : nullptr) {
+    for (const model::HeldImage& image : cluster->images) {
+      const auto found = reserved_.find(image.digest);
+      if (found == reserved_.end()) continue;
+      const model::WallTime awaited = found->second.pushed_at;
+      if (awaited == model::WallTime() || awaited == image.pushed_at) reserved_.erase(found);
+    }
+  }
+  for (const std::string& digest : digests) {
+    if (!is_unwanted(digest)) continue;
+    SKEP_CO_TRY(co_await manager_.fresh());  // an old list may lack a newer push of the image
+    const async::NameLocks::Held turn = co_await locks_.hold(digest);
+    if (!is_unwanted(digest)) continue;
+    complete_.erase(digest);
+    suspect_.erase(digest);
+    SKEP_CO_TRY(co_await folders_.remove(digest));
+  }
+  const base::MonoTime now = base::mono_time();
+  std::erase_if(reserved_, [&](const auto& entry) { return entry.second.until < now; });
+  co_return Status();
+}
+
+void HeldImages::wake() {
+  outdated_ = true;
+  woken_.notify();
+}
+
+asio::awaitable<void> HeldImages::run() {
+  std::string last_error;
+  for (;;) {
+    outdated_ = false;
+    const Status removed = co_await remove_unlisted();
+    const Status fetched = co_await fetch_missing();
+    const Status& done = removed ? fetched : removed;
+    const std::string error = done ? "" : done.error().message;
+    if (!done && error != last_error) base::log_warning("images", error);
+    last_error = error;
+    if (outdated_) continue;
+    if (done && reserved_.empty()) {
+      co_await woken_.changed();
+    } else {
+      co_await woken_.changed_within(kImageRetryDelay);
+    }
+  }
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,204 @@
+// A job may refer to its coroutine's variables, because that waits for it even when cancelled.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/images/image_folders.hpp"
+
+#include <openssl/evp.h>
+#include <unistd.h>
+
+#include <array>
+#include <filesystem>
+
+namespace skep::membership {
+namespace {
+
+constexpr std::string_view kDigestPrefix = "sha256:";
+constexpr std::string_view kDigestDigits = "0123456789abcdef";
+// Twice the free space at which a manager stops taking writes (storage::SpaceLimits).
+constexpr uint64_t kSpareDiskBytes = 256 << 20;
+
+// Digests come from other machines, and become file names.
+Result<std::string> digits_of(const std::string& digest) {
+  if (digest.size() == kDigestPrefix.size() + 64 && digest.starts_with(kDigestPrefix) &&
+      digest.find_first_not_of(kDigestDigits, kDigestPrefix.size()) == std::string::npos) {
+    return digest.substr(kDigestPrefix.size());
+  }
+  return fail(ErrorKind::invalid, "a blob must be named by its SHA-256 digest");
+}
+
+}  // namespace
+
+BlobHash::BlobHash() : context_(EVP_MD_CTX_new(), &EVP_MD_CTX_free) {
+  const int done =
+      EVP_DigestInit_ex(static_cast<EVP_MD_CTX*>(context_.get()), EVP_sha256(), nullptr);
+  SKEP_ASSERT(done == 1, "SHA-256 is built into the library");
+}
+
+void BlobHash::add(std::string_view bytes) {
+  EVP_DigestUpdate(static_cast<EVP_MD_CTX*>(context_.get()), bytes.data(), bytes.size());
+}
+
+std::string BlobHash::digest() {
+  std::array<unsigned char, 32> bytes{};
+  EVP_DigestFinal_ex(static_cast<EVP_MD_CTX*>(context_.get()), bytes.data(), nullptr);
+  std::string text(kDigestPrefix);
+  for (const size_t byte : bytes) text += {kDigestDigits[byte >> 4], kDigestDigits[byte & 15]};
+  return text;
+}
+
+// A blob that is being written.
+struct ImageFolders::Output {
+  std::string path;
+  std::unique_ptr<storage::File> file;
+  uint64_t size = 0;
+  BlobHash hash;
+  Status written;
+};
+
+Result<std::string> ImageFolders::image_path(const std::string& image) const {
+  SKEP_TRY_ASSIGN(const std::string digits, digits_of(image));
+  return root_ + "/" + digits;
+}
+
+Result<std::string> ImageFolders::blob_path(const std::string& image,
+                                            const std::string& blob) const {
+  SKEP_TRY_ASSIGN(const std::string folder, image_path(image));
+  SKEP_TRY_ASSIGN(const std::string digits, digits_of(blob));
+  return folder + "/" + digits;
+}
+
+Status ImageFolders::make_image_folder(const std::string& path) {
+  if (access(path.c_str(), F_OK) == 0) return {};
+  for (const std::string& folder : {root_, path}) {
+    SKEP_TRY(files_->make_folder(folder));
+    SKEP_TRY(files_->sync_folder(storage::folder_of(folder)));
+  }
+  return {};
+}
+
+// Does nothing if no other image has the blob.
+Status ImageFolders::link_from_another_image(const std::string& path) {
+  const std::string folder = storage::folder_of(path);
+  SKEP_TRY(make_image_folder(folder));
+  SKEP_TRY_ASSIGN(const std::vector<std::string> others, files_->list(root_));
+  for (const std::string& other : others) {
+    const std::string twin = root_ + "/" + other + path.substr(folder.size());
+    if (link(twin.c_str(), path.c_str()) == 0) return files_->sync_folder(folder);
+  }
+  return {};
+}
+
+ImageFolders::Reply<std::vector<std::string>> ImageFolders::list() {
+  std::vector<std::string> images;
+  const std::function<Status()> job = [&]() -> Status {
+    if (access(root_.c_str(), F_OK) != 0) return {};
+    SKEP_TRY_ASSIGN(const std::vector<std::string> names, files_->list(root_));
+    for (const std::string& name : names) {
+      std::string digest = std::string(kDigestPrefix) + name;
+      if (digits_of(digest)) images.push_back(std::move(digest));
+    }
+    return {};
+  };
+  SKEP_CO_TRY(co_await disk_.run(job));
+  co_return images;
+}
+
+ImageFolders::Reply<std::string> ImageFolders::read(std::string image, std::string blob,
+                                                    uint64_t offset) {
+  SKEP_CO_TRY_ASSIGN(const std::string path, blob_path(image, blob));
+  std::string piece;
+  const std::function<Status()> job = [&]() -> Status {
+    SKEP_TRY_ASSIGN(const std::unique_ptr<storage::File> file, files_->open(path));
+    SKEP_TRY_ASSIGN(piece, file->read(offset, kPieceBytes));
+    return {};
+  };
+  SKEP_CO_TRY(co_await disk_.run(job));
+  co_return piece;
+}
+
+ImageFolders::Reply<bool> ImageFolders::find(std::string image, std::string blob, Check check) {
+  SKEP_CO_TRY_ASSIGN(const std::string path, blob_path(image, blob));
+  const std::function<Status()> look = [&]() -> Status {
+    if (access(path.c_str(), F_OK) == 0) return {};
+    check = Check::content;
+    return link_from_another_image(path);
+  };
+  SKEP_CO_TRY(co_await disk_.run(look));
+  if (check == Check::name) co_return true;
+  BlobHash hash;
+  for (uint64_t offset = 0;; offset += kPieceBytes) {
+    const Result<std::string> piece = co_await read(image, blob, offset);
+    if (!piece) break;  // what can't be read counts as damaged
+    hash.add(*piece);
+    if (piece->size() < kPieceBytes) break;
+  }
+  if (hash.digest() == blob) co_return true;
+  const std::function<Status()> discard = [&] { return files_->remove(path); };
+  SKEP_CO_TRY(co_await disk_.run(discard));
+  co_return false;
+}
+
+boost::asio::awaitable<bool> ImageFolders::append(Output& output, std::string piece) {
+  const std::function<Status()> job = [&] {
+    output.hash.add(piece);
+    return output.file->write(output.size, piece);
+  };
+  output.written = co_await disk_.run(job);
+  output.size += piece.size();
+  co_return output.written.has_value();
+}
+
+ImageFolders::Reply<void> ImageFolders::write_and_rename(Output& output, std::string path,
+                                                         std::string digest, Fill fill) {
+  const drivers::Sink sink = [&](std::string piece) { return append(output, std::move(piece)); };
+  const Status filled = co_await fill(sink);
+  SKEP_CO_TRY(Status(output.written));
+  if (!filled) co_return filled;
+  if (output.hash.digest() != digest) {
+    co_return fail(ErrorKind::invalid, "blob " + digest + " is damaged");
+  }
+  const std::function<Status()> job = [&]() -> Status {
+    SKEP_TRY(output.file->sync());
+    SKEP_TRY(files_->rename(output.path, path));
+    return files_->sync_folder(storage::folder_of(path));
+  };
+  co_return co_await disk_.run(job);
+}
+
+// After a crash or a cancellation the partial file stays, until the next write or the removal.
+ImageFolders::Reply<void> ImageFolders::write(std::string image, drivers::Blob blob, Fill fill) {
+  SKEP_CO_TRY_ASSIGN(const std::string path, blob_path(image, blob.digest));
+  Output output;
+  output.path = storage::folder_of(path) + "/partial";
+  const std::function<Status()> create = [&]() -> Status {
+    SKEP_TRY(make_image_folder(storage::folder_of(path)));
+    SKEP_TRY(files_->remove(output.path));
+    SKEP_TRY_ASSIGN(const uint64_t room, files_->free_bytes(root_));
+    if (room < kSpareDiskBytes + static_cast<uint64_t>(blob.size)) {
+      return fail(ErrorKind::exhausted, "the disk of " + root_ + " is too full for the image");
+    }
+    SKEP_TRY_ASSIGN(output.file, files_->create(output.path));
+    return {};
+  };
+  SKEP_CO_TRY(co_await disk_.run(create));
+  const Status written = co_await write_and_rename(output, path, blob.digest, std::move(fill));
+  if (written) co_return written;
+  const std::function<Status()> discard = [&] {
+    output.file.reset();
+    return files_->remove(output.path);
+  };
+  SKEP_CO_TRY(co_await disk_.run(discard));
+  co_return written;
+}
+
+ImageFolders::Reply<void> ImageFolders::remove(std::string image) {
+  SKEP_CO_TRY_ASSIGN(const std::string path, image_path(image));
+  const std::function<Status()> job = [&]() -> Status {
+    std::error_code error;
+    std::filesystem::remove_all(path, error);
+    if (error) return fail(ErrorKind::unavailable, path + ": " + error.message());
+    return {};
+  };
+  co_return co_await disk_.run(job);
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,77 @@
+// The files of the images that a manager holds: ROOT/IMAGE/BLOB, both named by their digests.
+//
+// A blob that several images have is one file with several links, so removing an image's folder
+// frees exactly what no other image needs. A blob gets its name only after its digest was checked
+// and its bytes are on the disk. Only the owner can enter the folders.
+//
+// Runs on the loop. The disk is used on another thread, one piece at a time. Only one coroutine may
+// change an image at a time. Errors: invalid for a malformed digest; those of storage::FileSystem.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/drivers/content_driver.hpp"
+#include "daemon/storage/file_system.hpp"
+
+namespace skep::membership {
+
+// Computes a digest of the form "sha256:HEX".
+class BlobHash {
+ public:
+  BlobHash();
+  void add(std::string_view bytes);
+  // Call once.
+  std::string digest();
+
+ private:
+  std::shared_ptr<void> context_;  // OpenSSL's
+};
+
+class ImageFolders {
+ public:
+  template <class T>
+  using Reply = boost::asio::awaitable<Result<T>>;
+  // Gives all bytes of a blob to the sink.
+  using Fill = std::function<Reply<void>(drivers::Sink)>;
+  // How closely find() looks at a blob that the image already has.
+  enum class Check : uint8_t { name, content };
+
+  static constexpr size_t kPieceBytes = 256 * 1024;
+
+  // `root` is made by the first write; its parent exists.
+  explicit ImageFolders(std::string root) : root_(std::move(root)) {}
+
+  // The digests of the images, complete or not.
+  Reply<std::vector<std::string>> list();
+  // kPieceBytes from `offset` on, or fewer at the end of the blob.
+  Reply<std::string> read(std::string image, std::string blob, uint64_t offset);
+  // Whether the image has the blob. Takes a missing one from another image, and removes a damaged one.
+  Reply<bool> find(std::string image, std::string blob, Check check);
+  // Errors: those of `fill`; invalid if the bytes have another digest; exhausted if they would take
+  // the space that the raft log needs.
+  Reply<void> write(std::string image, drivers::Blob blob, Fill fill);
+  Reply<void> remove(std::string image);
+
+ private:
+  struct Output;
+
+  Result<std::string> image_path(const std::string& image) const;
+  Result<std::string> blob_path(const std::string& image, const std::string& blob) const;
+  // These block.
+  Status make_image_folder(const std::string& path);
+  Status link_from_another_image(const std::string& path);
+
+  boost::asio::awaitable<bool> append(Output& output, std::string piece);
+  Reply<void> write_and_rename(Output& output, std::string path, std::string digest, Fill fill);
+
+  std::string root_;
+  std::unique_ptr<storage::FileSystem> files_ = storage::machine_files();
+  async::BlockingWork disk_;
+};
+
+}  // namespace skep::membership

@@ -1,0 +1,89 @@
+// Only the blobs that the runtime lacks are copied.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/images/image_pull.hpp"
+
+#include <filesystem>
+
+#include "core/model/codec/codec.hpp"
+#include "daemon/transport/node_rpc.pb.h"
+
+namespace skep::membership {
+namespace {
+
+constexpr std::chrono::seconds kFindImageDeadline{2};
+
+}  // namespace
+
+std::vector<std::string> ImagePull::sources() const {
+  const model::NodeId self = state_.identity().node;
+  const std::vector<agent::ManagerAddress>& managers = addresses_.get().managers;
+  std::vector<std::string> order;
+  for (size_t i = 0; i < managers.size(); ++i) {
+    const agent::ManagerAddress& one = managers[(self.bits.low % 1024 + i) % managers.size()];
+    if (one.node == self) {
+      order.insert(order.begin(), own_address(addresses_.get().listen_address));
+    } else {
+      order.push_back(one.address);
+    }
+  }
+  return order;
+}
+
+asio::awaitable<Status> ImagePull::download(model::HeldImage image,
+                                            agent::OnPullProgress progress) {
+  const async::NameLocks::Held turn = co_await turns_.hold(std::string());
+  if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
+  drivers::ContentDriver& content = host_.agent().resources().images.content();
+  ImageDownload from(std::move(image), sources(), state_.credentials());
+  SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs());
+  if (progress) {
+    from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {
+      progress({blob.digest, bytes < blob.size ? "Downloading" : "Download complete",
+                static_cast<uint64_t>(bytes), static_cast<uint64_t>(blob.size)});
+    };
+  }
+  for (const drivers::Blob& blob : blobs) {
+    const std::vector<std::string> wanted(1, blob.digest);
+    SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> present, co_await content.stat(wanted));
+    if (!present.empty()) continue;
+    const ImageDownload::Store store = [&](drivers::Source source) {
+      return content.write(blob.digest, std::move(source));
+    };
+    SKEP_CO_TRY(co_await from.copy(blob, store));
+  }
+  co_return Status();
+}
+
+asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageReference name,
+                                                               agent::OnPullProgress progress) {
+  if (!state_.member()) {
+    // A restarted daemon resumes its tasks before its membership.
+    std::error_code ignored;
+    const bool joined = std::filesystem::exists(addresses_.path(), ignored);
+    co_return joined ? agent::HeldByManagers::unknown : agent::HeldByManagers::no;
+  }
+  if (!name.digest.empty()) name.tag.clear();  // the runtime stores it under the digest alone
+  rpc::FindImageRequest request;
+  request.set_reference(name.full());
+  const Result<std::string> answer = co_await session_.call(
+      transport::Method::find_image, request.SerializeAsString(), kFindImageDeadline);
+  // A leader that lacks the method is too old to hold images.
+  if (!answer && answer.error().kind == ErrorKind::unimplemented) {
+    co_return agent::HeldByManagers::no;
+  }
+  rpc::FindImageReply reply;
+  if (!answer || !reply.ParseFromString(*answer)) co_return agent::HeldByManagers::unknown;
+  if (!reply.has_image()) co_return agent::HeldByManagers::no;
+  SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(reply.image()));
+  SKEP_CO_TRY(co_await download(image, std::move(progress)));
+  drivers::ContentDriver& content = host_.agent().resources().images.content();
+  const Status named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
+  // A blob that was here may have gone with another image meanwhile. The next attempt copies it.
+  if (!named && named.error().kind == ErrorKind::not_found) {
+    co_return fail(ErrorKind::unavailable, named.error().message);
+  }
+  if (!named) co_return fail(named.error());
+  co_return agent::HeldByManagers::yes;
+}
+
+}  // namespace skep::membership

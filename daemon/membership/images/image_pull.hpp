@@ -1,0 +1,46 @@
+// Brings an image that the managers hold into this node's runtime.
+//
+// Before each pull, the node asks the leader in its session whether the name is held. The blobs come
+// from any manager, straight into the runtime, which checks their digests. Nothing listens on the
+// node, so its local users can't read them. A node downloads one image at a time: it may have only
+// a few connections, and a layer that two images share then travels once.
+//
+// Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/image_reference.hpp"
+#include "daemon/base/async/name_locks.hpp"
+#include "daemon/membership/images/image_download.hpp"
+#include "daemon/membership/node_session.hpp"
+
+namespace skep::membership {
+
+class ImagePull {
+ public:
+  // The references must outlive this object.
+  ImagePull(asio::any_io_executor loop, const State& state, const AddressBook& addresses,
+            TaskHost& host, NodeSession& session)
+      : state_(state),
+        addresses_(addresses),
+        host_(host),
+        session_(session),
+        turns_(std::move(loop)) {}
+
+  // See agent::PullFromManagers.
+  asio::awaitable<Result<agent::HeldByManagers>> pull(model::ImageReference name,
+                                                      agent::OnPullProgress progress);
+
+ private:
+  asio::awaitable<Status> download(model::HeldImage image, agent::OnPullProgress progress);
+  // The managers' addresses, in an order that spreads the nodes over them.
+  std::vector<std::string> sources() const;
+
+  const State& state_;
+  const AddressBook& addresses_;
+  TaskHost& host_;
+  NodeSession& session_;
+  async::NameLocks turns_;
+};
+
+}  // namespace skep::membership
