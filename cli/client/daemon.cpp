@@ -116,11 +116,19 @@ Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const
   return exchange(Method::post, path, bytes, options);
 }
 
+Result<Json> Daemon::upload_file(std::string_view path, int file) const {
+  RequestOptions options;
+  options.timeout = kNoTimeout;
+  options.headers.push_back({"Content-Type", "application/octet-stream"});
+  options.body_file = file;
+  return exchange(Method::post, path, {}, options);
+}
+
 Result<int> remove_each(const Daemon& daemon, const std::string& path,
-                        const std::vector<std::string>& names) {
+                        const std::vector<std::string>& names, const std::string& query) {
   std::string failures;
   for (const std::string& name : names) {
-    const Result<Json> gone = daemon.del(path + "/" + url_escape(name));
+    const Result<Json> gone = daemon.del(path + "/" + url_escape(name) + query);
     if (gone) {
       std::printf("%s\n", name.c_str());
     } else {

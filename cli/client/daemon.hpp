@@ -48,6 +48,8 @@ class Daemon {
   Status download(std::string_view path, const Json& body, const ChunkSink& sink) const;
   // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
+  // The same for all that can be read from `file`, which isn't held in memory.
+  Result<Json> upload_file(std::string_view path, int file) const;
 
   const EngineClient& client() const { return client_; }
 
@@ -72,7 +74,7 @@ struct Session {
 // Deletes each of `names` under `path` ("/services") and prints the names of those that are gone.
 // Goes on after a failure, and then fails with all their messages. Returns the exit code.
 Result<int> remove_each(const Daemon& daemon, const std::string& path,
-                        const std::vector<std::string>& names);
+                        const std::vector<std::string>& names, const std::string& query = "");
 
 // ["name=web", "label=a=b"] as the API's `filters` value, escaped: "{"name":{"web":true}}". Fails
 // for one without "=".

@@ -8,6 +8,7 @@
 #include "cli/client/engine_client.hpp"
 
 #include <curl/curl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
@@ -77,6 +78,13 @@ size_t on_body(char* data, size_t size, size_t count, void* context) {
   }
   exchange.response.body.append(chunk);
   return chunk.size();
+}
+
+size_t on_upload(char* data, size_t size, size_t count, void* context) {
+  const int file = static_cast<const RequestOptions*>(context)->body_file;
+  ssize_t got = 0;
+  while ((got = ::read(file, data, size * count)) < 0 && errno == EINTR) continue;
+  return got < 0 ? size_t{CURL_READFUNC_ABORT} : static_cast<size_t>(got);
 }
 
 const char* name_of(Method method) {
@@ -212,7 +220,14 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   CURL* const curl = handle.get();
   curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
   if (!socket_path_.empty()) curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, socket_path_.c_str());
-  set_method(curl, method, body);
+  if (options.body_file < 0) {
+    set_method(curl, method, body);
+  } else {  // of unknown length, so it is sent in chunks
+    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, name_of(method));
+    curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+    curl_easy_setopt(curl, CURLOPT_READFUNCTION, on_upload);
+    curl_easy_setopt(curl, CURLOPT_READDATA, &options);
+  }
   curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
   curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
   curl_easy_setopt(curl, CURLOPT_HEADERDATA, &exchange);

@@ -40,6 +40,8 @@ struct RequestOptions {
   std::vector<Header> headers;
   // Covers the whole exchange, up to the last response byte. Zero means no limit (logs --follow).
   std::chrono::milliseconds timeout{60'000};
+  // A descriptor from which a POST's body is read, until its end. Negative: none.
+  int body_file = -1;
 };
 
 // Receives the next chunk of a streamed response, on the calling thread. Returning `false` ends the

@@ -9,6 +9,7 @@
 #include "cli/client/registry_login.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/commands/held_images.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
@@ -36,10 +37,17 @@ struct ImageListOptions {
   ListingOptions listing;
   bool all = false;
   bool no_trunc = false;
+  bool cluster = false;
   Words filters;
 };
 
 Result<int> list(const ImageListOptions& options, const Words& words, const Session& session) {
+  if (options.cluster) {
+    if (words.empty() && options.filters.empty()) {
+      return list_held_images(options.listing, options.no_trunc, session);
+    }
+    return fail(ErrorKind::invalid, "--cluster takes no name and no filter");
+  }
   Words wanted = options.filters;
   if (!words.empty()) wanted.push_back("reference=" + words[0]);
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(wanted));
@@ -195,6 +203,7 @@ void add_list(const Command& parent, std::string_view name, const Session& sessi
   command.flag("-a,--all", options.all, "Show all images (default hides intermediate images)");
   command.flag("-q,--quiet", options.listing.quiet, "Only show image IDs");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
+  command.flag("--cluster", options.cluster, "List the images that the managers hold");
   command.filters(options.filters);
   command.text("--format", options.listing.format, "string",
                "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
@@ -217,6 +226,7 @@ void add_remove(const Command& parent, std::string_view name, const Session& ses
   struct Options {
     bool force = false;
     bool no_prune = false;
+    bool cluster = false;
   };
   const Command command =
       parent.command(name, "Remove one or more images",
@@ -224,8 +234,12 @@ void add_remove(const Command& parent, std::string_view name, const Session& ses
   Options& options = command.own<Options>();
   command.flag("-f,--force", options.force, "Force removal of the image");
   command.flag("--no-prune", options.no_prune, "Do not delete untagged parents");
-  command.run(
-      [&](const Words& names) { return remove(options.force, options.no_prune, names, session); });
+  command.flag("--cluster", options.cluster, "Remove images that the managers hold");
+  command.run([&](const Words& names) -> Result<int> {
+    if (!options.cluster) return remove(options.force, options.no_prune, names, session);
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    return remove_each(daemon, kHeldImagesPath, names, options.force ? "?force=1" : "");
+  });
 }
 
 }  // namespace
@@ -235,9 +249,10 @@ void add_image_commands(Command root, const Session& session) {
   add_pull(root, session);
   add_remove(root, "rmi", session);
   const Command group = root.group("image", "Manage images");
-  group.leave_to_docker("build history import load prune push save tag");
+  group.leave_to_docker("build history import load prune save tag");
   add_list(group, "ls", session);
   add_pull(group, session);
+  add_image_push(group, session);
   add_remove(group, "rm", session);
   add_inspect_of(group, "image", session);
 }

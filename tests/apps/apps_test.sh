@@ -9,4 +9,5 @@ else
   echo "skipped: Traefik, so the load goes to nginx. \`./dev test\` fetches it from conda-forge if micromamba is installed"
 fi
 playground_up >/dev/null
+export -f stop_registry fail
 python3 "$(dirname "$0")/scenes.py" "$@"

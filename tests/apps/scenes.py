@@ -16,7 +16,7 @@ import sys
 import time
 
 from images import push
-from playground import NODES, PREFIX, Reality, container_id, folder, playground, wait_until
+from playground import NODES, PREFIX, SKEP, Reality, container_id, folder, playground, wait_until
 from stack import (ENTRANCE, HAS_TRAEFIK, PORT, SERVICES, VARIABLES, Visitor, deploy, docker, run_in, show_state, tasks,
                    wait_until_serving)
 from traffic import address_of, converged, differs, expect, get, replicas, wait_for_nodes
@@ -249,6 +249,22 @@ def the_database_outlasts_a_short_loss_of_its_link():
     wait_until_serving()
     expect("the database's task", tasks()["site_db"], before["site_db"])
     visitor.expect_notes_kept()
+
+
+@scene
+def a_new_build_reaches_all_nodes_without_a_registry():
+    """The registry stays stopped, so only the last scene may follow."""
+    push("notes", "notes:local", files={"/app/build": "pushed"})
+    docker("pull notes:local")
+    archive = f"{folder(1)}/notes.tar"
+    docker("save -o", archive, "notes:local")
+    subprocess.run(["bash", "-c", "stop_registry"], check=True)
+    subprocess.run([SKEP, "-H", f"unix://{folder(1)}/skep.sock", "image", "push", "-i", archive, "private/notes"], check=True)
+    docker("service create -d --name pushed --replicas 3 --replicas-max-per-node 1 --no-healthcheck --stop-grace-period 0s "
+           "private/notes sleep 1000")
+    builds = {one.node: docker("exec", one.hostname, "cat", "/app/build", node=one.node) for one in converged("pushed")}
+    expect("the build on each node", builds, dict.fromkeys(NODES, "pushed"))
+    docker("service rm pushed")
 
 
 @scene

@@ -82,6 +82,15 @@ at() {
 # web NODE-ADDRESS-AND-PATH: an HTTP GET from another machine on the nodes' network.
 web() { ip netns exec skep-net curl -sS --max-time 3 "http://$1"; }
 
+# Ends the playground's registry for good.
+stop_registry() {
+  local pid
+  for pid in $(ip netns pids skep-net); do
+    if grep -qsF "$SKEP_PLAYGROUND_DIR/registry/config.yml" "/proc/$pid/cmdline"; then kill -KILL "$pid" && return; fi
+  done
+  fail "the registry isn't running"
+}
+
 # After a failure, copies the nodes' logs to SKEP_KEEP_LOGS, if set. Copy errors are printed but don't change the test's
 # result.
 keep_logs() {

@@ -1,0 +1,130 @@
+// An archive is streamed from its source to the manager, and never stored here.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/commands/held_images.hpp"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "cli/clock.hpp"
+#include "cli/values.hpp"
+#include "core/model/image_reference.hpp"
+#include "core/model/time_text.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
+
+struct ImagePushOptions {
+  std::optional<std::string> input;
+  std::optional<std::string> from;
+};
+
+// Returns false if the reader has gone.
+bool send_whole_chunk(int socket, std::string_view chunk) {
+  while (!chunk.empty()) {
+    const ssize_t sent = ::send(socket, chunk.data(), chunk.size(), MSG_NOSIGNAL);
+    if (sent < 0 && errno != EINTR) return false;
+    if (sent > 0) chunk.remove_prefix(static_cast<size_t>(sent));
+  }
+  return true;
+}
+
+Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
+                              const std::string& address, const std::string& name) {
+  SKEP_TRY_ASSIGN(const Daemon engine, Daemon::open(address));
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+    return fail(ErrorKind::internal, std::string("socketpair: ") + std::strerror(errno));
+  }
+  Descriptor reader(ends[0]);
+  Status saved;
+  std::thread saving([&] {
+    const Descriptor writer(ends[1]);
+    saved = engine.stream("/images/get?names=" + url_escape(name), [&](std::string_view chunk) {
+      return send_whole_chunk(writer.get(), chunk);
+    });
+  });
+  Result<Json> pushed = daemon.upload_file(path, reader.get());
+  reader.reset();
+  saving.join();
+  if (!saved) return fail(saved.error().within("reading the image from " + address));
+  return pushed;
+}
+
+// `name` has a tag: without one, Docker would save all of the repository's.
+Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
+                              const std::string& name) {
+  const std::string path = std::string(kHeldImagesPath) + "/" + url_escape(name);
+  const std::string with_archive = path + "?load=1";
+  if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
+  if (options.input) {
+    const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
+    if (file) return daemon.upload_file(with_archive, file.get());
+    return fail(ErrorKind::invalid, "can't open " + *options.input + ": " + std::strerror(errno));
+  }
+  const bool has_docker = ::access(kLocalDockerSocket, F_OK) == 0;
+  const std::string from = options.from.value_or(has_docker ? kLocalDockerSocket : "manager");
+  if (from == "manager") return daemon.post_without_timeout(path);
+  return push_from_engine(daemon, with_archive, from, name);
+}
+
+}  // namespace
+
+void add_image_push(const Command& group, const Session& session) {
+  const Command command = group.command("push", "Give an image to the managers, for all nodes",
+                                        {.usage = "NAME[:TAG]", .min = 1, .max = 1});
+  ImagePushOptions& options = command.own<ImagePushOptions>();
+  command.text("-i,--input", options.input, "string",
+               "Read an archive as `docker save` writes it (- for standard input)");
+  command.text("--from", options.from, "string",
+               "A Docker socket, or 'manager' for the manager's own image (default: "
+               "/var/run/docker.sock if it exists, else manager)");
+  command.run([&](const Words& words) -> Result<int> {
+    if (options.input && options.from) {
+      return fail(ErrorKind::invalid, "--input and --from exclude each other");
+    }
+    SKEP_TRY(model::parse_image_reference(words[0]));
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    const std::string name = model::familiar_image_name(model::full_image_name(words[0]));
+    SKEP_TRY_ASSIGN(const Json pushed, push_to_managers(daemon, options, name));
+    std::printf("%s@%s\n", text_at(pushed, "/Name").c_str(), text_at(pushed, "/Digest").c_str());
+    return 0;
+  });
+}
+
+Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json images, daemon.get(kHeldImagesPath));
+  std::vector<Json> rows;
+  for (const Json& image : images) {
+    const std::string name = text_at(image, "/Name");
+    const std::string digest = text_at(image, "/Digest");
+    const auto pushed_at = model::parse_time(text_at(image, "/PushedAt")).value_or(now());
+    Json& row = rows.emplace_back();
+    row["ID"] = name + "@" + digest;
+    row["Name"] = image.value("Replaced", false) ? name + " (replaced)" : name;
+    row["Digest"] = no_trunc ? digest : short_id(digest);
+    row["Pushed"] = human_duration(now() - pushed_at) + " ago";
+    row["Size"] = format_decimal_bytes(static_cast<uint64_t>(integer_at(image, "/Size")));
+    row["Copies"] = std::to_string(integer_at(image, "/Copies")) + "/" +
+                    std::to_string(integer_at(image, "/Managers"));
+  }
+  const std::vector<Column> columns = {{"NAME", "Name"},
+                                       {"DIGEST", "Digest"},
+                                       {"PUSHED", "Pushed"},
+                                       {"SIZE", "Size"},
+                                       {"COPIES", "Copies"}};
+  SKEP_TRY(print_listing(columns, rows, listing));
+  return 0;
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,18 @@
+// The images that the managers hold: `skep image push`, and `--cluster` of `image ls` and `image rm`.
+//
+// The functions return the exit code.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "cli/commands/commands.hpp"
+#include "cli/output/listing.hpp"
+
+namespace skep::cli {
+
+inline constexpr char kHeldImagesPath[] = "/skep/v1/images";
+
+void add_image_push(const Command& group, const Session& session);
+
+Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Session& session);
+
+}  // namespace skep::cli
