@@ -8,6 +8,7 @@
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
+find_package(LibArchive REQUIRED)
 find_program(SKEP_PROTOC protoc REQUIRED)
 
 set(containerd_api github.com/containerd/containerd/api)
@@ -20,7 +21,7 @@ set(proto_names)
 set(proto_generated)
 foreach(name
     types/descriptor types/mount types/metrics types/task/task events/task
-    services/containers/v1/containers services/content/v1/content services/events/v1/events
+    services/containers/v1/containers services/content/v1/content services/diff/v1/diff services/events/v1/events
     services/images/v1/images services/leases/v1/leases services/snapshots/v1/snapshots
     services/tasks/v1/tasks services/version/v1/version)
   set(proto ${containerd_api}/${name}.proto)
@@ -76,11 +77,12 @@ skep_add_plugin(runtime-containerd
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_common.cpp populate_record.cpp populate_view.cpp record.cpp registries.cpp registry_client.cpp
-  registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp)
+  registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp
+  blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp unpack.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
-  PkgConfig::SKEP_CRYPTO CURL::libcurl Threads::Threads ${CMAKE_DL_LIBS})
+  PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
 add_executable(skep-log skep_log/main.c skep_log/children.c skep_log/line.c skep_log/sink.c)

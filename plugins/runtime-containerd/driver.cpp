@@ -20,6 +20,7 @@
 #include "runtime-containerd/registries.hpp"
 #include "runtime-containerd/rpc.hpp"
 #include "runtime-containerd/sweep.hpp"
+#include "runtime-containerd/transfers.hpp"
 #include "schema_members.hpp"
 #include "skep/cpp/driver.hpp"
 #include "skep/runtime.h"
@@ -46,7 +47,8 @@ struct Session {
         containers(rpc, config, leases, store, monitor),
         execs(rpc, containers),
         images(rpc, leases, store),
-        registries(rpc, config),
+        registries(rpc, config, store),
+        transfers(rpc, config, leases, store),
         sweep([this](bool may_wait) { containers.clean_up(may_wait); },
               [this] { return monitor.health().healthy; }, std::move(log)) {}
   // Stop the callbacks first, because they use all the members below. Closing the connection also
@@ -77,6 +79,7 @@ struct Session {
   Execs execs;
   Images images;
   Registries registries;
+  Transfers transfers;
   Sweep sweep;  // last: its thread uses the others
 };
 
@@ -161,6 +164,17 @@ class ContainerdDriver final : public sdk::Driver {
   }
   void image_login(Call call) {
     hold(std::move(call), [this](HeldPtr held) { session_->registries.login(held); });
+  }
+
+  json content_stat(const json& request) { return session().transfers.stat(request); }
+  json content_manifest(const json& request) { return session().transfers.manifest(request); }
+  json content_space(const json&) { return session().transfers.space(); }
+  template <json (Transfers::*Transfer)(const Held&)>
+  void transfer(Call call) {
+    hold(std::move(call), [this](HeldPtr held) { accepting().transfers.start(held, Transfer); });
+  }
+  void content_push(Call call) {
+    hold(std::move(call), [this](HeldPtr held) { session_->registries.push(held); });
   }
 
  private:
@@ -271,10 +285,22 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
                                                op<&Me::image_pull>,    op<&Me::image_inspect>,
                                                op<&Me::image_list>,    op<&Me::image_remove>,
                                                op<&Me::image_resolve>, op<&Me::image_login>};
+  static const skep_runtime_content_1 bytes = {sizeof bytes,
+                                               0,
+                                               op<&Me::content_stat>,
+                                               op<&Me::content_manifest>,
+                                               op<&Me::transfer<&Transfers::read>>,
+                                               op<&Me::transfer<&Transfers::write>>,
+                                               op<&Me::transfer<&Transfers::tag>>,
+                                               op<&Me::transfer<&Transfers::load>>,
+                                               op<&Me::transfer<&Transfers::save>>,
+                                               op<&Me::content_push>,
+                                               op<&Me::content_space>};
   if (id == SKEP_BASE_1) return &base;
   if (id == SKEP_RUNTIME_1) return &runtime;
   if (id == SKEP_RUNTIME_EXEC_1) return &exec;
   if (id == SKEP_RUNTIME_IMAGES_1) return &images;
+  if (id == SKEP_RUNTIME_CONTENT_1) return &bytes;
   return nullptr;
 }
 
@@ -283,7 +309,7 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
 }  // namespace skep::containerd
 
 #define SKEP_CONTAINERD_INTERFACES \
-  "skep.base/1 skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1"
+  "skep.base/1 skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1 skep.runtime.content/1"
 
 SKEP_DECLARE_NOTE("runtime-containerd", "0.1.0", SKEP_CONTAINERD_INTERFACES);
 

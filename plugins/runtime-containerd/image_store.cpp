@@ -1,14 +1,13 @@
-// Reads manifests and configs. If an index has no entry for this machine, the error lists its
-// platforms. Attestation entries ("unknown/unknown") are skipped like any other platform.
+// Reads manifests and configs. A document with a member of the wrong type is refused here, so that
+// no later reader trips over it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_store.hpp"
-
-#include <sys/utsname.h>
 
 #include <algorithm>
 
 #include "github.com/containerd/containerd/api/services/content/v1/content.pb.h"
 #include "github.com/containerd/containerd/api/services/images/v1/images.pb.h"
+#include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/text.hpp"
 
 namespace skep::containerd {
@@ -18,46 +17,7 @@ namespace images = ::containerd::services::images::v1;
 
 namespace {
 
-constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
-constexpr int kIndexDepthMax = 4;               // an index may name an index
 constexpr size_t kCacheEntriesMax = 4096;
-
-std::string own_architecture() {
-  utsname about{};
-  uname(&about);
-  const std::string machine = about.machine;
-  if (machine == "x86_64") return "amd64";
-  if (machine == "aarch64") return "arm64";
-  if (machine.starts_with("armv")) return "arm";
-  if (machine == "i686" || machine == "i386") return "386";
-  return machine;  // riscv64, ppc64le and s390x have the same name on both sides
-}
-
-// The digests of the manifests for this machine's architecture. There are several if the image has
-// variants, such as amd64/v3.
-std::vector<std::string> own_manifests(const sdk::json& index) {
-  const std::string architecture = own_architecture();
-  std::vector<std::string> digests;
-  std::string offered;
-  for (const sdk::json& entry : index.at("manifests")) {
-    const sdk::json platform = entry.value("platform", sdk::json::object());
-    const std::string os = platform.value("os", std::string("linux"));
-    const std::string machine = platform.value("architecture", architecture);
-    if (os == "linux" && machine == architecture) digests.push_back(entry.at("digest"));
-    offered += (offered.empty() ? "" : ", ") + os + "/" + machine;
-  }
-  if (!digests.empty()) return digests;
-  throw sdk::Failure(SKEP_E_NOTFOUND, "the image has no version for linux/" + architecture +
-                                          ", only for: " + offered);
-}
-
-std::string chain_of(const std::vector<std::string>& diff_ids) {
-  std::string chain;
-  for (const std::string& diff_id : diff_ids) {
-    chain = chain.empty() ? diff_id : sha256_digest(chain + " " + diff_id);
-  }
-  return chain;
-}
 
 // Builders write null for what is unset, in the configuration and in its member "config". Deeper
 // down, keys are the user's and stay.
@@ -69,7 +29,25 @@ void drop_nulls(sdk::json& config) {
   }
 }
 
+Blob blob_of(const sdk::json& descriptor) {
+  return {descriptor.at("digest").get<std::string>(), descriptor.value("size", int64_t{0}),
+          descriptor.value("mediaType", "")};
+}
+
 }  // namespace
+
+std::string chain_id(const std::string& parent, const std::string& diff_id) {
+  return parent.empty() ? diff_id : sha256_digest(parent + " " + diff_id);
+}
+
+void check_complete(Rpc& rpc, const ImageFacts& image) {
+  for (const Blob& blob : image.blobs) {
+    const std::optional<int64_t> size = blob_size(rpc, blob.digest);
+    if (!size) throw sdk::Failure(SKEP_E_NOTFOUND, "the image lacks its blob " + blob.digest);
+    if (*size == blob.size) continue;
+    throw sdk::Failure(SKEP_E_INVALID, "the image's manifest has a wrong size for " + blob.digest);
+  }
+}
 
 const sdk::json& ImageFacts::run_config() const {
   static const sdk::json nothing = sdk::json::object();
@@ -98,7 +76,7 @@ std::string ImageStore::read_content(const std::string& digest) {
       [state](RpcStatus status) { state->promise.set_value(std::move(status)); });
   throw_if_failed(done.get());
   if (sha256_digest(state->bytes) != digest) {
-    throw sdk::Failure(SKEP_E_INTERNAL, "content " + digest + " is damaged or too long");
+    throw sdk::Failure(SKEP_E_INVALID, "content " + digest + " is damaged or too long");
   }
   return std::move(state->bytes);
 }
@@ -124,19 +102,28 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
       throw sdk::Failure(SKEP_E_INVALID, "the image " + target_digest + " has no manifest");
     }
     const std::string bytes = read_first_present(digests);
-    manifest = sdk::json::parse(bytes);
-    facts->size = static_cast<int64_t>(bytes.size());
+    manifest = parse_document(bytes);
+    facts->manifest = {sha256_digest(bytes), static_cast<int64_t>(bytes.size()),
+                       manifest.value("mediaType", kOciManifestType)};
     if (!manifest.contains("config")) digests = own_manifests(manifest);
   }
-  facts->id = manifest.at("config").at("digest").get<std::string>();
-  const std::string config = read_content(facts->id);
-  facts->config = sdk::json::parse(config);
-  drop_nulls(facts->config);
-  facts->size += static_cast<int64_t>(config.size());
-  for (const sdk::json& layer : manifest.at("layers"))
-    facts->size += layer.value("size", int64_t{0});
-  facts->diff_ids = facts->config.at("rootfs").at("diff_ids").get<std::vector<std::string>>();
-  facts->chain_id = chain_of(facts->diff_ids);
+  // It becomes the value of an HTTP header.
+  if (facts->manifest.media_type.find_first_of("\r\n") != std::string::npos) {
+    throw sdk::Failure(SKEP_E_INVALID, "the image's manifest has an invalid media type");
+  }
+  facts->blobs.push_back(blob_of(manifest.at("config")));
+  for (const sdk::json& layer : manifest.at("layers")) facts->blobs.push_back(blob_of(layer));
+  facts->size = facts->manifest.size;
+  for (const Blob& blob : facts->blobs) facts->size += blob.size;
+  facts->id = facts->blobs.front().digest;
+  sdk::json& config = facts->config = parse_document(read_content(facts->id));
+  drop_nulls(config);
+  facts->created_at = config.value("created", "1970-01-01T00:00:00Z");
+  facts->platform = config.value("os", "linux") + "/" + config.value("architecture", "");
+  facts->diff_ids = config.at("rootfs").value("diff_ids", std::vector<std::string>());
+  for (const std::string& diff_id : facts->diff_ids) {
+    facts->chain_id = chain_id(facts->chain_id, diff_id);
+  }
   return facts;
 }
 
@@ -155,26 +142,33 @@ ImageFactsPtr ImageStore::facts(const std::string& target_digest) {
   return loaded;
 }
 
-ImageFactsPtr ImageStore::find(const std::string& reference) {
+std::optional<Blob> ImageStore::target_of(const std::string& reference) {
+  const auto target = [](const images::Image& image) {
+    return Blob{image.target().digest(), image.target().size(), image.target().media_type()};
+  };
   images::GetImageRequest request;
   request.set_name(normalise_reference(reference));
   auto started =
       rpc_.begin<images::GetImageResponse>("/containerd.services.images.v1.Images/Get", request);
   const RpcStatus status = started.status();
-  if (status.code == RpcCode::not_found) {
-    // An image that was imported, or pulled under another name, has no record for this one.
-    if (const size_t at = reference.find('@'); at != std::string::npos) {
-      images::ListImagesRequest list;
-      list.add_filters("target.digest==" + filter_quoted(reference.substr(at + 1)));
-      const auto same =
-          rpc_.call<images::ListImagesResponse>("/containerd.services.images.v1.Images/List", list);
-      if (same.images_size() > 0) return facts(reference.substr(at + 1));
-    }
-    throw sdk::Failure(SKEP_E_NOTFOUND, "No such image: " + reference);
-  }
-  throw_if_failed(status);
   // CRI's record under an image id points to the same manifest or index as the tag's.
-  return facts(started.reply().image().target().digest());
+  if (status.ok()) return target(started.reply().image());
+  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  // An image that was imported, or pulled under another name, has no record for this one.
+  const size_t at = reference.find('@');
+  if (at == std::string::npos) return std::nullopt;
+  images::ListImagesRequest list;
+  list.add_filters("target.digest==" + filter_quoted(reference.substr(at + 1)));
+  const auto same =
+      rpc_.call<images::ListImagesResponse>("/containerd.services.images.v1.Images/List", list);
+  if (same.images_size() == 0) return std::nullopt;
+  return target(same.images(0));
+}
+
+ImageFactsPtr ImageStore::find(const std::string& reference) {
+  const std::optional<Blob> target = target_of(reference);
+  if (!target) throw sdk::Failure(SKEP_E_NOTFOUND, "No such image: " + reference);
+  return facts(target->digest);
 }
 
 }  // namespace skep::containerd

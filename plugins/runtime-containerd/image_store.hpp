@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime-containerd/blobs.hpp"
 #include "runtime-containerd/rpc.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -21,11 +22,20 @@ struct ImageFacts {
   std::string chain_id;  // the committed snapshot of all its layers
   int64_t size = 0;      // bytes as pulled: manifest, config and layers
   std::vector<std::string> diff_ids;
+  Blob manifest;
+  std::vector<Blob> blobs;  // the config, then the layers
+  std::string platform;     // "linux/amd64"
+  std::string created_at;
   sdk::json config;  // the OCI config document
   // The document's "config" member: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;
 };
 using ImageFactsPtr = std::shared_ptr<const ImageFacts>;
+
+// The name of the snapshot that has one more layer than `parent`, which is empty for the first.
+std::string chain_id(const std::string& parent, const std::string& diff_id);
+// Throws Failure(SKEP_E_NOTFOUND) if the store lacks one of the image's blobs. Blocks.
+void check_complete(Rpc& rpc, const ImageFacts& image);
 
 class ImageStore {
  public:
@@ -33,6 +43,8 @@ class ImageStore {
   // By reference, in any of its spellings, or by image id. A digest matches under any name. Blocks. Throws Failure(SKEP_E_NOTFOUND)
   // "No such image: REF". [any-thread]
   ImageFactsPtr find(const std::string& reference);
+  // The manifest or index that find() would begin with, or nullopt. Blocks.
+  std::optional<Blob> target_of(const std::string& reference);
   // Looks up an image by the descriptor digest that its record points to. Blocks.
   ImageFactsPtr facts(const std::string& target_digest);
 

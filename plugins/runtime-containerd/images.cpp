@@ -208,6 +208,7 @@ std::vector<Images::Known> Images::all() {
     }
     Known& known = by_id[facts->id];
     known.facts = facts;
+    known.kept = known.kept || image.labels().count(kKeepLabel) > 0;
     known.records.push_back({image.name(), image.target().digest()});
   }
   std::vector<Known> result;
@@ -238,12 +239,13 @@ json Images::describe(const Known& known) {
   return {{"id", known.facts->id},
           {"tags", tags},
           {"digests", digests},
-          {"created_at", config.value("created", std::string("1970-01-01T00:00:00Z"))},
+          {"created_at", known.facts->created_at},
           {"size", known.facts->size},
           {"architecture", config.value("architecture", std::string())},
           {"os", config.value("os", std::string("linux"))},
           {"config", known.facts->run_config()},
-          {"layers", known.facts->diff_ids}};
+          {"layers", known.facts->diff_ids},
+          {"kept", known.kept}};
 }
 
 json Images::inspect(const json& request) {
@@ -300,6 +302,7 @@ json Images::remove(const json& request) {
   for (const Record& record : doomed) {
     images::DeleteImageRequest over;
     over.set_name(record.name);
+    over.set_sync(!other_tags && &record == &doomed.back());  // frees the space before the reply
     auto deleted = rpc_.begin<Empty>("/containerd.services.images.v1.Images/Delete", over);
     const RpcStatus status = deleted.status();
     if (status.code != RpcCode::not_found) throw_if_failed(status);

@@ -49,6 +49,7 @@ class Images {
   struct Known {
     ImageFactsPtr facts;
     std::vector<Record> records;
+    bool kept = false;
   };
   struct Progress;
 

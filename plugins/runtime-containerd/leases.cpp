@@ -5,7 +5,6 @@
 #include <google/protobuf/empty.pb.h>
 
 #include <ctime>
-#include <random>
 
 #include "github.com/containerd/containerd/api/services/leases/v1/leases.pb.h"
 #include "runtime-containerd/record.hpp"
@@ -22,12 +21,14 @@ constexpr const char* kContainerLabel = "io.skep.container";
 constexpr const char* kCreateMethod = "/containerd.services.leases.v1.Leases/Create";
 constexpr const char* kDeleteMethod = "/containerd.services.leases.v1.Leases/Delete";
 constexpr int kLifetimeS = 3600;  // longer than any create or pull may take
+constexpr int kTransferLifetimeS = 24 * 3600;
 
-leases::CreateRequest new_lease(const std::string& name, const std::string& node) {
+leases::CreateRequest new_lease(const std::string& name, const std::string& node,
+                                int lifetime_s = kLifetimeS) {
   leases::CreateRequest lease;
   lease.set_id(name);
   (*lease.mutable_labels())[kNodeLabel] = node;
-  (*lease.mutable_labels())["containerd.io/gc.expire"] = rfc3339(time(nullptr) + kLifetimeS, 0);
+  (*lease.mutable_labels())["containerd.io/gc.expire"] = rfc3339(time(nullptr) + lifetime_s, 0);
   return lease;
 }
 
@@ -35,6 +36,10 @@ leases::DeleteRequest deletion(const std::string& name) {
   leases::DeleteRequest request;
   request.set_id(name);
   return request;
+}
+
+std::string lease_for_blob(const std::string& digest) {
+  return "skep-blob-" + digest.substr(digest.find(':') + 1);
 }
 
 }  // namespace
@@ -73,8 +78,7 @@ bool Leases::end_for_container(const std::string& id) {
 }
 
 void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done) {
-  std::random_device random;
-  const std::string name = "skep-pull-" + std::to_string(random()) + "-" + std::to_string(random());
+  const std::string name = random_name("skep-pull");
   {
     const std::lock_guard lock(mutex_);
     held_.insert(name);
@@ -85,6 +89,45 @@ void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done
         if (!status.ok()) leave(name);
         done(std::move(status), name);
       });
+}
+
+void Leases::take_for_blob(const std::string& digest) {
+  const std::string name = lease_for_blob(digest);
+  const RpcStatus status =
+      rpc_.begin<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node)).status();
+  if (status.code != RpcCode::already_exists) throw_if_failed(status);
+  hold(name, "content", digest);
+}
+
+void Leases::end_for_blob(const std::string& digest) {
+  end(lease_for_blob(digest));
+}
+
+void Leases::hold(const std::string& name, const std::string& type, const std::string& id) {
+  leases::AddResourceRequest request;
+  request.set_id(name);
+  request.mutable_resource()->set_type(type);
+  request.mutable_resource()->set_id(id);
+  rpc_.call<Empty>("/containerd.services.leases.v1.Leases/AddResource", request);
+}
+
+Leases::Scoped::Scoped(Leases& owner) : owner_(owner), name_(random_name("skep-transfer")) {
+  {
+    const std::lock_guard lock(owner_.mutex_);
+    owner_.held_.insert(name_);
+  }
+  const leases::CreateRequest lease = new_lease(name_, owner_.config_.node, kTransferLifetimeS);
+  const RpcStatus status = owner_.rpc_.begin<leases::CreateResponse>(kCreateMethod, lease).status();
+  if (!status.ok()) owner_.leave(name_);
+  throw_if_failed(status);
+}
+
+// If the deletion fails, the lease is found later by its label.
+Leases::Scoped::~Scoped() {
+  leases::DeleteRequest request = deletion(name_);
+  request.set_sync(true);
+  owner_.rpc_.begin<Empty>(kDeleteMethod, request).status();
+  owner_.leave(name_);
 }
 
 void Leases::end(const std::string& name) {
@@ -140,7 +183,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
 // By default containerd collects after a hundred changes, which a quiet node may never reach. Deleting a lease can
 // request a collection. Nothing waits for the deletion, so use a lease that no create reuses.
 void Leases::collect_garbage() {
-  const std::string name = "skep-collect-" + std::to_string(std::random_device()());
+  const std::string name = random_name("skep-collect");
   rpc_.call<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node));
   leases::DeleteRequest request = deletion(name);
   request.set_sync(true);

@@ -1,4 +1,4 @@
-// The driver's leases, one per create and per pull, which protect work in progress from
+// The driver's leases, one per create, pull and transfer, which protect work in progress from
 // containerd's garbage collection. CRI pulls under the lease passed with the call instead of its
 // own, which we couldn't identify. So an interrupted pull's data is freed with our lease, not a day
 // later.
@@ -34,6 +34,28 @@ class Leases {
   // Takes a lease for a pull and hands its name to `done`, which runs on the callback thread.
   void take_for_pull(std::function<void(RpcStatus, std::string name)> done);
 
+  // Holds a blob for an hour, until the next clean_up, or until end_for_blob(). Blocks.
+  void take_for_blob(const std::string& digest);
+  // Doesn't wait.
+  void end_for_blob(const std::string& digest);
+
+  // The lease of one transfer. Its end waits until all that only it held has been removed. Blocks.
+  class Scoped {
+   public:
+    explicit Scoped(Leases& owner);
+    ~Scoped();
+    Scoped(const Scoped&) = delete;
+    Scoped& operator=(const Scoped&) = delete;
+
+    const std::string& name() const { return name_; }
+    // Protects something that may exist already. `type` is "content" or "snapshots/SNAPSHOTTER".
+    void hold(const std::string& type, const std::string& id) { owner_.hold(name_, type, id); }
+
+   private:
+    Leases& owner_;
+    std::string name_;
+  };
+
   // Ends a lease without waiting. If that fails, the lease is found later by its label.
   void end(const std::string& name);
   // Ends a lease and waits.
@@ -52,6 +74,7 @@ class Leases {
 
  private:
   void collect_garbage();
+  void hold(const std::string& name, const std::string& type, const std::string& id);
 
   Rpc& rpc_;
   const Config& config_;

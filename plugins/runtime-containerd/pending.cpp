@@ -105,4 +105,23 @@ void HeldSet::abandon_all(std::string_view reason) {
   for (const HeldPtr& held : now) held->fail(SKEP_E_CANCELLED, reason);
 }
 
+void HeldThreads::run(HeldPtr held, std::function<sdk::json()> work) {
+  const std::lock_guard lock(mutex_);
+  threads_.remove_if([](const std::future<void>& thread) {
+    return thread.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
+  if (threads_.size() >= most_) throw sdk::Failure(SKEP_E_BUSY, refusal_);
+  threads_.push_back(std::async(std::launch::async, [held, work = std::move(work)] {
+    try {
+      held->reply(work());
+    } catch (const sdk::Failure& failure) {
+      held->fail(failure.code(), failure.what());
+    } catch (const sdk::json::exception& bad) {
+      held->fail(SKEP_E_INVALID, bad.what());
+    } catch (const std::exception& error) {
+      held->fail(SKEP_E_INTERNAL, error.what());
+    }
+  }));
+}
+
 }  // namespace skep::containerd

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <future>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -55,6 +56,22 @@ class HeldSet {
  private:
   std::mutex mutex_;
   std::list<HeldPtr> held_;
+};
+
+// Gives held operations a thread each, for work that may block for long. The destructor waits for
+// them. [any-thread]
+class HeldThreads {
+ public:
+  // With `most` at work, run() throws Failure(SKEP_E_BUSY) with `refusal`.
+  HeldThreads(size_t most, const char* refusal) : most_(most), refusal_(refusal) {}
+  // Completes `held` with what `work` returns or throws.
+  void run(HeldPtr held, std::function<sdk::json()> work);
+
+ private:
+  const size_t most_;
+  const char* const refusal_;
+  std::mutex mutex_;
+  std::list<std::future<void>> threads_;  // guarded by mutex_
 };
 
 }  // namespace skep::containerd

@@ -16,15 +16,15 @@ using sdk::json;
 
 namespace {
 
-constexpr size_t kRequestsMax = 64;     // at once; each holds a thread
-constexpr int64_t kRequestMs = 15'000;  // when the host sets no deadline
-constexpr int64_t kReplySpareMs = 200;  // so that our reason arrives before the host gives up
+constexpr int64_t kRequestMs = 15'000;       // when the host sets no deadline
+constexpr int64_t kPushMs = 24 * 3'600'000;  // a stalled one ends much earlier
+constexpr int64_t kReplySpareMs = 200;       // so that our reason arrives before the host gives up
 constexpr int kStatusTimeoutMs = 2'000;
 constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
 
 // Returns the first answer that `ask` gets from one of `hosts`, or throws with all their reasons.
 json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
-                  const std::string& scope,
+                  const std::string& scope, int64_t usual_ms,
                   const std::function<json(RegistryClient&, const RegistryHost&)>& ask) {
   const json auth = held.request().value("auth", json::object());
   RegistryLogin login;
@@ -35,7 +35,7 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
   skep_status code = SKEP_E_UNAVAILABLE;
   std::string reasons;
   for (const RegistryHost& host : hosts) {
-    int64_t left_ms = held.remaining_ms().value_or(kRequestMs) - kReplySpareMs;
+    int64_t left_ms = held.remaining_ms().value_or(usual_ms) - kReplySpareMs;
     // A silent mirror leaves some time for the server, unless hosts.toml names one machine as both.
     if (host.url != hosts.back().url) left_ms = left_ms * 2 / 3;
     RegistryClient client(host, login, scope,
@@ -101,13 +101,41 @@ json describe_manifest(RegistryClient& client, const std::string& repository,
           {"platforms", std::move(platforms)}};
 }
 
+// `progress` gets the number of bytes that were read so far.
+RegistryUpload upload_of(Rpc& rpc, const Held& held, const Blob& blob,
+                         std::function<void(int64_t)> progress) {
+  const auto open = [&rpc, &held, digest = blob.digest, progress]() -> Pieces {
+    const Pieces pieces = read_blob(rpc, digest, 0, [&held] { return held.finished(); });
+    return [pieces, progress, count = int64_t{0}]() mutable {
+      std::string piece = pieces();
+      progress(count += static_cast<int64_t>(piece.size()));
+      return piece;
+    };
+  };
+  return {blob, open};
+}
+
+// As in Docker, only layers show progress.
+void push_blob(Rpc& rpc, Held& held, RegistryClient& client, const std::string& repository,
+               const Blob& blob, bool is_layer) {
+  const auto report = [&](const char* status, int64_t current) {
+    if (!is_layer) return;
+    held.emit(
+        {{"layer", blob.digest}, {"status", status}, {"current", current}, {"total", blob.size}});
+  };
+  if (client.has_blob(repository, blob.digest)) return report("Layer already exists", blob.size);
+  client.put_blob(repository,
+                  upload_of(rpc, held, blob, [&](int64_t current) { report("Pushing", current); }));
+  report("Pushed", blob.size);
+}
+
 }  // namespace
 
 void Registries::resolve(HeldPtr held) {
   const std::string reference = normalise_reference(text_of(held->request(), "image"));
   const size_t slash = reference.find('/');
   if (slash == std::string::npos) throw Failure(SKEP_E_INVALID, "an image id is in no registry");
-  in_thread(held, [this, held, reference, slash] {
+  threads_.run(held, [this, held, reference, slash] {
     const std::string registry = reference.substr(0, slash);
     const size_t end = reference.find_first_of(":@", slash);
     const std::string repository = reference.substr(slash + 1, end - slash - 1);
@@ -115,7 +143,7 @@ void Registries::resolve(HeldPtr held) {
     std::erase_if(hosts, [&](const RegistryHost& host) {
       return !host.pulls || (reference[end] == ':' && !host.resolves);
     });
-    return ask_in_order(hosts, *held, "repository:" + repository + ":pull",
+    return ask_in_order(hosts, *held, "repository:" + repository + ":pull", kRequestMs,
                         [&](RegistryClient& client, const RegistryHost& host) {
                           // A mirror of several registries learns from "ns" which one is meant.
                           return describe_manifest(
@@ -130,37 +158,47 @@ void Registries::login(HeldPtr held) {
   if (registry.empty() || registry.front() == '.' || registry.find('/') != std::string::npos) {
     throw Failure(SKEP_E_INVALID, "registry: not a host");
   }
-  in_thread(held, [this, held, registry] {
-    std::vector<RegistryHost> hosts = hosts_of(registry);
-    // A mirror that needs no login would accept a wrong one. But a section for the registry's own
-    // address is how plain HTTP and its CA are commonly set.
-    std::erase_if(hosts, [&](const RegistryHost& host) {
-      return host.is_mirror && host.url.find("://" + registry + "/") == std::string::npos;
-    });
-    return ask_in_order(hosts, *held, "", [](RegistryClient& client, const RegistryHost&) {
-      client.get("/");
-      return json::object();
-    });
+  threads_.run(held, [this, held, registry] {
+    return ask_in_order(own_hosts_of(registry), *held, "", kRequestMs,
+                        [](RegistryClient& client, const RegistryHost&) {
+                          client.get("/");
+                          return json::object();
+                        });
   });
 }
 
-void Registries::in_thread(HeldPtr held, std::function<json()> work) {
-  const std::lock_guard lock(mutex_);
-  requests_.remove_if([](const std::future<void>& request) {
-    return request.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-  });
-  if (requests_.size() >= kRequestsMax) {
-    throw Failure(SKEP_E_BUSY, "too many requests to registries are still unanswered");
+void Registries::push(HeldPtr held) {
+  const std::string reference = normalise_reference(text_of(held->request(), "image"));
+  if (reference.find("sha256:") != std::string::npos) {
+    throw Failure(SKEP_E_INVALID, "only an image's tag can be pushed");
   }
-  requests_.push_back(std::async(std::launch::async, [held, work = std::move(work)] {
-    try {
-      held->reply(work());
-    } catch (const Failure& failure) {
-      held->fail(failure.code(), failure.what());
-    } catch (const std::exception& error) {
-      held->fail(SKEP_E_INTERNAL, error.what());
-    }
-  }));
+  threads_.run(held, [this, held, reference] {
+    const ImageFactsPtr image = store_.find(reference);
+    check_complete(rpc_, *image);
+    const size_t slash = reference.find('/');
+    const size_t colon = reference.rfind(':');
+    const std::string repository = reference.substr(slash + 1, colon - slash - 1);
+    const auto send = [&](RegistryClient& client, const RegistryHost&) {
+      for (const Blob& blob : image->blobs) {
+        push_blob(rpc_, *held, client, "/" + repository, blob, blob.digest != image->id);
+      }
+      client.put_manifest("/" + repository, reference.substr(colon + 1),
+                          upload_of(rpc_, *held, image->manifest, [](int64_t) {}));
+      return image->manifest.document();
+    };
+    return ask_in_order(own_hosts_of(reference.substr(0, slash)), *held,
+                        "repository:" + repository + ":pull,push", kPushMs, send);
+  });
+}
+
+// A mirror that needs no login would accept a wrong one, and it takes no pushes. But a section for
+// the registry's own address is how plain HTTP and its CA are commonly set.
+std::vector<RegistryHost> Registries::own_hosts_of(const std::string& registry) {
+  std::vector<RegistryHost> hosts = hosts_of(registry);
+  std::erase_if(hosts, [&](const RegistryHost& host) {
+    return host.is_mirror && host.url.find("://" + registry + "/") == std::string::npos;
+  });
+  return hosts;
 }
 
 std::vector<RegistryHost> Registries::hosts_of(const std::string& registry) {

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include <algorithm>
+#include <exception>
 #include <fstream>
 #include <iterator>
 #include <memory>
@@ -19,6 +20,8 @@ namespace {
 
 constexpr size_t kAnswerBytesMax = 4u << 20;  // containerd's limit for a manifest
 constexpr long kRedirectsMax = 5;
+constexpr long kConnectS = 15;
+constexpr long kSilenceS = 300;  // a registry copies a large layer before it answers
 constexpr const char* kAcceptManifests =
     "Accept: application/vnd.docker.distribution.manifest.v2+json, "
     "application/vnd.docker.distribution.manifest.list.v2+json, "
@@ -77,17 +80,66 @@ std::string challenge_value(const std::string& challenge, const std::string& nam
   return challenge.substr(from, challenge.find(quoted ? '"' : ',', from) - from);
 }
 
-void throw_unless_ok(const RegistryAnswer& answer, const std::string& url) {
-  if (answer.status == 200) return;
-  const bool denied = answer.status == 401 || answer.status == 403;
-  const bool missing = answer.status == 404;
-  throw sdk::Failure(denied    ? SKEP_E_DENIED
-                     : missing ? SKEP_E_NOTFOUND
-                               : SKEP_E_UNAVAILABLE,
-                     server_of(url) + " answered " + std::to_string(answer.status) +
-                         (denied    ? ", access denied"
-                          : missing ? ", not found"
-                                    : ""));
+void throw_unless_ok(const RegistryAnswer& answer, const std::string& url, long ok = 200) {
+  if (answer.status == ok) return;
+  const std::string text = server_of(url) + " answered " + std::to_string(answer.status);
+  if (answer.status == 401 || answer.status == 403) {
+    throw sdk::Failure(SKEP_E_DENIED, text + ", access denied");
+  }
+  if (answer.status == 404) throw sdk::Failure(SKEP_E_NOTFOUND, text + ", not found");
+  const sdk::json body = sdk::json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  const sdk::json::json_pointer reason("/errors/0/message");
+  const bool explains = body.contains(reason) && body[reason].is_string();
+  throw sdk::Failure(
+      SKEP_E_UNAVAILABLE,
+      explains ? text + ", " + body[reason].get<std::string>().substr(0, 200) : text);
+}
+
+bool same_server(const std::string& one, const std::string& other) {
+  return strcasecmp(server_of(one).c_str(), server_of(other).c_str()) == 0;
+}
+
+// The body of a PUT, as libcurl reads it.
+struct UploadBody {
+  Pieces pieces;
+  std::string piece;
+  size_t sent = 0;            // bytes of the piece
+  std::exception_ptr thrown;  // it must not pass through libcurl
+
+  static size_t read(char* bytes, size_t, size_t room, void* self) {
+    UploadBody& body = *static_cast<UploadBody*>(self);
+    try {
+      if (body.sent == body.piece.size()) {
+        body.piece = body.pieces();
+        body.sent = 0;
+      }
+    } catch (const std::exception&) {
+      body.thrown = std::current_exception();
+      return CURL_READFUNC_ABORT;
+    }
+    const size_t count = body.piece.copy(bytes, room, body.sent);
+    body.sent += count;
+    return count;
+  }
+  void attach(CURL* curl, const RegistryUpload& upload) {
+    pieces = upload.open();
+    curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+    curl_easy_setopt(curl, CURLOPT_INFILESIZE_LARGE, static_cast<curl_off_t>(upload.blob.size));
+    curl_easy_setopt(curl, CURLOPT_READFUNCTION, &UploadBody::read);
+    curl_easy_setopt(curl, CURLOPT_READDATA, this);
+  }
+};
+
+void set_limits(CURL* curl, std::chrono::steady_clock::time_point deadline) {
+  const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
+      deadline - std::chrono::steady_clock::now());
+  curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+  curl_easy_setopt(curl, CURLOPT_MAXREDIRS, kRedirectsMax);
+  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+  curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, std::max<long>(left.count(), 1));
+  curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectS);
+  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kSilenceS);
 }
 
 }  // namespace
@@ -101,22 +153,49 @@ RegistryClient::RegistryClient(RegistryHost host, RegistryLogin login, std::stri
       deadline_(deadline),
       unwanted_(std::move(unwanted)) {}
 
-RegistryAnswer RegistryClient::get(const std::string& path) {
-  const std::string url = host_.url + path;
-  RegistryAnswer answer = send(url, authorization_, "");
-  if (answer.status == 401 && authorization_.empty()) {
-    for (const std::string& challenge : answer.challenges) {
-      if (!authorization_.empty()) break;
-      if (strncasecmp(challenge.c_str(), "Bearer", 6) == 0) {
-        authorization_ = "Bearer " + token_for(challenge);
-      } else if (strncasecmp(challenge.c_str(), "Basic", 5) == 0) {
-        authorization_ = basic_authorization();
-      }
+RegistryAnswer RegistryClient::ask(const Request& request) {
+  // An upload may continue at another server, which gets no login.
+  if (!same_server(request.url, host_.url)) return send(request, "");
+  RegistryAnswer answer = send(request, authorization_);
+  if (answer.status != 401) return answer;
+  std::string fresh;
+  for (const std::string& challenge : answer.challenges) {
+    if (!fresh.empty()) break;
+    if (strncasecmp(challenge.c_str(), "Bearer", 6) == 0) {
+      fresh = "Bearer " + token_for(challenge);
+    } else if (strncasecmp(challenge.c_str(), "Basic", 5) == 0) {
+      fresh = basic_authorization();
     }
-    if (!authorization_.empty()) answer = send(url, authorization_, "");
   }
-  throw_unless_ok(answer, url);
+  if (fresh.empty() || fresh == authorization_) return answer;
+  authorization_ = fresh;
+  return send(request, authorization_);
+}
+
+RegistryAnswer RegistryClient::get(const std::string& path) {
+  RegistryAnswer answer = ask({"GET", host_.url + path});
+  throw_unless_ok(answer, host_.url);
   return answer;
+}
+
+// After any other answer the upload is tried, and its error is the clearer one.
+bool RegistryClient::has_blob(const std::string& repository, const std::string& digest) {
+  return ask({"HEAD", host_.url + repository + "/blobs/" + digest}).status == 200;
+}
+
+void RegistryClient::put_blob(const std::string& repository, const RegistryUpload& upload) {
+  const RegistryAnswer begun = ask({"POST", host_.url + repository + "/blobs/uploads/"});
+  throw_unless_ok(begun, host_.url, 202);
+  std::string url = (begun.location.starts_with('/') ? server_of(host_.url) : "") + begun.location;
+  url += url.find('?') == std::string::npos ? "?" : "&";
+  url += "digest=" + url_encoded(upload.blob.digest);
+  throw_unless_ok(ask({"PUT", url, "", &upload}), url, 201);
+}
+
+void RegistryClient::put_manifest(const std::string& repository, const std::string& tag,
+                                  const RegistryUpload& upload) {
+  const std::string url = host_.url + repository + "/manifests/" + tag;
+  throw_unless_ok(ask({"PUT", url, "", &upload}), url, 201);
 }
 
 std::string RegistryClient::basic_authorization() const {
@@ -140,11 +219,11 @@ std::string RegistryClient::token_for(const std::string& challenge) const {
       "client_id=skep&service=" + url_encoded(challenge_value(challenge, "service"));
   if (!scope_.empty()) query += "&scope=" + url_encoded(scope_);
   const char* const joint = realm.find('?') == std::string::npos ? "?" : "&";
+  const std::string form =
+      query + "&grant_type=refresh_token&refresh_token=" + url_encoded(login_.identity_token);
   const RegistryAnswer answer = login_.identity_token.empty()
-                                    ? send(realm + joint + query, basic_authorization(), "")
-                                    : send(realm, "",
-                                           query + "&grant_type=refresh_token&refresh_token=" +
-                                               url_encoded(login_.identity_token));
+                                    ? send({"GET", realm + joint + query}, basic_authorization())
+                                    : send({"POST", realm, form}, "");
   throw_unless_ok(answer, realm);
   const sdk::json document = sdk::json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
   for (const char* name : {"access_token", "token"}) {
@@ -155,10 +234,16 @@ std::string RegistryClient::token_for(const std::string& challenge) const {
   throw sdk::Failure(SKEP_E_UNAVAILABLE, server_of(realm) + " answered without a token");
 }
 
-RegistryAnswer RegistryClient::send(const std::string& url, const std::string& authorization,
-                                    const std::string& form) const {
+RegistryAnswer RegistryClient::send(const Request& request,
+                                    const std::string& authorization) const {
+  const std::string& url = request.url;
   std::vector<std::string> lines = host_.headers;
-  if (url.find("/manifests/") != std::string::npos) lines.emplace_back(kAcceptManifests);
+  const bool is_manifest = url.find("/manifests/") != std::string::npos;
+  if (is_manifest) lines.emplace_back(kAcceptManifests);
+  if (request.upload != nullptr) {
+    lines.push_back("Content-Type: " +
+                    (is_manifest ? request.upload->blob.media_type : "application/octet-stream"));
+  }
   if (!authorization.empty()) lines.push_back("Authorization: " + authorization);
   std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers(nullptr, &curl_slist_free_all);
   for (const std::string& line : lines) {
@@ -169,17 +254,16 @@ RegistryAnswer RegistryClient::send(const std::string& url, const std::string& a
   const std::unique_ptr<CURL, void (*)(CURL*)> handle(curl_easy_init(), &curl_easy_cleanup);
   CURL* const curl = handle.get();
   if (curl == nullptr) throw sdk::Failure(SKEP_E_INTERNAL, "libcurl could not be started");
-  const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
-      deadline_ - std::chrono::steady_clock::now());
   curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
-  curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
   curl_easy_setopt(curl, CURLOPT_USERAGENT, "skep");
   curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
-  if (!form.empty()) curl_easy_setopt(curl, CURLOPT_POSTFIELDS, form.c_str());
-  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, form.empty() ? 1L : 0L);
-  curl_easy_setopt(curl, CURLOPT_MAXREDIRS, kRedirectsMax);
-  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, std::max<long>(left.count(), 1));
+  if (request.method == "HEAD") curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
+  if (request.method == "POST") curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request.form.c_str());
+  UploadBody body;
+  if (request.upload != nullptr) body.attach(curl, *request.upload);
+  const bool only_reads = request.method == "GET" || request.method == "HEAD";
+  curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, only_reads ? 1L : 0L);
+  set_limits(curl, deadline_);
   curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
   curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, &stop_if_unwanted);
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &unwanted_);
@@ -188,6 +272,7 @@ RegistryAnswer RegistryClient::send(const std::string& url, const std::string& a
   curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, reason);
   set_tls(curl, host_);
   if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) {
+    if (body.thrown) std::rethrow_exception(body.thrown);
     const std::string why = code == CURLE_WRITE_ERROR ? "its answer is longer than 4 MiB"
                             : reason[0] != '\0'       ? reason
                                                       : curl_easy_strerror(code);
@@ -197,10 +282,11 @@ RegistryAnswer RegistryClient::send(const std::string& url, const std::string& a
   for (const std::string& type : headers_named(curl, "Content-Type")) {
     answer.media_type = type.substr(0, type.find(';'));
   }
+  for (const std::string& place : headers_named(curl, "Location")) answer.location = place;
   // The target of a redirect, such as a CDN, must not choose where the login goes.
   const char* last_url = nullptr;
   curl_easy_getinfo(curl, CURLINFO_EFFECTIVE_URL, &last_url);
-  if (last_url != nullptr && strcasecmp(server_of(last_url).c_str(), server_of(url).c_str()) == 0) {
+  if (last_url != nullptr && same_server(last_url, url)) {
     answer.challenges = headers_named(curl, "WWW-Authenticate");
   }
   return answer;

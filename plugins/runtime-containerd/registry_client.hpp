@@ -2,7 +2,7 @@
 //
 // The first request is anonymous. A 401 names the scheme: Basic repeats the request with the
 // password, and Bearer first trades the login for a token at the server that the answer names.
-// Redirects are followed, and never carry the login to another server.
+// Redirects of reads are followed, and never carry the login to another server.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime-containerd/blobs.hpp"
 #include "runtime-containerd/registry_hosts.hpp"
 
 namespace skep::containerd {
@@ -27,6 +28,12 @@ struct RegistryAnswer {
   std::string media_type;
   std::string body;
   std::vector<std::string> challenges;  // the WWW-Authenticate headers
+  std::string location;
+};
+
+struct RegistryUpload {
+  Blob blob;
+  std::function<Pieces()> open;  // called again if the request is repeated
 };
 
 // Not thread-safe.
@@ -40,11 +47,22 @@ class RegistryClient {
   // Gets `path` below the API's root. Blocks. Throws Failure for anything but 200: SKEP_E_DENIED,
   // SKEP_E_NOTFOUND, or else SKEP_E_UNAVAILABLE. The message names the server.
   RegistryAnswer get(const std::string& path);
+  // `repository` begins with a slash. These block, and throw as get() does.
+  bool has_blob(const std::string& repository, const std::string& digest);
+  void put_blob(const std::string& repository, const RegistryUpload& upload);
+  void put_manifest(const std::string& repository, const std::string& tag,
+                    const RegistryUpload& upload);
 
  private:
-  // Posts `form` unless it is empty.
-  RegistryAnswer send(const std::string& url, const std::string& authorization,
-                      const std::string& form) const;
+  struct Request {
+    std::string_view method;
+    std::string url;
+    std::string form{};                      // the body of a POST
+    const RegistryUpload* upload = nullptr;  // the body of a PUT
+  };
+  // Logs in if the server asks for it, also when a token has expired.
+  RegistryAnswer ask(const Request& request);
+  RegistryAnswer send(const Request& request, const std::string& authorization) const;
   std::string token_for(const std::string& challenge) const;
   std::string basic_authorization() const;  // empty without a user
 

@@ -27,6 +27,7 @@ namespace {
 
 constexpr int kReconnectMinMs = 50;
 constexpr int kReconnectMaxMs = 2'000;
+constexpr std::chrono::milliseconds kUnwantedPeriod{200};  // between two looks of a Dialogue
 
 grpc::ByteBuffer to_buffer(const Message& message) {
   const std::string bytes = message.SerializeAsString();
@@ -356,6 +357,81 @@ void Rpc::after(int delay_ms, std::function<void()> action) {
   timer.release()->begin(&impl_->queue, delay_ms);
 }
 
+// It has a queue of its own, with one operation at a time.
+struct Rpc::Dialogue::State {
+  Unwanted unwanted;
+  grpc::CompletionQueue queue;
+  grpc::ClientContext context;
+  std::unique_ptr<grpc::GenericClientAsyncReaderWriter> stream;
+  bool open = true;       // no operation has failed
+  bool finished = false;  // the status was fetched
+
+  bool succeeds() {
+    void* tag = nullptr;
+    bool ok = false;
+    while (queue.AsyncNext(&tag, &ok, std::chrono::system_clock::now() + kUnwantedPeriod) ==
+           grpc::CompletionQueue::TIMEOUT) {
+      if (unwanted()) context.TryCancel();
+    }
+    return ok;
+  }
+  void write(const Message& message, grpc::WriteOptions options) {
+    if (!open) return;
+    const grpc::ByteBuffer buffer = to_buffer(message);
+    stream->Write(buffer, options, this);
+    open = succeeds();
+  }
+  RpcStatus finish() {
+    grpc::Status status;
+    finished = true;
+    open = false;
+    stream->Finish(&status, this);
+    succeeds();
+    return from_grpc(status);
+  }
+};
+
+Rpc::Dialogue::Dialogue(Rpc& rpc, const char* method, std::string lease, Unwanted unwanted)
+    : state_(std::make_unique<State>()) {
+  state_->unwanted = std::move(unwanted);
+  rpc.impl_->prepare(state_->context, {0, std::move(lease)});
+  state_->stream = rpc.impl_->stub->PrepareCall(&state_->context, method, &state_->queue);
+  state_->stream->StartCall(state_.get());
+  state_->open = state_->succeeds();
+}
+
+Rpc::Dialogue::~Dialogue() {
+  if (!state_->finished) {
+    state_->context.TryCancel();
+    state_->finish();
+  }
+  state_->queue.Shutdown();
+  state_->succeeds();  // returns when the queue has shut down
+}
+
+void Rpc::Dialogue::send(const Message& message) {
+  state_->write(message, grpc::WriteOptions());
+}
+
+void Rpc::Dialogue::send_last(const Message& message) {
+  state_->write(message, grpc::WriteOptions().set_last_message());
+}
+
+bool Rpc::Dialogue::receive(Message& message) {
+  grpc::ByteBuffer buffer;
+  if (state_->open) {
+    state_->stream->Read(&buffer, state_.get());
+    state_->open = state_->succeeds();
+  }
+  if (!state_->open) {
+    if (!state_->finished) throw_if_failed(state_->finish());
+    return false;
+  }
+  std::string bytes;
+  if (to_bytes(buffer, bytes) && message.ParseFromString(bytes)) return true;
+  throw sdk::Failure(SKEP_E_INTERNAL, "containerd's reply can't be read");
+}
+
 int to_skep_code(RpcCode code) {
   switch (code) {
     case RpcCode::ok:
@@ -389,6 +465,9 @@ void throw_if_failed(const RpcStatus& status) {
   if (status.ok()) return;
   if (status.code == RpcCode::unavailable) {
     throw sdk::Failure(SKEP_E_UNAVAILABLE, "containerd does not answer: " + status.message);
+  }
+  if (status.message.find("no space left on device") != std::string::npos) {
+    throw sdk::Failure(SKEP_E_EXHAUSTED, "the disk is full: " + status.message);
   }
   throw sdk::Failure(to_skep_code(status.code), status.message);
 }

@@ -48,6 +48,9 @@ void throw_if_failed(const RpcStatus& status);
 // The SKEP_E_* code for a status.
 int to_skep_code(RpcCode code);
 
+// True once the work should stop. [any-thread]
+using Unwanted = std::function<bool()>;
+
 struct CallOptions {
   int timeout_ms = 60'000;  // 0 for none
   std::string lease;        // protects what the call creates from garbage collection
@@ -135,6 +138,28 @@ class Rpc {
       done(std::move(status), *reply);
     });
   }
+
+  // A call that its caller drives, one message at a time, so that neither side outruns the other.
+  // It has no deadline, and is cancelled once `unwanted` returns true. Everything blocks. Not for
+  // the callback thread. The Rpc must outlive it.
+  class Dialogue {
+   public:
+    // `lease` is as in CallOptions.
+    Dialogue(Rpc& rpc, const char* method, std::string lease, Unwanted unwanted);
+    ~Dialogue();
+    Dialogue(const Dialogue&) = delete;
+    Dialogue& operator=(const Dialogue&) = delete;
+
+    // If these fail, the next receive() says why.
+    void send(const Message& message);
+    void send_last(const Message& message);
+    // Returns false at the end. Throws Failure.
+    bool receive(Message& message);
+
+   private:
+    struct State;
+    std::unique_ptr<State> state_;
+  };
 
   // True while the driver shuts down. New calls then fail immediately with `cancelled`.
   bool closing() const;

@@ -12,6 +12,7 @@
 #include <charconv>
 #include <csignal>
 #include <ctime>
+#include <random>
 #include <utility>
 
 #include "skep/cpp/driver.hpp"
@@ -187,6 +188,11 @@ std::string filter_quoted(std::string_view text) {
     out += c;
   }
   return out + "\"";
+}
+
+std::string random_name(std::string_view prefix) {
+  std::random_device random;
+  return std::string(prefix) + "-" + std::to_string(random()) + "-" + std::to_string(random());
 }
 
 std::string sha256_digest(std::string_view bytes) {

@@ -1,5 +1,5 @@
 // Small conversions between containerd's formats and the contract's: times, signals, image
-// references, and the useful part of runc's error messages. Pure functions, no state.
+// references, and the useful part of runc's error messages. No state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,6 +41,9 @@ bool mentions_leftovers(std::string_view runtime_error);
 std::string url_encoded(std::string_view text);
 // A value for containerd's filter language, in quotes.
 std::string filter_quoted(std::string_view text);
+
+// "PREFIX-123-456", different each time.
+std::string random_name(std::string_view prefix);
 
 // "sha256:<hex>" of bytes.
 std::string sha256_digest(std::string_view bytes);

@@ -169,7 +169,7 @@ LOCK_SLOT(skep_runtime_images_1, login, 48);
 
 LOCK_TEXT(SKEP_RUNTIME_CONTENT_1, "skep.runtime.content/1");
 
-LOCK_SIZE(skep_runtime_content_1, 72);
+LOCK_SIZE(skep_runtime_content_1, 80);
 LOCK_FIELD(skep_runtime_content_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_runtime_content_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_runtime_content_1, stat, 8);
@@ -180,6 +180,7 @@ LOCK_SLOT(skep_runtime_content_1, tag, 40);
 LOCK_SLOT(skep_runtime_content_1, load, 48);
 LOCK_SLOT(skep_runtime_content_1, save, 56);
 LOCK_SLOT(skep_runtime_content_1, push, 64);
+LOCK_SLOT(skep_runtime_content_1, space, 72);
 
 /* ---- skep/network.h */
 

@@ -99,6 +99,7 @@ constexpr std::array kContentOperations{
     CONTENT(load, "", waits, kRequired, kNoDeadline),
     CONTENT(save, "", waits, kRequired, kNoDeadline),
     CONTENT(push, "image", streams, kRequired, kNoDeadline),
+    CONTENT(space, "", reads, kRequired, kUsualMs),
 };
 
 #define NETWORK(field, ...) SLOT(SKEP_NETWORK_1, skep_network_1, field, __VA_ARGS__)

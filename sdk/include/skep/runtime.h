@@ -163,7 +163,7 @@ typedef struct skep_runtime_images_1 {
  *
  * Bytes travel through a FIFO that the host made. The host holds both of its ends open during the
  * call, and closes the writing end after its last byte. The driver closes its own end before it
- * replies. Only stat and manifest may block a host thread. The others have no deadline, and end
+ * replies. Only stat, manifest and space may block a host thread. The others have no deadline, and end
  * within a second when they are cancelled. A full disk is SKEP_E_EXHAUSTED. */
 #define SKEP_RUNTIME_CONTENT_1 "skep.runtime.content/1"
 typedef struct skep_runtime_content_1 {
@@ -196,6 +196,8 @@ typedef struct skep_runtime_content_1 {
    *  "Pushing"|"Pushed"|"Layer already exists", "current": N, "total": N}; ends with the manifest's BLOB.
    * Uses the certificates that pull uses. Errors as for pull. */
   skep_call push;
+  /* {} -> {"used_bytes": N, "free_bytes": N}: of the file system that holds the images, as df counts. */
+  skep_call space;
 } skep_runtime_content_1;
 
 #ifdef __cplusplus

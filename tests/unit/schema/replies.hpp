@@ -55,6 +55,7 @@ inline constexpr Canned kCanned[] = {
     {"skep.runtime.content/1", "stat", R"({"blobs":[)" BLOB "]}"},
     {"skep.runtime.content/1", "manifest", R"({"blobs":[],"manifest":)" BLOB "}"},
     {"skep.runtime.content/1", "load", R"({"images":[{"id":"sha256:)" DIGEST_64 R"("}]})"},
+    {"skep.runtime.content/1", "space", R"({"used_bytes":1,"free_bytes":1})"},
     {"skep.runtime.content/1", "push", BLOB,
      R"({"layer":"sha256:)" DIGEST_64 R"(","status":"Pushed","current":1,"total":1})"},
     {"skep.network/1", "create",

@@ -1,0 +1,60 @@
+// Attestation entries of an index ("unknown/unknown") are skipped like any other platform.
+// SPDX-License-Identifier: Apache-2.0
+#include "runtime-containerd/image_documents.hpp"
+
+#include <sys/utsname.h>
+
+namespace skep::containerd {
+namespace {
+
+constexpr int kDocumentDepthMax = 32;  // a config has five levels
+
+std::string own_architecture() {
+  utsname about{};
+  uname(&about);
+  const std::string machine = about.machine;
+  if (machine == "x86_64") return "amd64";
+  if (machine == "aarch64") return "arm64";
+  if (machine.starts_with("armv")) return "arm";
+  if (machine == "i686" || machine == "i386") return "386";
+  return machine;  // riscv64, ppc64le and s390x have the same name on both sides
+}
+
+}  // namespace
+
+sdk::json parse_document(std::string_view text) {
+  int depth = 0;
+  bool quoted = false;
+  for (size_t at = 0; at < text.size(); ++at) {
+    const char next = text[at];
+    if (next == '\\') ++at;
+    if (next == '"') quoted = !quoted;
+    if (!quoted && (next == ']' || next == '}')) --depth;
+    if (!quoted && (next == '[' || next == '{') && ++depth > kDocumentDepthMax) {
+      throw sdk::Failure(SKEP_E_INVALID, "a document of the image is nested too deeply");
+    }
+  }
+  return sdk::json::parse(text);
+}
+
+std::string own_platform() {
+  return "linux/" + own_architecture();
+}
+
+std::vector<std::string> own_manifests(const sdk::json& index) {
+  std::vector<std::string> digests;
+  std::string offered;
+  const std::string architecture = own_architecture();
+  for (const sdk::json& entry : index.at("manifests")) {
+    const sdk::json platform = entry.value("platform", sdk::json::object());
+    const std::string os = platform.value("os", std::string("linux"));
+    const std::string machine = platform.value("architecture", architecture);
+    if (os == "linux" && machine == architecture) digests.push_back(entry.at("digest"));
+    offered += (offered.empty() ? "" : ", ") + os + "/" + machine;
+  }
+  if (!digests.empty()) return digests;
+  throw sdk::Failure(SKEP_E_NOTFOUND,
+                     "the image has no version for " + own_platform() + ", only for: " + offered);
+}
+
+}  // namespace skep::containerd

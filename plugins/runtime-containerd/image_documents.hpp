@@ -1,0 +1,29 @@
+// Parses the JSON documents of an image, and finds this machine's entries in an index.
+//
+// The documents come from strangers, and this code may run inside skepd. So their size and their
+// depth are bounded: copying or printing a JSON value recurses.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "skep/cpp/driver.hpp"
+
+namespace skep::containerd {
+
+inline constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
+inline constexpr int kIndexDepthMax = 4;               // an index may name an index
+inline constexpr const char* kOciManifestType = "application/vnd.oci.image.manifest.v1+json";
+
+// Throws json::exception, or Failure(SKEP_E_INVALID) if it is nested too deeply.
+sdk::json parse_document(std::string_view text);
+
+// "linux/amd64"
+std::string own_platform();
+// The digests of the manifests for this machine. There are several if the image has variants, such
+// as amd64/v3. Throws Failure(SKEP_E_NOTFOUND) with the index's platforms if there is none.
+std::vector<std::string> own_manifests(const sdk::json& index);
+
+}  // namespace skep::containerd

@@ -1,0 +1,52 @@
+// The bytes of the node's images: skep.runtime.content/1, except for push (registries.hpp).
+//
+// Each transfer has a thread of its own, which waits for the FIFO and for containerd in turn.
+// Whatever it stores is under a lease until an image's name refers to it. So after a failure or a
+// crash, containerd's garbage collector removes it all.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+#include "runtime-containerd/config.hpp"
+#include "runtime-containerd/image_store.hpp"
+#include "runtime-containerd/leases.hpp"
+#include "runtime-containerd/pending.hpp"
+
+namespace skep::containerd {
+
+// Each public method implements the runtime.h operation of the same name, and blocks. [any-thread]
+class Transfers {
+ public:
+  // All must outlive this object. Its destructor waits for the transfers: end them first.
+  Transfers(Rpc& rpc, const Config& config, Leases& leases, ImageStore& store)
+      : rpc_(rpc), config_(config), leases_(leases), store_(store) {}
+
+  sdk::json stat(const sdk::json& request);
+  sdk::json manifest(const sdk::json& request);
+  sdk::json space();
+  sdk::json read(const Held& held);
+  sdk::json write(const Held& held);
+  sdk::json tag(const Held& held);
+  sdk::json load(const Held& held);
+  sdk::json save(const Held& held);
+
+  // Runs one of them in a thread, and returns at once.
+  void start(HeldPtr held, sdk::json (Transfers::*transfer)(const Held&)) {
+    threads_.run(held, [this, held, transfer] { return (this->*transfer)(*held); });
+  }
+
+ private:
+  enum class Naming : uint8_t { if_absent, replace, replace_and_keep };
+  void put_name(const std::string& name, const Blob& target, Naming naming);
+
+  static constexpr size_t kThreadsMax = 256;  // a manager serves layers to many nodes at once
+
+  Rpc& rpc_;
+  const Config& config_;
+  Leases& leases_;
+  ImageStore& store_;
+  HeldThreads threads_{kThreadsMax, "too many transfers of images are under way"};
+};
+
+}  // namespace skep::containerd

@@ -1,0 +1,127 @@
+// Calls to containerd's snapshot and diff services.
+// SPDX-License-Identifier: Apache-2.0
+#include "runtime-containerd/unpack.hpp"
+
+#include <google/protobuf/empty.pb.h>
+
+#include <map>
+
+#include "github.com/containerd/containerd/api/services/content/v1/content.pb.h"
+#include "github.com/containerd/containerd/api/services/diff/v1/diff.pb.h"
+#include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
+#include "runtime-containerd/image_documents.hpp"
+#include "runtime-containerd/text.hpp"
+
+namespace skep::containerd {
+
+namespace content = ::containerd::services::content::v1;
+namespace diff = ::containerd::services::diff::v1;
+namespace snapshots = ::containerd::services::snapshots::v1;
+using sdk::Failure;
+
+namespace {
+
+void add_references(Rpc& rpc, const std::string& digest,
+                    const std::map<std::string, std::string>& references) {
+  content::UpdateRequest request;
+  request.mutable_info()->set_digest(digest);
+  for (const auto& [kind, target] : references) {
+    const std::string label = "containerd.io/gc.ref." + kind;
+    (*request.mutable_info()->mutable_labels())[label] = target;
+    request.mutable_update_mask()->add_paths("labels." + label);
+  }
+  rpc.call<content::UpdateResponse>("/containerd.services.content.v1.Content/Update", request);
+}
+
+bool has_snapshot(Rpc& rpc, const std::string& snapshotter, const std::string& name) {
+  snapshots::StatSnapshotRequest request;
+  request.set_snapshotter(snapshotter);
+  request.set_key(name);
+  const RpcStatus status = rpc.begin<snapshots::StatSnapshotResponse>(
+                                  "/containerd.services.snapshots.v1.Snapshots/Stat", request)
+                               .status();
+  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  return status.ok();
+}
+
+// Returns the digest of the layer's content.
+std::string apply_layer(Rpc& rpc, const Blob& layer,
+                        const snapshots::PrepareSnapshotResponse& snapshot,
+                        const Unwanted& unwanted) {
+  diff::ApplyRequest request;
+  request.mutable_diff()->set_digest(layer.digest);
+  request.mutable_diff()->set_size(layer.size);
+  request.mutable_diff()->set_media_type(layer.media_type);
+  *request.mutable_mounts() = snapshot.mounts();
+  Rpc::Dialogue call(rpc, "/containerd.services.diff.v1.Diff/Apply", "", unwanted);
+  call.send_last(request);
+  diff::ApplyResponse reply;
+  try {
+    call.receive(reply);
+  } catch (const Failure& failure) {
+    if (failure.code() == SKEP_E_UNAVAILABLE || failure.code() == SKEP_E_EXHAUSTED) throw;
+    throw Failure(SKEP_E_INVALID,
+                  "the layer " + layer.digest + " can't be unpacked: " + failure.what());
+  }
+  return reply.applied().digest();
+}
+
+void check_layer(const Blob& layer, const std::string& content_digest, const std::string& diff_id) {
+  if (content_digest == diff_id) return;
+  throw Failure(SKEP_E_INVALID, "the layer " + layer.digest + " is damaged: the image's config " +
+                                    "expects " + diff_id);
+}
+
+}  // namespace
+
+void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& image,
+                  Leases::Scoped& lease, const Unwanted& unwanted) {
+  if (image.platform != own_platform() && image.platform != "linux/") {
+    throw Failure(SKEP_E_INVALID,
+                  "the image is for " + image.platform + ", and this node is " + own_platform());
+  }
+  if (image.blobs.size() != image.diff_ids.size() + 1) {
+    throw Failure(SKEP_E_INVALID, "the image's manifest and its config list different layers");
+  }
+  std::map<std::string, std::string> references = {{"content.config", image.id}};
+  for (size_t at = 0; at < image.diff_ids.size(); ++at) {
+    references["content.l." + std::to_string(at)] = image.blobs[at + 1].digest;
+  }
+  lease.hold("content", image.manifest.digest);
+  add_references(rpc, image.manifest.digest, references);
+  check_complete(rpc, image);
+
+  CallOptions under_lease;
+  under_lease.lease = lease.name();
+  std::string parent;
+  for (size_t at = 0; at < image.diff_ids.size(); ++at) {
+    const Blob& layer = image.blobs[at + 1];
+    const std::string& diff_id = image.diff_ids[at];
+    // Without compression this costs nothing, even if the snapshot exists.
+    if (layer.media_type.ends_with("v1.tar")) check_layer(layer, layer.digest, diff_id);
+    const std::string chain = chain_id(parent, diff_id);
+    lease.hold("snapshots/" + snapshotter, chain);
+    if (!has_snapshot(rpc, snapshotter, chain)) {
+      snapshots::PrepareSnapshotRequest prepare;
+      prepare.set_snapshotter(snapshotter);
+      prepare.set_key(random_name("extract"));
+      prepare.set_parent(parent);
+      const auto snapshot = rpc.call<snapshots::PrepareSnapshotResponse>(
+          "/containerd.services.snapshots.v1.Snapshots/Prepare", prepare, under_lease);
+      check_layer(layer, apply_layer(rpc, layer, snapshot, unwanted), diff_id);
+      snapshots::CommitSnapshotRequest commit;
+      commit.set_snapshotter(snapshotter);
+      commit.set_key(prepare.key());
+      commit.set_name(chain);
+      const RpcStatus status =
+          rpc.begin<google::protobuf::Empty>("/containerd.services.snapshots.v1.Snapshots/Commit",
+                                             commit, under_lease)
+              .status();
+      if (status.code != RpcCode::already_exists) throw_if_failed(status);
+    }
+    parent = chain;
+  }
+  if (!parent.empty()) add_references(rpc, image.id, {{"snapshot." + snapshotter, parent}});
+}
+
+}  // namespace skep::containerd
