@@ -59,7 +59,11 @@ Result<int> list(const NodeListOptions& options, const Session& session) {
     return natural_less(text_at(a, "/Description/Hostname"), text_at(b, "/Description/Hostname"));
   });
   std::vector<Json> rows;
+  bool any_trouble = false;
   for (const Json& node : nodes) {
+    const std::string trouble =
+        text_at(node, "/Status/State") == "ready" ? text_at(node, "/Status/Message") : "";
+    any_trouble = any_trouble || !trouble.empty();
     const std::string id = text_at(node, "/ID");
     const bool is_self = id == self;
     const bool marks = !options.listing.quiet && !options.listing.format;
@@ -71,13 +75,15 @@ Result<int> list(const NodeListOptions& options, const Session& session) {
                     {"EngineVersion", text_at(node, "/Description/Engine/EngineVersion")},
                     {"Self", is_self},
                     {"TLSStatus", tls_status(node, info)}});
+    if (!trouble.empty()) rows.back()["Trouble"] = trouble;
   }
-  const std::vector<Column> columns = {{"ID", "ID"},
-                                       {"HOSTNAME", "Hostname"},
-                                       {"STATUS", "Status"},
-                                       {"AVAILABILITY", "Availability"},
-                                       {"MANAGER STATUS", "ManagerStatus"},
-                                       {"ENGINE VERSION", "EngineVersion"}};
+  std::vector<Column> columns = {{"ID", "ID"},
+                                 {"HOSTNAME", "Hostname"},
+                                 {"STATUS", "Status"},
+                                 {"AVAILABILITY", "Availability"},
+                                 {"MANAGER STATUS", "ManagerStatus"},
+                                 {"ENGINE VERSION", "EngineVersion"}};
+  if (any_trouble) columns.push_back({"TROUBLE", "Trouble"});
   SKEP_TRY(print_listing(columns, rows, options.listing));
   return 0;
 }

@@ -16,6 +16,7 @@ constexpr uint32_t kLarge = 4 * 1024 * 1024;  // all of a node's data
 constexpr uint32_t kSessionRequest = 128 * 1024;
 // A snapshot chunk plus its metadata, which includes the group's members.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
+constexpr uint32_t kImageKeys = 1024 * 1024;    // of some 5000 images
 constexpr uint32_t kTunnelMessage = 65 * 1024;  // one piece, and its ticket
 
 }  // namespace
@@ -37,6 +38,7 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::tunnel_data, "TunnelData", Access::worker, kTunnelMessage, kSmall},
       {Method::find_image, "FindImage", Access::worker, kSmall, kSmall},
       {Method::image_blob, "ImageBlob", Access::worker, kSmall, kChunk},
+      {Method::wanted_images, "WantedImages", Access::worker, kImageKeys, kImageKeys},
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},

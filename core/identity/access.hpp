@@ -32,6 +32,7 @@ enum class Method : uint16_t {
   tunnel_data = 19,
   find_image = 20,
   image_blob = 21,
+  wanted_images = 22,
   raft = 30,
   snapshot = 31,
   forward = 32,

@@ -14,14 +14,14 @@ skep_library(skep_agent
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
-    images/image_config.cpp images/node_images.cpp images/task_images.cpp
+    images/image_config.cpp images/image_collector.cpp images/node_images.cpp images/task_images.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/ports_in_use.cpp
     networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
-  LINK skep_async skep_model skep_endpoints skep_health skep_netcheck skep_drivers Boost::headers Threads::Threads
+  LINK skep_async skep_model skep_endpoints skep_health skep_images skep_netcheck skep_drivers Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 

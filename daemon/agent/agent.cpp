@@ -17,6 +17,7 @@
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/images/image_collector.hpp"
 #include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
@@ -92,6 +93,7 @@ class Agent::Core {
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
   NetworkAudit& audit() { return *audit_; }
+  bool disk_full() const { return collector_ && collector_->full(); }
 
  private:
   void add_task(const StoredTask& stored, bool adopted);
@@ -138,6 +140,7 @@ class Agent::Core {
   std::unique_ptr<NodeContainers> containers_;
   std::optional<NodeImages> images_;
   std::optional<TaskImages> task_images_;
+  std::optional<ImageCollector> collector_;
   std::optional<NodePlainContainers> plain_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
@@ -185,6 +188,7 @@ asio::awaitable<Status> Agent::Core::start() {
   containers_ =
       std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
   containers_->release_old_execs();
+  collector_.emplace(*images_, *containers_, options_);
   SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, db_->plain_containers());
   std::vector<StoredTask> network_users = tasks;
   for (const StoredPlain& one : plain) network_users.push_back(as_network_user(one));
@@ -206,6 +210,7 @@ asio::awaitable<Status> Agent::Core::start() {
   group_.start(sweep_forever());
   group_.start(audit_->run());
   group_.start(sweep_volumes_forever());
+  group_.start(collector_->run());
   co_return Status();
 }
 
@@ -312,6 +317,7 @@ asio::awaitable<void> Agent::Core::run(model::TaskId id) {
 
 void Agent::Core::assign(const AssignmentSet& wanted) {
   if (stopped_) return;
+  collector_->in_cluster = true;
   if (!adoption_pending_) return reconcile(wanted);
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
@@ -344,6 +350,7 @@ void Agent::Core::reconcile(const AssignmentSet& wanted) {
 void Agent::Core::assign_nothing() {
   networks_->take({.changes = {{.topic = endpoints::kDirectory, .full = true}}});
   assign(AssignmentSet{});
+  collector_->in_cluster = false;
 }
 
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
@@ -542,6 +549,8 @@ asio::awaitable<void> Agent::stop() {
 model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugins) const {
   model::NodeDescription node = describe_node(core_->options().hostname);
   node.plugins = std::move(plugins);
+  node.takes_no_tasks = core_->disk_full();
+  if (node.takes_no_tasks) node.trouble = "the disk that holds the images is full";
   const std::set<model::Port>& in_use = core_->networks().cluster().ports_in_use();
   node.ports_in_use.assign(in_use.begin(), in_use.end());
   return node;

@@ -5,17 +5,25 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <boost/asio/awaitable.hpp>
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "core/images/removal.hpp"
 #include "core/model/objects.hpp"
+#include "core/model/result.hpp"
 #include "core/model/time.hpp"
 #include "daemon/agent/images/images.hpp"
 
 namespace skep::agent {
+
+// Asks the leader which of these keys (images::key_of) the services' specs have.
+using WantedImages =
+    std::function<boost::asio::awaitable<Result<std::set<std::string>>>(std::vector<std::string>)>;
 
 struct AgentOptions {
   std::string data_dir;       // agent.db, logs/CONTAINER/, containers/CONTAINER/
@@ -33,11 +41,14 @@ struct AgentOptions {
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
+  images::DiskLimits disk_limits;
+  WantedImages wanted_images;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};
   std::chrono::milliseconds retry_max{8000};
   std::chrono::milliseconds sweep_period{60'000};
+  std::chrono::milliseconds disk_period{5'000};  // between two measurements
   // Interval between network audits. Allows a second repair attempt within 10 s.
   std::chrono::milliseconds audit_period{4'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.

@@ -82,6 +82,8 @@ std::span<const Route> stats_routes();
 std::span<const Route> service_stats_routes();
 std::span<const Route> exec_routes();
 std::span<const Route> image_routes();
+std::span<const Route> image_transfer_routes();
+std::span<const Route> disk_usage_routes();
 std::span<const Route> event_routes();
 std::span<const Route> network_routes();
 std::span<const Route> file_routes();

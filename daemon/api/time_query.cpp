@@ -51,4 +51,14 @@ Result<model::WallTime> time_query(const Request& request, std::string_view name
               "query " + std::string(name) + ": '" + std::string(text) + "' is not a time");
 }
 
+Result<std::optional<model::WallTime>> until_filter(const Filters& filters, model::WallTime now) {
+  const std::vector<std::string>& times = filters.values("until");
+  if (times.size() > 1) return fail(ErrorKind::invalid, "more than one until filter specified");
+  std::optional<model::WallTime> until;
+  if (times.empty()) return until;
+  until = parse_moment(times.front(), now);
+  if (!until) return fail(ErrorKind::invalid, "invalid filter 'until=" + times.front() + "'");
+  return until;
+}
+
 }  // namespace skep::api

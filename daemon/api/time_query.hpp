@@ -8,6 +8,7 @@
 
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
+#include "daemon/api/filters.hpp"
 #include "daemon/api/http/http.hpp"
 
 namespace skep::api {
@@ -18,5 +19,8 @@ std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTi
 // Zero when absent, empty or "0"; `invalid` for anything else that isn't a time.
 Result<model::WallTime> time_query(const Request& request, std::string_view name,
                                    model::WallTime now);
+
+// The filter `until` of a prune; nullopt without one. Errors: invalid.
+Result<std::optional<model::WallTime>> until_filter(const Filters& filters, model::WallTime now);
 
 }  // namespace skep::api

@@ -225,6 +225,20 @@ Status read_volume_drivers(const toml::table& table, std::string_view origin, Co
   return {};
 }
 
+Status read_images(const toml::table& table, std::string_view origin, images::DiskLimits& limits) {
+  Section section(table, "images", origin);
+  SKEP_TRY(section.count("remove_above_percent", 0, limits.remove_above_percent));
+  SKEP_TRY(section.count("remove_until_percent", 0, limits.remove_until_percent));
+  SKEP_TRY(section.size("full_below", 0, limits.full_below_bytes));
+  if (limits.remove_above_percent > 100 ||
+      limits.remove_until_percent > limits.remove_above_percent) {
+    return complain(
+        origin, table,
+        "'images.remove_above_percent' must be from 'images.remove_until_percent' to 100");
+  }
+  return section.nothing_else();
+}
+
 Status read_labels(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const auto* value = node.as_string();
@@ -286,6 +300,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   if (root.contains("volume_driver_dirs")) config.volume_driver_dirs.clear();
   SKEP_TRY(top.texts("volume_driver_dirs", config.volume_driver_dirs));
   SKEP_TRY_ASSIGN(const toml::table* volume_drivers, top.table("volume_drivers"));
+  SKEP_TRY_ASSIGN(const toml::table* disk, top.table("images"));
   SKEP_TRY(top.nothing_else());
   if (volume_drivers) SKEP_TRY(read_volume_drivers(*volume_drivers, origin, config));
   if (api) {
@@ -307,6 +322,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
           "'log.level' must be debug, info, warning or error, not '" + config.log_level + "'");
     }
   }
+  if (disk) SKEP_TRY(read_images(*disk, origin, config.disk_limits));
   if (labels) SKEP_TRY(read_labels(*labels, origin, config));
   if (plugins) {
     config.plugins.clear();
@@ -403,6 +419,13 @@ names = []
 [log]
 # debug, info, warning or error
 level = "info"
+
+[images]
+# When the disk that holds the images is this full, unused ones are removed until it is that full.
+remove_above_percent = 85
+remove_until_percent = 80
+# With less free space than this, the node takes no new tasks until twice as much is free; or "none".
+full_below = "512m"
 
 # Labels of this engine, for placement constraints such as engine.labels.disk==ssd.
 [labels]

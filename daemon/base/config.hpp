@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/images/removal.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::base {
@@ -50,6 +51,7 @@ struct Config {
   std::map<std::string, std::string> volume_drivers;  // their sections as JSON, by name
   // Names of plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
+  images::DiskLimits disk_limits;
 
   // The API with the role `read`, for tasks. It is alone in its folder.
   std::string read_api_socket() const { return run_dir + "/api/read.sock"; }

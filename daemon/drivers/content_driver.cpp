@@ -112,6 +112,10 @@ ImageManifest read_manifest(const json& document) {
   return {read_blob(document.at("manifest")), read_blobs(document)};
 }
 
+images::DiskSpace read_space(const json& document) {
+  return {document.at("used_bytes").get<int64_t>(), document.at("free_bytes").get<int64_t>()};
+}
+
 }  // namespace
 
 #define CONTENT_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_CONTENT_1, skep_runtime_content_1, field)
@@ -214,6 +218,12 @@ asio::awaitable<Result<Blob>> ContentDriver::push(std::string reference,
   CallOptions options = stream_of(*plugin_, &pull_progress, std::move(on_progress));
   co_return co_await ask(*plugin_, CONTENT_CALL(push), std::string(), to_text(request),
                          std::move(options), &read_blob);
+}
+
+asio::awaitable<Result<images::DiskSpace>> ContentDriver::space() {
+  SKEP_CO_TRY(check_offered());
+  co_return co_await ask(*plugin_, CONTENT_CALL(space), std::string(), "{}", CallOptions(),
+                         &read_space);
 }
 
 }  // namespace skep::drivers

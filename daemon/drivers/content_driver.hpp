@@ -11,6 +11,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
+#include "core/images/removal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::host {
@@ -70,6 +71,8 @@ class ContentDriver {
   // Returns the manifest that the registry now has. `on_progress` may be empty.
   Reply<Blob> push(std::string reference, std::optional<RegistryAuth> auth,
                    std::function<void(PullProgress)> on_progress);
+  // Of the file system that holds the images.
+  Reply<images::DiskSpace> space();
 
  private:
   Status check_offered() const;

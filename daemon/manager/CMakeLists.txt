@@ -5,5 +5,5 @@ skep_library(skep_manager
     dispatch/endpoint_feed.cpp dispatch/failure_detector.cpp dispatch/node_limits.cpp
     dispatch/session_items.cpp dispatch/tunnels.cpp writes/forwarder.cpp writes/leader_client.cpp writes/queue.cpp
     writes/write_codec.cpp writes/writes.cpp
-  LINK skep_endpoints skep_identity skep_planner skep_raft skep_raft_codec skep_store_codec skep_persister
+  LINK skep_endpoints skep_identity skep_images skep_planner skep_raft skep_raft_codec skep_store_codec skep_persister
     skep_transport skep_async skep_base)

@@ -49,6 +49,7 @@ void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
   unary(Method::status, dispatcher, &Dispatcher::status);
   unary(Method::away, dispatcher, &Dispatcher::away);
   unary(Method::leave, dispatcher, &Dispatcher::leave);
+  unary(Method::wanted_images, dispatcher, &Dispatcher::wanted_images);
 
   unary(Method::forward, group, &GroupHandlers::forward);
   unary(Method::write, group, &GroupHandlers::write);

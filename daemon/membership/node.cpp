@@ -40,6 +40,9 @@ TaskHost::Events Node::host_events() {
     session_.report(std::move(reports));
   };
   events.pull_from_managers = std::bind_front(&ImagePull::pull, &image_pull_);
+  events.wanted_images = [this](std::vector<std::string> keys) {
+    return session_.wanted_images(std::move(keys));
+  };
   return events;
 }
 

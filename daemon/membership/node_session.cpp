@@ -83,6 +83,12 @@ asio::awaitable<Result<std::string>> NodeSession::call(transport::Method method,
   co_return co_await session_->call(method, std::move(payload), deadline);
 }
 
+asio::awaitable<Result<std::set<std::string>>> NodeSession::wanted_images(
+    std::vector<std::string> keys) {
+  if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
+  co_return co_await session_->wanted_images(std::move(keys));
+}
+
 transport::OwnedTunnel NodeSession::open_own_tunnel(model::Principal principal) {
   auto ends = transport::local_tunnel(loop_);
   if (tunnel_handler_) tunnel_handler_(std::move(ends.second), std::move(principal));

@@ -47,6 +47,8 @@ class NodeSession {
   // See AgentSession::call().
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
+  // See agent::WantedImages. Errors: unavailable without a connection.
+  asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
 
   // See Control::serve_tunnels().
   void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }

@@ -156,6 +156,8 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;
   options.pull_from_managers = events_.pull_from_managers;
+  options.disk_limits = config_.disk_limits;
+  options.wanted_images = events_.wanted_images;
   options.description_changed = [this] { notify_description_changed(); };
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
@@ -243,8 +245,8 @@ model::NodeDescription TaskHost::description() const {
     trouble += (trouble.empty() ? "" : "; ") + drivers_->lb().error().message;
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
-  description.trouble = std::move(trouble);
-  description.takes_no_tasks = !has_runtime;
+  description.trouble += (description.trouble.empty() || trouble.empty() ? "" : "; ") + trouble;
+  if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;
   return description;

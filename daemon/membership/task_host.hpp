@@ -32,6 +32,7 @@ class TaskHost {
     // The status of these tasks has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;
     agent::PullFromManagers pull_from_managers;
+    agent::WantedImages wanted_images;
   };
 
   TaskHost(asio::any_io_executor loop, const base::Config& config, Events events);

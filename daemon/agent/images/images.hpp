@@ -12,6 +12,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "core/model/image_reference.hpp"
@@ -33,6 +34,7 @@ struct Image {
   std::string os;
   std::string config_json;  // OCI image config's "config" object, as JSON text
   std::vector<std::string> layers;
+  bool kept = false;  // loaded or named by hand
 };
 
 struct PullProgress {
@@ -97,6 +99,16 @@ class Images {
   virtual asio::awaitable<Status> login(RegistryAuth auth) = 0;
   // The bytes of the images. It takes full names, and publishes no events.
   virtual drivers::ContentDriver& content() = 0;
+  // Announces a change that was made through content(): "load", "tag", ...
+  virtual void publish(std::string_view action, const std::string& name) = 0;
 };
+
+// Removes an image with all its names. Errors: busy if a container has it; it keeps a tag then.
+asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image);
+
+// nullopt if `auth` is for another registry: a service keeps its login when an update moves it to
+// an image from elsewhere.
+std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry,
+                                                     const std::optional<RegistryAuth>& auth);
 
 }  // namespace skep::agent

@@ -27,10 +27,16 @@ Image shown(drivers::ImageInfo info) {
   image.os = std::move(info.os);
   image.config_json = std::move(info.config);
   image.layers = std::move(info.layers);
+  image.kept = info.kept;
   return image;
 }
 
-// A service keeps its login when an update moves it to an image of another registry.
+tl::unexpected<Error> no_such_image(const std::string& reference) {
+  return fail(ErrorKind::not_found, "No such image: " + reference);
+}
+
+}  // namespace
+
 std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry,
                                                      const std::optional<RegistryAuth>& auth) {
   if (!auth) return std::nullopt;
@@ -42,11 +48,17 @@ std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry
                                auth->identity_token};
 }
 
-tl::unexpected<Error> no_such_image(const std::string& reference) {
-  return fail(ErrorKind::not_found, "No such image: " + reference);
+// By its id, the runtime would remove an image with several tags only by force, which also overrides containers.
+asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image) {
+  std::vector<std::string> untagged;
+  for (size_t at = 1; at < image.tags.size(); ++at) {
+    SKEP_CO_TRY(co_await store.remove(image.tags[at], /*force=*/false));
+    untagged.push_back(image.tags[at]);
+  }
+  SKEP_CO_TRY_ASSIGN(ImageRemoval rest, co_await store.remove(image.id, /*force=*/false));
+  rest.untagged.insert(rest.untagged.begin(), untagged.begin(), untagged.end());
+  co_return rest;
 }
-
-}  // namespace
 
 NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
                        async::CoroutineGroup& background, std::string fifo_folder)
@@ -107,7 +119,19 @@ asio::awaitable<Result<Image>> NodeImages::by_id(std::string reference) {
   co_return *match;
 }
 
+std::optional<model::Nanoseconds> NodeImages::idle(const std::string& id) const {
+  const auto used = used_at_.find(id);
+  if (used == used_at_.end()) return std::nullopt;
+  return base::mono_time() - used->second;
+}
+
 asio::awaitable<Result<Image>> NodeImages::find(std::string reference) {
+  Result<Image> image = co_await look_up(std::move(reference));
+  if (image) used_at_[image->id] = base::mono_time();
+  co_return image;
+}
+
+asio::awaitable<Result<Image>> NodeImages::look_up(std::string reference) {
   constexpr size_t kIdPrefixMin = 4;
   const Result<model::ImageReference> name = model::parse_image_reference(reference);
   const bool may_be_id = model::is_image_id(reference) ||
@@ -155,6 +179,7 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                    info.error().message + "; no manager can be asked whether it holds the image");
   }
   if (!info) co_return fail(std::move(info).error());
+  used_at_[info->id] = base::mono_time();
   publish("pull", model::familiar_image_name(full));
   co_return shown(std::move(*info));
 }
@@ -197,6 +222,7 @@ asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, 
     publish("untag", result.untagged.back());
   }
   for (std::string& id : removed.deleted) {
+    used_at_.erase(id);
     publish("delete", id);
     result.deleted.push_back(std::move(id));
   }

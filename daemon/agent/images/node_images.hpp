@@ -6,11 +6,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <string_view>
 
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/node_events.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -39,10 +41,14 @@ class NodeImages final : public Images {
                                                std::optional<RegistryAuth> auth) override;
   asio::awaitable<Status> login(RegistryAuth auth) override;
   drivers::ContentDriver& content() override { return content_; }
+  void publish(std::string_view action, const std::string& name) override;
+
+  // The time since the image was last found or pulled; nullopt if it wasn't.
+  std::optional<model::Nanoseconds> idle(const std::string& id) const;
 
  private:
   asio::awaitable<Result<Image>> by_id(std::string reference);
-  void publish(std::string_view action, const std::string& name);
+  asio::awaitable<Result<Image>> look_up(std::string reference);
 
   drivers::RuntimeDriver& runtime_;
   drivers::ContentDriver content_;
@@ -50,6 +56,7 @@ class NodeImages final : public Images {
   PullFromManagers from_managers_;
   uint64_t subscription_ = 0;
   size_t count_ = 0;
+  std::map<std::string, base::MonoTime> used_at_;  // by id
   bool counting_ = false;
   bool count_again_ = false;  // something changed while counting
 };

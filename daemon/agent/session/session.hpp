@@ -31,6 +31,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -113,6 +114,8 @@ class AgentSession {
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
+  // Those of `keys` (core/images/removal.hpp) that the services' specs have.
+  asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
   // Announces that the agent will be down for up to keep_ms while its tasks keep running. Call
   // `stop` afterwards.
   asio::awaitable<Status> away(uint32_t keep_ms);

@@ -7,7 +7,6 @@
 #include <fnmatch.h>
 
 #include <algorithm>
-#include <deque>
 #include <nlohmann/json.hpp>
 
 #include "core/model/base64.hpp"
@@ -17,7 +16,8 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/host_facts.hpp"
-#include "daemon/api/pull_stream.hpp"
+#include "daemon/api/image_view.hpp"
+#include "daemon/api/progress_lines.hpp"
 
 namespace skep::api {
 namespace {
@@ -26,22 +26,6 @@ using Json = nlohmann::ordered_json;
 
 std::string image_text(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
-
-// Labels live in the image's config.
-Json labels_of(const agent::Image& image) {
-  const Json config = Json::parse(image.config_json, nullptr, false);
-  if (!config.is_object()) return Json::object();
-  const auto labels = config.find("Labels");
-  return labels != config.end() && labels->is_object() ? *labels : Json(Json::object());
-}
-
-model::Labels as_map(const Json& labels) {
-  model::Labels map;
-  for (const auto& item : labels.items()) {
-    if (item.value().is_string()) map[item.key()] = item.value().get<std::string>();
-  }
-  return map;
 }
 
 // "httpd" matches all tags of httpd. "http*" and "httpd:2.[45]" are shell patterns.
@@ -57,18 +41,6 @@ bool has_reference(const agent::Image& image, const std::string& wanted) {
   };
   return std::ranges::any_of(image.tags, fits_tag) ||
          std::ranges::any_of(image.digests, fits_digest);
-}
-
-std::string image_summary(const agent::Image& image) {
-  return image_text(Json{{"Id", image.id},
-                         {"ParentId", ""},
-                         {"RepoTags", Json(image.tags)},
-                         {"RepoDigests", Json(image.digests)},
-                         {"Created", image.created_at.unix_ns / 1'000'000'000},
-                         {"Size", image.size},
-                         {"SharedSize", -1},
-                         {"Labels", labels_of(image)},
-                         {"Containers", -1}});
 }
 
 // The creation time of the image named by before= or since=, or nullopt if the filter isn't used.
@@ -96,7 +68,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(std::vector<agent::Image> images, co_await context.images.list());
   const auto fits = [&](const agent::Image& image) {
     return (!before || image.created_at < *before) && (!since || image.created_at > *since) &&
-           filters.allows_label("label", as_map(labels_of(image))) &&
+           filters.allows_label("label", image_labels(image)) &&
            filters.allows(
                "reference",
                [&](const std::string& wanted) { return has_reference(image, wanted); }) &&
@@ -104,7 +76,8 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   };
   const auto select = [&] {
     std::erase_if(images, std::not_fn(fits));
-    return list_of(std::move(images), &image_summary);
+    return list_of(std::move(images),
+                   [](const agent::Image& image) { return image_text(image_summary(image)); });
   };
   LargeRead read = co_await LargeRead::begin(context);
   co_return co_await read.send(exchange, select);
@@ -163,16 +136,35 @@ Result<std::string> reference_of(const Request& request) {
   return reference;
 }
 
+asio::awaitable<void> pull_image(Context& context, const model::ImageReference& name,
+                                 const std::optional<agent::RegistryAuth>& auth,
+                                 ProgressLines& lines) {
+  lines.add(json_line(Json{{"status", "Pulling from " + name.repository},
+                           {"id", name.digest.empty() ? name.tag : name.digest}}));
+  const auto note = [&lines](const agent::PullProgress& progress) { lines.note(progress); };
+  const Result<agent::Image> before = co_await context.images.find(name.familiar());
+  const Result<agent::Image> image = co_await context.images.pull(name.familiar(), auth, note);
+  if (!image) co_return lines.end(fail(image.error()));
+  if (!image->digests.empty()) {
+    const std::string& digest = image->digests.front();
+    lines.add(json_line(Json{{"status", "Digest: " + digest.substr(digest.find('@') + 1)}}));
+  }
+  const std::string news = before && before->id == image->id ? "Image is up to date for "
+                                                             : "Downloaded newer image for ";
+  lines.add(json_line(Json{{"status", "Status: " + news + name.familiar()}}));
+  lines.end(Status());
+}
+
 asio::awaitable<Result<Response>> create_image(Context& context, const Request& request,
                                                Exchange& exchange) {
   SKEP_CO_TRY(can_be_pulled(request));
   SKEP_CO_TRY_ASSIGN(const std::string reference, reference_of(request));
-  SKEP_CO_TRY(model::parse_image_reference(reference));
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
                      parse_registry_auth(request.registry_auth.value_or("")));
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
-  PullStream stream(context, reference, auth);
-  co_await exchange.until_gone(stream.run(exchange));
+  ProgressLines lines(context.loop.get_executor());
+  co_await exchange.until_gone(lines.send_during(pull_image(context, name, auth, lines), exchange));
   co_return Response::sent();
 }
 
@@ -182,8 +174,7 @@ asio::awaitable<Result<Response>> remove_image(Context& context, const Request& 
       const agent::ImageRemoval removal,
       co_await context.images.remove(request.parameter("name"), request.query_flag("force")));
   Json json = Json::array();
-  for (const std::string& tag : removal.untagged) json.push_back(Json{{"Untagged", tag}});
-  for (const std::string& id : removal.deleted) json.push_back(Json{{"Deleted", id}});
+  add_removal(removal, json);
   co_return Response::json(image_text(json));
 }
 

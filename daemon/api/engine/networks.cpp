@@ -207,13 +207,8 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
 asio::awaitable<Result<std::vector<model::Network>>> prunable_networks(Context& context,
                                                                        const Request& request) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
-  const std::vector<std::string>& times = filters.values("until");
-  if (times.size() > 1) co_return fail(ErrorKind::invalid, "more than one until filter specified");
-  std::optional<model::WallTime> until;
-  if (!times.empty()) {
-    until = parse_moment(times.front(), context.options.now());
-    if (!until) co_return fail(ErrorKind::invalid, "invalid filter 'until=" + times.front() + "'");
-  }
+  SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
+                     until_filter(filters, context.options.now()));
   std::vector<model::Network> networks;
   if (context.control.membership().state == manager::LocalState::inactive) co_return networks;
   LargeRead read = co_await LargeRead::begin(context);

@@ -205,13 +205,8 @@ asio::awaitable<Result<Response>> update_plain(Context& context, const Request& 
 // The containers of ended tasks stay: `service logs` reads them, and the managers remove them.
 asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
-  const model::WallTime now = context.options.now();
-  std::optional<model::WallTime> until;
-  for (const std::string& text : filters.values("until")) {
-    const std::optional<model::WallTime> moment = until ? std::nullopt : parse_moment(text, now);
-    if (!moment) co_return fail(ErrorKind::invalid, "the filter until takes one time or duration");
-    until = moment;
-  }
+  SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
+                     until_filter(filters, context.options.now()));
   std::vector<std::string> removed;
   const PlainContainer::Removal gently;
   const std::vector<ContainerRow> rows = context.containers.list();

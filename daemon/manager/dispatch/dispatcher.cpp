@@ -10,6 +10,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/model/printable.hpp"
@@ -27,6 +28,17 @@ bool changes_trust(const store::Replaced<model::Cluster>& change) {
   if (!change.before || !change.after) return false;
   return change.before->ca_certificate_pem != change.after->ca_certificate_pem ||
          change.before->root_rotation != change.after->root_rotation;
+}
+
+std::set<std::string> image_keys_of_services(const store::View& view) {
+  std::set<std::string> keys;
+  view.each<model::Service>([&](const store::Row<model::Service>& service) {
+    for (const uint64_t version : {service->spec_version, service->previous_spec_version}) {
+      const store::Row<model::ServiceSpec> spec = view.spec({service->id, version});
+      if (spec) keys.insert(images::key_of(spec->task.container.image));
+    }
+  });
+  return keys;
 }
 
 // Clients print a node's text as it is, so it must not forge lines or control the terminal.
@@ -247,6 +259,20 @@ asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller,
   co_return rpc::LeaveReply().SerializeAsString();
 }
 
+asio::awaitable<Result<std::string>> Dispatcher::wanted_images(transport::Caller caller,
+                                                               std::string payload) {
+  const model::NodeId node = caller.identity->node;
+  if (!find_session(node)) co_return fail(ErrorKind::precondition, "this node has no session here");
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::images));
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::ImageKeys>(payload));
+  if (!image_keys_) image_keys_ = image_keys_of_services(queue_.store());
+  rpc::ImageKeys reply;
+  for (const std::string& key : request.keys()) {
+    if (image_keys_->contains(key)) reply.add_keys(key);
+  }
+  co_return reply.SerializeAsString();
+}
+
 Status Dispatcher::order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request) {
   SKEP_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
   const std::shared_ptr<Session> session = find_session(node);
@@ -284,12 +310,14 @@ void Dispatcher::end_session(model::NodeId node, std::string why) {
 void Dispatcher::stop(const std::string& why) {
   for (const auto& [node, session] : std::exchange(sessions_, {})) session->end(why);
   endpoints_.reset();
+  image_keys_.reset();
   detector_.stop();
 }
 
 void Dispatcher::on_applied(const store::Applied& applied) {
   for (const store::RowChange& change : applied.changes) {
     if (queue_.leading()) log(change);
+    if (std::holds_alternative<store::Replaced<model::Service>>(change)) image_keys_.reset();
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
       if (cluster->after) detector_.set_heartbeat_period(cluster->after->spec.heartbeat_period);
       if (changes_trust(*cluster)) {

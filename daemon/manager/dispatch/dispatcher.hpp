@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "daemon/manager/calls.hpp"
@@ -48,6 +49,8 @@ class Dispatcher {
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Marks the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
+  // Says which of the node's images the services' present and previous specs name.
+  asio::awaitable<Result<std::string>> wanted_images(transport::Caller caller, std::string payload);
 
   // Tells a node to dial `manager` (tunnels.hpp). Errors: unavailable if the node can't be told.
   Status order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request);
@@ -79,6 +82,8 @@ class Dispatcher {
   FailureDetector detector_;
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
   std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
+  // Kept from a node's question until a service changes.
+  std::optional<std::set<std::string>> image_keys_;
   // For log lines that a node can cause at will.
   transport::LimitedLog warnings_;
   Alive alive_;

@@ -27,7 +27,7 @@ class NodeLimits {
  public:
   using TimePoint = transport::PermitBucket::TimePoint;
   // Each has its own bucket. A row update is Away, Leave, or a heartbeat that reports new trust.
-  enum class Call : uint8_t { session, assignments, row_update, renewal };
+  enum class Call : uint8_t { session, assignments, row_update, renewal, images };
 
   // Takes a permit. Errors: unavailable.
   Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());

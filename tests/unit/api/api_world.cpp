@@ -169,6 +169,7 @@ class FakePlainContainers final : public agent::PlainContainers {
 class FakeImages final : public agent::Images {
   drivers::ContentDriver content_{nullptr, ""};
   drivers::ContentDriver& content() override { return content_; }
+  void publish(std::string_view, const std::string&) override {}
 
  public:
   asio::awaitable<Result<std::vector<agent::Image>>> list() override { co_return fail(not_here()); }

@@ -1,0 +1,1 @@
+skep_library(skep_images SOURCES removal.cpp LINK skep_model)

@@ -1,0 +1,185 @@
+// What takes space on this node, and getting it back: `system df`, and pruning images.
+//
+// An image's size is that of its blobs, as pulled. A layer of several images counts once in a total.
+// There is no build cache, but `docker system prune` fails unless pruning it succeeds.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "core/model/time_text.hpp"
+#include "daemon/api/container_view.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/filters.hpp"
+#include "daemon/api/image_view.hpp"
+#include "daemon/api/progress_lines.hpp"
+#include "daemon/api/time_query.hpp"
+
+namespace skep::api {
+namespace {
+
+using Json = nlohmann::ordered_json;
+using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
+
+// The blobs of some images, and how many of the images have each.
+class BlobUse {
+ public:
+  // An image whose blobs aren't known counts as one blob.
+  asio::awaitable<void> add(Context& context, const agent::Image& image) {
+    const Result<drivers::ImageManifest> found =
+        co_await context.images.content().manifest(image.id);
+    std::map<std::string, int64_t>& sizes = sizes_[image.id];
+    int64_t rest = image.size;
+    if (found) {
+      for (const drivers::Blob& blob : found->blobs) {
+        sizes[blob.digest] = blob.size;
+        rest -= blob.size;
+      }
+    }
+    sizes["rest of " + image.id] = std::max<int64_t>(rest, 0);
+    for (const auto& blob : sizes) {
+      if (users_[blob.first]++ == 0) total_ += blob.second;
+    }
+  }
+  void remove(const std::string& id) {
+    for (const auto& [digest, size] : sizes_.at(id)) {
+      if (--users_.at(digest) == 0) total_ -= size;
+    }
+  }
+  int64_t total() const { return total_; }
+  int64_t shared(const std::string& id) const {
+    int64_t bytes = 0;
+    for (const auto& [digest, size] : sizes_.at(id)) bytes += users_.at(digest) > 1 ? size : 0;
+    return bytes;
+  }
+
+ private:
+  std::map<std::string, std::map<std::string, int64_t>> sizes_;  // by image, then by digest
+  std::map<std::string, int> users_;                             // by digest
+  int64_t total_ = 0;
+};
+
+int64_t containers_of(const agent::Image& image, const ContainerRows& containers) {
+  return std::ranges::count_if(containers,
+                               [&](const auto& row) { return row->image_id == image.id; });
+}
+
+// A size that can't be measured is -1, as in Docker.
+asio::awaitable<Json> volumes_with_usage(Context& context) {
+  Json rows = Json::array();
+  const std::vector<agent::Volume> volumes = context.volumes.list();
+  for (const agent::Volume& volume : volumes) {
+    const Result<int64_t> used = co_await context.volumes.usage(volume.name);
+    const Json usage = {{"Size", used.value_or(-1)}, {"RefCount", volume.holders.size()}};
+    rows.push_back(Json{{"Name", volume.name},
+                        {"Driver", volume.driver},
+                        {"Mountpoint", volume.path},
+                        {"CreatedAt", model::time_text(volume.created_at)},
+                        {"Labels", Json(volume.labels)},
+                        {"Scope", volume.scope},
+                        {"UsageData", usage}});
+  }
+  co_return rows;
+}
+
+asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& request, Exchange&) {
+  const std::set<std::string> known = {"build-cache", "container", "image", "volume"};
+  std::set<std::string> types;
+  for (const auto& parameter : request.query) {
+    if (parameter.first != "type") continue;
+    if (!known.contains(parameter.second)) {
+      co_return fail(ErrorKind::invalid, "unknown object type: " + parameter.second);
+    }
+    types.insert(parameter.second);
+  }
+  if (types.empty()) types = known;
+  std::vector<agent::Image> images;
+  if (types.contains("image")) {
+    SKEP_CO_TRY_ASSIGN(images, co_await context.images.list());
+  }
+  BlobUse blobs;
+  for (const agent::Image& image : images) co_await blobs.add(context, image);
+  Json volumes = Json::array();
+  if (types.contains("volume")) volumes = co_await volumes_with_usage(context);
+
+  LargeRead read = co_await LargeRead::begin(context);
+  const ContainerRows containers = context.containers.list();
+  const model::WallTime now = context.options.now();
+  std::string text;
+  const auto print = [&] {
+    Json json = {{"LayersSize", blobs.total()},
+                 {"Images", Json::array()},
+                 {"Containers", Json::array()},
+                 {"Volumes", std::move(volumes)},
+                 {"BuildCache", Json::array()}};
+    for (const agent::Image& image : images) {
+      Json row = image_summary(image);
+      row["SharedSize"] = blobs.shared(image.id);
+      row["VirtualSize"] = image.size;  // for clients before API 1.44
+      row["Containers"] = containers_of(image, containers);
+      json["Images"].push_back(std::move(row));
+    }
+    for (const auto& row : types.contains("container") ? containers : ContainerRows()) {
+      json["Containers"].push_back(Json::parse(summary_to_json(*row, now)));
+    }
+    text = json_line(json);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(print));
+  co_return Response::json(std::move(text));
+}
+
+// As in Docker, an image is dangling here if it has no tag, whatever its digests.
+asio::awaitable<Result<Response>> prune_images(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const Filters filters,
+                     Filters::parse(request, {"dangling", "label", "label!", "until"}));
+  SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
+  SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
+                     until_filter(filters, context.options.now()));
+  SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> images, co_await context.images.list());
+  BlobUse blobs;
+  for (const agent::Image& image : images) co_await blobs.add(context, image);
+  const int64_t before = blobs.total();
+  Json removed = Json::array();
+  for (const agent::Image& image : images) {
+    const model::Labels labels = image_labels(image);
+    if ((dangling.value_or(true) && !image.tags.empty()) || (until && image.created_at > *until) ||
+        (filters.has("label!") && filters.allows_label("label!", labels)) ||
+        !filters.allows_label("label", labels) ||
+        containers_of(image, context.containers.list()) > 0) {
+      continue;
+    }
+    const Result<agent::ImageRemoval> gone = co_await agent::remove_whole(context.images, image);
+    if (!gone) {
+      // Someone has just taken or removed it.
+      const ErrorKind kind = gone.error().kind;
+      if (kind == ErrorKind::busy || kind == ErrorKind::not_found) continue;
+      co_return fail(gone.error());
+    }
+    add_removal(*gone, removed);
+    blobs.remove(image.id);
+  }
+  const int64_t reclaimed = before - blobs.total();
+  model::Labels attributes;
+  attributes["reclaimed"] = std::to_string(reclaimed);
+  context.events.record("image", "prune", "", std::move(attributes));
+  const Json json = {{"ImagesDeleted", std::move(removed)}, {"SpaceReclaimed", reclaimed}};
+  co_return Response::json(json_line(json));
+}
+
+asio::awaitable<Result<Response>> prune_build_cache(Context&, const Request&, Exchange&) {
+  co_return Response::json(R"({"CachesDeleted":[],"SpaceReclaimed":0})");
+}
+
+}  // namespace
+
+std::span<const Route> disk_usage_routes() {
+  static const Route routes[] = {
+      {"GET", "/system/df", &disk_usage, Role::deploy},  // it reads every volume's folders
+      {"POST", "/images/prune", &prune_images, Role::deploy},
+      {"POST", "/build/prune", &prune_build_cache, Role::deploy},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

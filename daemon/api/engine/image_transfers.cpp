@@ -1,0 +1,203 @@
+// Images that enter or leave this node by hand: load, save, tag and push.
+//
+// Archives pass between the client and the runtime driver piece by piece. `load` and `tag` need the
+// role admin: they decide what a name means here, also for a privileged service that restarts.
+// A push, like a pull, answers 200 at once and reports a failure in its stream.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "core/model/image_reference.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/progress_lines.hpp"
+
+namespace skep::api {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+constexpr size_t kSavedNamesMax = 1000;
+
+// The full tags that this node has in the repository of `name`.
+asio::awaitable<Result<std::vector<std::string>>> tags_of(Context& context,
+                                                          const model::ImageReference& name) {
+  SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> all, co_await context.images.list());
+  std::vector<std::string> tags;
+  for (const agent::Image& image : all) {
+    for (const std::string& tag : image.tags) {
+      std::string full = model::full_image_name(tag);
+      const bool is_wanted = full.starts_with(name.registry + "/" + name.repository + ":") &&
+                             (name.tag.empty() || full == name.full());
+      if (is_wanted) tags.push_back(std::move(full));
+    }
+  }
+  co_return tags;
+}
+
+asio::awaitable<Result<Response>> load_images(Context& context, const Request& request,
+                                              Exchange& exchange) {
+  if (!request.query_value("platform").empty()) {
+    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to load");
+  }
+  bool sending = true;
+  const drivers::Source body = [&]() -> asio::awaitable<Result<std::optional<std::string>>> {
+    Result<std::optional<std::string>> piece = co_await exchange.read_body();
+    if (piece && !*piece) sending = false;
+    co_return piece;
+  };
+  const Result<std::vector<drivers::LoadedImage>> loaded =
+      co_await context.images.content().load(body);
+  if (!loaded) {
+    // Clients read no answer before they have sent everything.
+    while (sending) {
+      const Result<std::optional<std::string>> rest = co_await body();
+      if (!rest) break;
+    }
+    co_return fail(loaded.error());
+  }
+  std::string lines;
+  for (const drivers::LoadedImage& image : *loaded) {
+    const std::string text = image.name.empty()
+                                 ? "Loaded image ID: " + image.id
+                                 : "Loaded image: " + model::familiar_image_name(image.name);
+    lines += json_line(Json{{"stream", text + "\n"}});
+    context.images.publish("load", image.id);
+  }
+  co_return Response::json(std::move(lines));
+}
+
+// As in Docker, a repository without a tag stands for all its tags.
+asio::awaitable<Result<Response>> save_images(Context& context, const Request& request,
+                                              Exchange& exchange) {
+  if (!request.query_value("platform").empty()) {
+    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to save");
+  }
+  std::vector<std::string> given;
+  if (request.parameters.contains("name")) given.push_back(request.parameter("name"));
+  for (const auto& parameter : request.query) {
+    if (parameter.first == "names") given.push_back(parameter.second);
+  }
+  if (given.empty() || given.size() > kSavedNamesMax) {
+    co_return fail(ErrorKind::invalid, "name 1 to " + std::to_string(kSavedNamesMax) + " images");
+  }
+  std::vector<std::string> wanted;
+  for (const std::string& text : given) {
+    std::vector<std::string> names;
+    const Result<model::ImageReference> name = model::parse_image_reference(text);
+    if (name && name->digest.empty()) {
+      SKEP_CO_TRY_ASSIGN(names, co_await tags_of(context, *name));
+    }
+    if (names.empty()) {
+      SKEP_CO_TRY_ASSIGN(const agent::Image image, co_await context.images.find(text));
+      names.push_back(image.id);
+    }
+    wanted.insert(wanted.end(), names.begin(), names.end());
+  }
+  bool begun = false;
+  const drivers::Sink sink = [&](std::string bytes) -> asio::awaitable<bool> {
+    if (!std::exchange(begun, true)) co_await exchange.begin_stream(200, "application/x-tar");
+    co_return co_await exchange.write(std::move(bytes));
+  };
+  const Status saved = co_await context.images.content().save(wanted, sink);
+  if (!saved && !begun) co_return fail(saved.error());
+  if (!saved) {
+    exchange.abort();
+    co_return Response::sent();
+  }
+  for (const std::string& name : wanted) {
+    context.images.publish("save", model::familiar_image_name(name));
+  }
+  co_return Response::sent();
+}
+
+// The name in `repository`, with the request's tag if it has one.
+Result<model::ImageReference> tagged(std::string_view repository, const Request& request) {
+  const std::string tag(request.query_value("tag"));
+  SKEP_TRY_ASSIGN(model::ImageReference name, model::parse_image_reference(repository));
+  if (!name.digest.empty() || repository.starts_with("sha256:") || repository == "sha256") {
+    return fail(ErrorKind::invalid, "a tag is expected, not a digest: " + std::string(repository));
+  }
+  if (tag.empty()) return name;
+  if (tag.find_first_of("@/:") != std::string::npos) {
+    return fail(ErrorKind::invalid, "invalid tag format");
+  }
+  name.tag = tag;
+  return model::parse_image_reference(name.full());
+}
+
+asio::awaitable<Result<Response>> tag_image(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference name,
+                     tagged(request.query_value("repo"), request));
+  SKEP_CO_TRY_ASSIGN(const agent::Image image,
+                     co_await context.images.find(request.parameter("name")));
+  SKEP_CO_TRY(co_await context.images.content().tag(image.id, name.full(), drivers::Keep::yes));
+  context.images.publish("tag", model::familiar_image_name(name.full()));
+  co_return Response::empty(201);
+}
+
+asio::awaitable<Status> push_tag(Context& context, const std::string& full,
+                                 const std::optional<agent::RegistryAuth>& auth,
+                                 ProgressLines& lines) {
+  SKEP_CO_TRY_ASSIGN(model::ImageReference name, model::parse_image_reference(full));
+  const std::function<void(drivers::PullProgress)> note = [&lines](drivers::PullProgress item) {
+    lines.note({item.layer.substr(item.layer.find(':') + 1, 12), item.status,
+                static_cast<uint64_t>(item.current), static_cast<uint64_t>(item.total)});
+  };
+  drivers::ContentDriver& content = context.images.content();
+  SKEP_CO_TRY_ASSIGN(
+      const drivers::Blob manifest,
+      co_await content.push(full, agent::credentials_for(name.registry, auth), note));
+  const std::string tag = std::exchange(name.tag, "");
+  name.digest = manifest.digest;
+  SKEP_CO_TRY(co_await content.tag(manifest.digest, name.full(), drivers::Keep::no));
+  context.images.publish("push", model::familiar_image_name(full));
+  lines.add(json_line(Json{{"status", tag + ": digest: " + manifest.digest +
+                                          " size: " + std::to_string(manifest.size)}}));
+  const Json summary = {{"Tag", tag}, {"Digest", manifest.digest}, {"Size", manifest.size}};
+  lines.add(json_line(Json{{"progressDetail", Json::object()}, {"aux", summary}}));
+  co_return Status();
+}
+
+asio::awaitable<void> push_tags(Context& context, const std::vector<std::string>& tags,
+                                const std::optional<agent::RegistryAuth>& auth,
+                                ProgressLines& lines) {
+  Status pushed;
+  for (size_t at = 0; pushed && at < tags.size(); ++at) {
+    pushed = co_await push_tag(context, tags[at], auth, lines);
+  }
+  lines.end(pushed);
+}
+
+// Without a tag, it pushes all tags of the repository.
+asio::awaitable<Result<Response>> push_image(Context& context, const Request& request,
+                                             Exchange& exchange) {
+  if (!request.query_value("platform").empty()) {
+    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to push");
+  }
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference name, tagged(request.parameter("name"), request));
+  SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
+                     parse_registry_auth(request.registry_auth.value_or("")));
+  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> tags, co_await tags_of(context, name));
+  if (tags.empty()) co_return fail(ErrorKind::not_found, "No such image: " + name.familiar());
+  if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
+  ProgressLines lines(context.loop.get_executor());
+  const std::string repository = name.registry + "/" + name.repository;
+  lines.add(json_line(Json{{"status", "The push refers to repository [" + repository + "]"}}));
+  co_await exchange.until_gone(lines.send_during(push_tags(context, tags, auth, lines), exchange));
+  co_return Response::sent();
+}
+
+}  // namespace
+
+std::span<const Route> image_transfer_routes() {
+  static const Route routes[] = {
+      {"POST", "/images/load", &load_images, Role::admin, Fresh::no, kStreamedBody},
+      {"GET", "/images/get", &save_images, Role::deploy},
+      {"GET", "/images/{name...}/get", &save_images, Role::deploy},
+      {"POST", "/images/{name...}/tag", &tag_image, Role::admin},
+      {"POST", "/images/{name...}/push", &push_image, Role::deploy},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,46 @@
+// Streams the progress of a pull or a push as JSON lines, so that the driver and the client each go
+// at their own pace.
+//
+// A layer's newer report replaces its unsent one, so a slow client costs no memory. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/awaitable.hpp>
+#include <deque>
+#include <nlohmann/json_fwd.hpp>
+#include <string>
+
+#include "daemon/agent/images/images.hpp"
+#include "daemon/api/http/http.hpp"
+#include "daemon/base/async/signal.hpp"
+
+namespace skep::api {
+
+// With its newline.
+std::string json_line(const nlohmann::ordered_json& json);
+
+class ProgressLines {
+ public:
+  explicit ProgressLines(asio::any_io_executor loop) : wake_(std::move(loop)) {}
+
+  void add(std::string line);
+  void note(const agent::PullProgress& progress);
+  // An error becomes the last line.
+  void end(const Status& outcome);
+
+  // Runs `work`, which calls end(), and meanwhile writes the lines to the already started stream.
+  asio::awaitable<void> send_during(asio::awaitable<void> work, Exchange& exchange);
+
+ private:
+  asio::awaitable<void> send(Exchange& exchange);
+
+  struct Line {
+    std::string layer;  // empty: it is about none
+    std::string text;
+  };
+  async::Signal wake_;
+  std::deque<Line> unsent_;
+  bool ended_ = false;
+};
+
+}  // namespace skep::api
