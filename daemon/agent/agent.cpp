@@ -114,6 +114,7 @@ class Agent::Core {
   void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const;
   std::string database_path() const { return options_.data_dir + "/agent.db"; }
   void note_health(const drivers::RuntimeHealth& health);
+  bool has_container_of(const std::string& image_id) const;
   void collect(TaskReport report);
 
   asio::any_io_executor loop_;
@@ -188,7 +189,7 @@ asio::awaitable<Status> Agent::Core::start() {
   containers_ =
       std::make_unique<NodeContainers>(loop_, runtime_, table_, options_, runtime_status_, group_);
   containers_->release_old_execs();
-  collector_.emplace(*images_, *containers_, options_);
+  collector_.emplace(*images_, std::bind_front(&Core::has_container_of, this), options_);
   SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, db_->plain_containers());
   std::vector<StoredTask> network_users = tasks;
   for (const StoredPlain& one : plain) network_users.push_back(as_network_user(one));
@@ -378,6 +379,11 @@ std::vector<TaskReport> Agent::Core::reports() const {
   std::vector<TaskReport> all;
   for (const auto& [id, task] : tasks_) all.push_back({id, task->stored().status});
   return all;
+}
+
+bool Agent::Core::has_container_of(const std::string& image_id) const {
+  return std::ranges::any_of(containers_->list(),
+                             [&](const auto& row) { return row->image_id == image_id; });
 }
 
 void Agent::Core::collect(TaskReport report) {

@@ -12,6 +12,7 @@ import time
 import docker
 from docker import types
 
+import image_archives
 from playground import folder, wait_until
 
 IMAGE = "busybox:1.28.3"
@@ -144,6 +145,27 @@ def plain_containers(client):
     client.volumes.get("kept").remove()
 
 
+def move_images(here, there):
+    image, = here.images.load(image_archives.old("old"))
+    expect((["old:1"], {"made": "here"}), (image.tags, image.labels))
+    assert image.tag("team/old", "2")
+    expect([image], there.images.load(here.images.get("team/old:2").save(named="team/old:2")))
+    expect(["team/old:2"], there.images.get(image.id).tags)
+    lines = list(there.images.push("team/old", "2", stream=True, decode=True))
+    expect(["team/old@" + lines[-1]["aux"]["Digest"]], there.images.get(image.id).attrs["RepoDigests"])
+    try:
+        here.images.load(image_archives.old("cut")[:5000] + bytes(1000))
+        raise AssertionError("a truncated archive was loaded")
+    except docker.errors.APIError as error:
+        expect(400, error.status_code)
+    row, = [row for row in here.df()["Images"] if row["Id"] == image.id]
+    expect((0, 0), (row["Containers"], row["SharedSize"]))
+    pruned = here.images.prune(filters={"dangling": False, "label": "made=here"})
+    assert {"Deleted": image.id} in pruned["ImagesDeleted"] and pruned["SpaceReclaimed"] > len(image_archives.BASE)
+    expect(0, here.api.prune_builds()["SpaceReclaimed"])
+    expect(image.id, here.images.pull("team/old", "2").id)
+
+
 def names(clients):
     return [container.name for client in clients for container in client.containers.list(all=True, ignore_removed=True)]
 
@@ -169,6 +191,7 @@ def main():
     except docker.errors.NotFound:
         pass
     plain_containers(clients[1])
+    move_images(clients[0], clients[1])
     for each in clients:
         each.close()
     print("docker-py: ok")

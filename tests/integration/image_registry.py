@@ -4,6 +4,7 @@ Port 5001 is open, 5002 wants the password "right" (Basic), and 5003 wants a tok
 An image is an index of a variant that this machine can't run, ours, and an attestation. It has a user, a volume and
 a health check, and a stop signal if its build is "one". While FOLDER/silent exists no request is answered. Each request
 adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003, and "slow" answers after 2 s.
+The repository "pushed" takes uploads, and a blob only if it has its digest.
 SPDX-License-Identifier: Apache-2.0
 """
 import base64
@@ -95,13 +96,27 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if path == "/v2/":
             return self.answer(200)
         name = path.rsplit("/", 1)[-1]
+        if path.startswith("/v2/pushed/"):
+            return self.take_upload(name)
         data = store.blobs[name if name.startswith("sha256:") else index_of((folder / "build").read_text().strip())]
         kind = json.loads(data)["mediaType"] if "/manifests/" in path else "application/octet-stream"
         return self.answer(200, data, Content_Type=kind, Docker_Content_Digest=digest_of(data))
 
-    do_HEAD = do_GET
+    do_HEAD = do_PUT = do_GET
+
+    def take_upload(self, name):
+        if self.command == "POST":
+            return self.answer(202, Location="/v2/pushed/blobs/uploads/1?state=a")
+        if self.command == "HEAD":
+            return self.answer(200 if name in store.blobs else 404)
+        if self.headers["Expect"]:
+            self.wfile.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        digest = store.put(self.rfile.read(int(self.headers["Content-Length"])))["digest"]
+        return self.answer(201 if name != "1" or self.path.endswith("?state=a&digest=sha256%3A" + digest[7:]) else 400)
 
     def do_POST(self):
+        if self.path.startswith("/v2/pushed/"):
+            return self.do_GET()
         self.rfile.read(int(self.headers["Content-Length"]))
         self.answer(404)  # no OAuth: a client then asks for its token with GET
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# images_test.sh [SCENE...]: digests, registries and what an image asks for, with the stock docker client.
+# images_test.sh [SCENE...]: digests, registries, archives, a full disk and what an image asks for, with the stock docker client.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 command -v docker >/dev/null || skip "the docker client is not installed"
@@ -127,6 +127,83 @@ scene_read_only() {
   expect_match '^httpd:2.4.34@sha256:' image_of reader
 }
 
-(($# > 0)) || set -- digest tag login volume read_only
+build_of() { docker run --rm --network none "$1" sh -c 'read -r build </build; echo $build'; }
+has() { docker images --digests --no-trunc | grep -q "$1"; }
+stored() {
+  for what in 'content ls' 'content active' 'snapshots ls' 'leases ls' 'images ls'; do
+    ctr -a "$(sed -n 's/^address = "\(.*\)"/\1/p' "$certs/../skepd.toml")" -n k8s.io $what | cut -d' ' -f1 | cut -f1
+  done
+}
+
+scene_archives() {
+  local before name sentence
+  python3 "$tree/tests/integration/image_archives.py" "$scratch"
+  expect 'Loaded image: old:1' docker load -i "$scratch/old.tar"
+  before=$(stored)
+  while read -r name sentence; do
+    expect_match "$sentence" docker load -i "$scratch/$name.tar"
+  done <<'END'
+empty holds no image
+text no tar archive
+truncated is truncated
+truncated-gzip is truncated
+rootfs holds no image
+dots leads out of it
+link leads out of it
+device has a device
+foreign is for linux/mips
+foreign-index no version for .* only for: linux/s390x, linux/mips
+swapped layer .* is damaged
+swapped-gzip layer .* is damaged
+misnamed blob .* is damaged
+posing invalid name
+deep nested too deeply
+mistyped must be string
+END
+  expect "$before" stored
+  expect 'Loaded image: oci:1' docker load <"$scratch/oci.tar"
+  expect_match '^Loaded image ID: sha256:' docker load -i "$scratch/unnamed.tar"
+  docker tag old:1 old:2
+  docker save -o "$scratch/saved.tar" old oci:1
+  expect_match 'No such image' docker save -o "$scratch/none.tar" old:1 never:1
+  expect_match '^deleted: sha256:' docker image prune -f
+  expect_match 'untagged: old:2' docker system prune -af --filter label=made=here
+  expect_failure has '^oci '
+  expect $'Loaded image: oci:1\nLoaded image: old:1\nLoaded image: old:2' docker load -i "$scratch/saved.tar"
+  expect old build_of old:2
+  expect oci build_of oci:1
+  expect_match '^Images +[1-9]' docker system df
+}
+
+# Needs the scenes "login" and "archives".
+scene_push() {
+  docker tag old:1 $host:5003/pushed:1
+  expect_match 'access denied' docker push $host:5003/pushed:1
+  docker login -u user -p right $host:5003 >/dev/null 2>&1
+  expect_match ': Pushed' docker push $host:5003/pushed:1
+  expect_match 'Layer already exists' docker push $host:5003/pushed:1
+  # A real registry: the playground's stands for Docker Hub.
+  docker tag oci:1 team/oci:1
+  expect_match '^1: digest: sha256:' docker push -a team/oci
+  docker rmi oci:1 team/oci:1 >/dev/null
+  expect oci build_of team/oci:1 2>/dev/null
+}
+
+# Needs the scene "push", which leaves team/oci pulled and old:1 loaded.
+scene_full_disk() {
+  local previous
+  push seven && docker pull -q "$app" >/dev/null && create kept --replicas 0 "$app"
+  previous=$(image_of kept | cut -d@ -f2)
+  update --image httpd:2.4.35 kept
+  printf '[images]\nfull_below = "1000000g"\n' >>"$certs/../skepd.toml"
+  playground kill 1 && playground start 1 >/dev/null
+  wait_until 30 eval '"$SKEP" node ls | grep "the disk that holds the images is full"'
+  wait_until 30 eval 'has "^old " && ! has "^team/oci "'
+  has "$previous" || fail "the image of a previous spec was removed"
+  create waits old:1 2>/dev/null
+  wait_until 30 eval 'docker service ps --no-trunc waits | grep "not available for new tasks"'
+}
+
+(($# > 0)) || set -- archives digest tag login volume read_only push full_disk
 for scene; do "scene_$scene"; done
 echo "images: ok"

@@ -3,14 +3,17 @@
 #include "daemon/agent/images/image_collector.hpp"
 
 #include <algorithm>
+#include <boost/asio/this_coro.hpp>
 #include <utility>
 
-#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
 
 asio::awaitable<void> ImageCollector::run() {
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  async::Signal never(loop);
   while (true) {
     Status done = co_await measure();
     if (done && pressure_ != images::Pressure::none) done = co_await remove_some();
@@ -28,7 +31,7 @@ asio::awaitable<void> ImageCollector::run() {
                                        : "the disk has room again");
       if (options_.description_changed) options_.description_changed();
     }
-    co_await async::sleep_for(options_.disk_period);
+    co_await never.changed_within(options_.disk_period);
   }
 }
 
@@ -39,10 +42,12 @@ asio::awaitable<Status> ImageCollector::measure() {
 }
 
 images::StoredImage ImageCollector::facts_of(const Image& image) const {
-  const bool has_container = std::ranges::any_of(
-      containers_.list(), [&](const auto& container) { return container->image_id == image.id; });
-  return {image.id,        image.tags,    image.digests,
-          image.kept,      has_container, store_.idle(image.id),
+  return {image.id,
+          image.tags,
+          image.digests,
+          image.kept,
+          has_container_(image.id),
+          store_.idle(image.id),
           image.created_at};
 }
 

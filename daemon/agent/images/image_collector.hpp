@@ -6,10 +6,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "core/images/removal.hpp"
-#include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/options.hpp"
 
@@ -18,9 +18,11 @@ namespace skep::agent {
 // Runs on the loop.
 class ImageCollector {
  public:
-  // The arguments must outlive this object.
-  ImageCollector(NodeImages& store, const Containers& containers, const AgentOptions& options)
-      : store_(store), containers_(containers), options_(options) {}
+  using HasContainer = std::function<bool(const std::string& image_id)>;
+
+  // `store` and `options` must outlive this object.
+  ImageCollector(NodeImages& store, HasContainer has_container, const AgentOptions& options)
+      : store_(store), has_container_(std::move(has_container)), options_(options) {}
 
   // Ends when it is cancelled, or if the runtime driver can't measure the disk.
   asio::awaitable<void> run();
@@ -35,7 +37,7 @@ class ImageCollector {
   images::StoredImage facts_of(const Image& image) const;
 
   NodeImages& store_;
-  const Containers& containers_;
+  HasContainer has_container_;
   const AgentOptions& options_;
   images::Pressure pressure_ = images::Pressure::none;
   bool full_ = false;

@@ -2,6 +2,7 @@
 // removes what it pulled.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "sdk/conformance/runtime/runtime_kind.hpp"
 
@@ -102,6 +103,26 @@ Status listed(Run& run) {
                   all);
 }
 
+// A pipe is a FIFO too, and /proc gives it a path.
+Status blob_verified(Run& run) {
+  SKEP_TRY(runtime_possible(run));
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  const host::Operation& store = *host::find_operation(SKEP_RUNTIME_CONTENT_1, "write");
+  if (!driver->has(store)) return run.skip("the driver stores no blobs");
+  int ends[2] = {-1, -1};
+  SKEP_TRY(run.that(pipe(ends) == 0 && write(ends[1], "x", 1) == 1, "a pipe", "none"));
+  close(ends[1]);
+  const std::string digest = "sha256:" + std::string(64, '1');
+  const Outcome stored = driver->call(
+      store, {{"digest", digest}, {"fifo", fmt::format("/proc/{}/fd/{}", getpid(), ends[0])}});
+  close(ends[0]);
+  SKEP_TRY(run.fails_naming(stored, {SKEP_E_INVALID}, digest));
+  const Outcome found = driver->call(*host::find_operation(SKEP_RUNTIME_CONTENT_1, "stat"),
+                                     {{"digests", json::array({digest})}});
+  SKEP_TRY(run.ok(found));
+  return run.that(found.member("blobs").empty(), "no such blob", described(found), found);
+}
+
 }  // namespace
 
 std::vector<Case> runtime_image_cases() {
@@ -124,6 +145,10 @@ std::vector<Case> runtime_image_cases() {
        {remove_rule},
        remove_used},
       {"runtime.image.listed", "list and inspect agree", {rule(9)}, listed},
+      {"runtime.content.verified",
+       "bytes that have another digest are not stored",
+       {Rule{"runtime.h content.write", "another digest is INVALID"}},
+       blob_verified},
   };
   cases.front().limit_s = 120;
   return cases;

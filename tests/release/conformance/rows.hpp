@@ -606,7 +606,8 @@ struct Exception {
 };
 
 inline std::vector<Exception> exceptions() {
-  return {{"lb.*.source", "the test of docs/drivers/balancer.md fails it, by masquerading"}};
+  return {{"lb.*.source", "the test of docs/drivers/balancer.md fails it, by masquerading"},
+          {"runtime.content.*", "no fake has this optional interface"}};
 }
 
 }  // namespace skep::conformance::test

@@ -27,6 +27,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/containers/create POST:/containers/prune POST:/containers/{id}/start POST:/containers/{id}/restart
   POST:/containers/{id}/pause POST:/containers/{id}/unpause POST:/containers/{id}/rename POST:/containers/{id}/update
   POST:/images/create DELETE:/images/{name...} GET:/distribution/{name...}/json POST:/auth
+  GET:/images/get GET:/images/{name...}/get POST:/images/{name...}/push POST:/images/prune POST:/build/prune GET:/system/df
   POST:/networks/create POST:/networks/prune DELETE:/networks/{id}
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}

@@ -52,6 +52,13 @@ TEST_CASE("an error in a Docker volume plugin's section is reported before the p
         "skepd.toml:2: the values of 'volume_drivers.x.options' must be strings");
 }
 
+TEST_CASE("the marks for removing images must be in order") {
+  CHECK(complaint("[images]\nremove_above_percent = 70\n").find("to 100") != std::string::npos);
+  CHECK(complaint("[images]\nremove_above_percent = 101\n").find("to 100") != std::string::npos);
+  const auto parsed = base::parse_config("[images]\nfull_below = \"2g\"\n", "skepd.toml");
+  CHECK(parsed.value().disk_limits.full_below_bytes == int64_t{2} << 30);
+}
+
 TEST_CASE("a plugin without a path is refused") {
   CHECK(complaint("[plugins.x]\n").find("'plugins.x.path' is missing") != std::string::npos);
 }

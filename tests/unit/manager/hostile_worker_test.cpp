@@ -66,6 +66,7 @@ TEST_CASE_METHOD(HostileWorker,
   CHECK(is_rate_limited([&] { return first_item(worker, Method::assignments, assignments); }));
   const auto away = in_session<rpc::AwayRequest>();
   CHECK(is_rate_limited([&] { return call(worker, Method::away, away); }));
+  CHECK(is_rate_limited([&] { return call(worker, Method::wanted_images, rpc::ImageKeys()); }));
   auto beat = in_session<rpc::HeartbeatRequest>();
   CHECK_FALSE(is_rate_limited([&] { return call(worker, Method::heartbeat, beat); }));
   beat.mutable_trust();

@@ -3,11 +3,13 @@
 // The requests come from the real client code. A normally loaded driver records them.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
+#include <filesystem>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "daemon/drivers/balancer_driver.hpp"
+#include "daemon/drivers/content_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 #include "daemon/drivers/runtime_documents.hpp"
@@ -171,6 +173,31 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   CHECK(seen.contains("skep.base/1 configure"));
   CHECK(seen.contains("skep.base/1 restore"));
   CHECK(seen.contains("skep.base/1 restore_done"));
+}
+
+TEST_CASE("the daemon's requests for the bytes of images match the schemas, and leave no FIFO") {
+  using boost::asio::awaitable;
+  Recording driver;
+  const skep::test::Place fifos;
+  const std::string folder = fifos.folder + "/fifos";
+  std::filesystem::create_directory(folder);
+  skep::drivers::ContentDriver content(&driver.plugin(), folder);
+  const skep::drivers::Source source = []() -> awaitable<skep::Result<std::optional<std::string>>> {
+    co_return std::optional<std::string>();
+  };
+  const skep::drivers::Sink sink = [](std::string) -> awaitable<bool> { co_return true; };
+  const std::string name = "docker.io/library/httpd:2.4";
+  driver.ok(content.stat({digest}));
+  driver.ok(content.manifest(name));
+  driver.ok(content.read(digest, 1, sink));
+  driver.ok(content.write(digest, source));
+  driver.ok(content.tag(digest, name, skep::drivers::Keep::yes));
+  driver.ok(content.load(source));
+  driver.ok(content.save({name, digest}, sink));
+  driver.ok(content.push(name, skep::drivers::RegistryAuth{"me", "secret", "", ""}, {}));
+  driver.ok(content.space());
+  expect_all_of(SKEP_RUNTIME_CONTENT_1, driver.check());
+  CHECK(std::filesystem::is_empty(folder));
 }
 
 TEST_CASE("a runtime driver that would ignore a restriction isn't asked to create the container") {
