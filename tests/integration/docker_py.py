@@ -1,4 +1,4 @@
-"""A service's lifecycle through docker-py: list, create, scale, update, inspect, remove. Then a plain container's.
+"""A service's lifecycle through docker-py: list, create, scale, update, inspect, remove. Then plain containers and images.
 
 docker_py_test.sh has already started the playground. The test uses the client's own methods and types, so requests
 have docker-py's spelling: {"replicated": {"Replicas": 2}} for the mode, limit=-1 for "no limit", filters as lists,
