@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/balancer_driver.hpp"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -20,6 +21,7 @@ json ports_document(const std::vector<BalancedService::Port>& ports) {
   for (const BalancedService::Port& port : ports) {
     list.push_back(
         {{"protocol", port.protocol}, {"published", port.published}, {"target", port.target}});
+    if (!port.address.empty()) list.back()["address"] = port.address;
   }
   return list;
 }
@@ -38,6 +40,10 @@ json service_document(const BalancedService& service) {
           {"vips", service.vips},
           {"ports", ports_document(service.ports)},
           {"backends", std::move(backends)}};
+}
+
+bool has_address(const BalancedService& service) {
+  return std::ranges::any_of(service.ports, [](const auto& port) { return !port.address.empty(); });
 }
 
 asio::awaitable<Status> call_with_scope(Plugin& plugin, const host::Operation& operation,
@@ -66,8 +72,21 @@ asio::awaitable<Status> BalancerDriver::endpoint_detach(std::string scope, std::
 
 asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
                                                        NumberedChange<BalancedService> change) {
-  return apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
+  if (std::ranges::any_of(change.upsert, has_address)) {
+    SKEP_CO_TRY_ASSIGN(const bool honoured, co_await has_port_addresses());
+    if (!honoured) co_return fail(ErrorKind::unimplemented, kNoPortAddresses);
+  }
+  auto applying = apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
                          as_documents(std::move(change), &service_document));
+  co_return co_await std::move(applying);
+}
+
+asio::awaitable<Result<bool>> BalancerDriver::has_port_addresses() {
+  const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
+  CallOptions options;
+  options.deadline_ms = operation.deadline_ms;
+  return ask<bool>(*plugin_, operation, {}, "{}", std::move(options),
+                   [](const json& reply) { return reply.value("port_addresses", false); });
 }
 
 asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {

@@ -22,6 +22,9 @@ class Plugin;
 // The scope of the published ports. Every other scope is a network's id.
 inline constexpr const char* kIngressScope = "ingress";
 
+inline constexpr const char* kNoPortAddresses =
+    "this node's balancer can't publish a port at one address only";
+
 struct BalancerEndpoint {
   std::string scope;
   std::string endpoint;
@@ -36,6 +39,7 @@ struct BalancedService {
     std::string protocol;
     int64_t published = 0;
     int64_t target = 0;
+    std::string address = {};  // IP: the node's only one at which it answers; empty: all
     bool operator==(const Port&) const = default;
   };
   struct Backend {
@@ -65,7 +69,10 @@ class BalancerDriver {
 
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
   virtual Reply<void> endpoint_detach(std::string scope, std::string endpoint);
-  // Returns the generation in effect.
+  // Whether apply() honours a port's address. A driver without that would open it on all.
+  virtual Reply<bool> has_port_addresses();
+  // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
+  // port has an address.
   virtual Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change);
   virtual Reply<void> cut(std::string scope, std::string task);
   virtual Reply<void> release(std::string scope);

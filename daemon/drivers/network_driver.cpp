@@ -145,6 +145,10 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
   if (!request.more_subnets.empty()) {
     SKEP_CO_TRY(co_await need_capability(*plugin_, "several_subnets", "several subnets"));
   }
+  if (request.internal) {
+    document["internal"] = true;
+    SKEP_CO_TRY(co_await need_capability(*plugin_, "separation", "user-defined bridges"));
+  }
   co_return co_await ask(*plugin_, NETWORK_CALL(create), request.network, to_text(document),
                          usual(), &created_network);
 }
@@ -177,6 +181,10 @@ asio::awaitable<Result<std::string>> NetworkDriver::join(JoinRequest request) {
   if (request.confined) {
     document["confined"] = true;
     SKEP_CO_TRY(co_await need_capability(*plugin_, "confinement", "internal networks"));
+  }
+  if (request.sealed) {
+    document["sealed"] = true;
+    SKEP_CO_TRY(co_await need_capability(*plugin_, "separation", "containers off its bridge"));
   }
   co_return co_await ask(*plugin_, NETWORK_CALL(join), request.endpoint, to_text(document), usual(),
                          &read_interface);

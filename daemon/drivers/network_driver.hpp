@@ -44,6 +44,7 @@ struct NetworkRequest {
   bool ingress = false;
   std::optional<Tunnel> tunnel;
   std::vector<NetworkSubnet> more_subnets = {};
+  bool internal = false;  // the node forwards nothing from or to it
 };
 
 struct CreatedNetwork {
@@ -76,6 +77,7 @@ struct JoinRequest {
   bool default_route = true;
   bool isolated = false;
   bool confined = false;  // requires a MAC that begins with kConfinedMacPrefix
+  bool sealed = false;    // it sends to the node only
 };
 
 // Balancers and firewall rules know a confined endpoint by it (skep/network.h).

@@ -60,7 +60,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .keep_source = true,
             .draining = true,
             .needs_fabric = true,
-            .max_backends = kLargeTableSlots};
+            .max_backends = kLargeTableSlots,
+            .port_addresses = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

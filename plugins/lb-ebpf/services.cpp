@@ -112,6 +112,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
     frontend& value = ports.emplace_back(key, tables.at(left_out)).second;
     value.own_targets = own_targets;
     value.target = network_port(port.target);
+    if (!port.address.empty()) value.address = ipv4_address(port.address);
   }
   return ports;
 }

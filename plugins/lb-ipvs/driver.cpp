@@ -32,7 +32,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .keep_source = true,
             .draining = true,
             .connection_count = true,
-            .needs_fabric = true};
+            .needs_fabric = true,
+            .port_addresses = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

@@ -55,7 +55,13 @@ Entries Translator::entries_of(const sdk::LbService& service) {
   if (options_.ingress) {
     for (const sdk::LbPort& port : service.ports) {
       add_frontend(entries, service, frontend_of(kDirectorAddress, port), port);
-      entries.frontends.insert({port.protocol + "_ports", std::to_string(port.published)});
+      const std::string number = std::to_string(port.published);
+      if (port.address.empty()) {
+        entries.frontends.insert({port.protocol + "_ports", number});
+      } else {
+        const std::string address = sdk::Ipv4Subnet::text_of(ipv4(port.address));
+        entries.frontends.insert({port.protocol + "_bound", address + " . " + number});
+      }
     }
     return entries;
   }

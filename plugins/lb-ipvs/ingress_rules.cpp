@@ -51,6 +51,8 @@ constexpr const char* kTunnelRules = R"(
 constexpr const char* kTranslationRules = R"(
   set tcp_ports { type inet_service; }
   set udp_ports { type inet_service; }
+  set tcp_bound { type ipv4_addr . inet_service; }
+  set udp_bound { type ipv4_addr . inet_service; }
 
   chain zones {
     type filter hook prerouting priority raw
@@ -59,10 +61,13 @@ constexpr const char* kTranslationRules = R"(
     ip daddr $aliases drop
     # A UDP flow must not stay with the entry that it got before the port was published or removed.
     udp dport @udp_ports fib daddr type local iif != lo ct original zone set $udp_zone
+    ip daddr . udp dport @udp_bound iif != lo ct original zone set $udp_zone
   }
   chain to_director {
     tcp dport @tcp_ports dnat to $director
     udp dport @udp_ports dnat to $director
+    ip daddr . tcp dport @tcp_bound dnat to $director
+    ip daddr . udp dport @udp_bound dnat to $director
   }
   chain to_container {
     meta l4proto { tcp, udp } @ll,16,32 & $bridge_mask == $bridge_first \

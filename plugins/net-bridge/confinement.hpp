@@ -6,6 +6,8 @@
 // unless connection tracking knows it as a reply. One filter can't do both: a port's hook comes
 // before connection tracking, and the node's hooks don't know the port.
 //
+// A sealed endpoint has this filter alone.
+//
 // Each port has an nftables table of its own, named after it. So no call touches another task's
 // rules, and removal needs no saved state. Throws sdk::Failure. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0

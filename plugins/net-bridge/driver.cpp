@@ -172,7 +172,7 @@ class BridgeDriver : public sdk::Driver {
 
   const void* interface(std::string_view id) noexcept override;
 
-  json capabilities(const json&) { return {{"scope", "local"}, {"confinement", true}}; }
+  json capabilities(const json&) { return {{"scope", "local"}, {"confinement", true}, {"separation", true}}; }
   json configure(const json& request);
   json probe(const json&);
   json restore(const json& request);
@@ -281,6 +281,8 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
   entry.subnet = subnet.empty() ? config.subnet : checked_subnet(subnet);
   // The configured subnet uses the configured bridge. Any other network gets its own.
   entry.device = entry.subnet == config.subnet ? config.bridge : short_name("skb", entry.id);
+  entry.internal = flag_of(request, "internal", /*fallback=*/false);
+  if (entry.internal) entry.device = short_name(kInternalBridgePrefix, entry.id);
   const std::string gateway = text_of(request, "gateway");
   entry.gateway = gateway.empty() ? entry.subnet.first + 1 : checked_address(gateway, "gateway");
   if (!entry.subnet.contains(entry.gateway) || entry.gateway == entry.subnet.first ||
@@ -295,7 +297,7 @@ NetworkEntry BridgeDriver::network_entry(const json& request) {
 
 // Follows the global switch, but can be turned off alone.
 net::Sysctls bridge_forwarding(const NetworkEntry& network) {
-  return {{"ipv4/conf/" + network.device + "/forwarding", 1}};
+  return {{"ipv4/conf/" + network.device + "/forwarding", network.internal ? 0 : 1}};
 }
 
 void BridgeDriver::raise(const NetworkEntry& network) {
@@ -343,6 +345,7 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   handle["subnet"] = to_text(entry.subnet);
   handle["gateway"] = to_text(entry.gateway);
   handle["mtu"] = entry.mtu;
+  if (entry.internal) handle["internal"] = true;
   json reply = json::object();
   reply["subnet"] = to_text(entry.subnet);
   reply["gateway"] = to_text(entry.gateway);
@@ -442,6 +445,7 @@ json BridgeDriver::join(const json& request) {
   const bool default_route = flag_of(request, "default_route", /*fallback=*/true);
   const bool isolated = flag_of(request, "isolated", /*fallback=*/false);
   const bool confined = flag_of(request, "confined", /*fallback=*/false);
+  const bool sealed = flag_of(request, "sealed", /*fallback=*/false);
   const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
   const NetworkEntry network = networks_.require_network(network_id);
   const std::string path = text_of(request, "netns");
@@ -456,7 +460,7 @@ json BridgeDriver::join(const json& request) {
     throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
   }
   net::connect_pair(node().netlink, pair, [&] {
-    if (confined) node().confinement.apply(pair, mac_of(network.gateway));
+    if (confined || sealed) node().confinement.apply(pair, mac_of(network.gateway));
   });
   joined_.remember(pair);
   json reply = json::object();

@@ -40,6 +40,11 @@ std::string input_chains(const std::vector<Firewall::Rule>& rules) {
 std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
   std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
   chain += ";\n" + confined_senders(rules);
+  // With bridge-nf-call-iptables, this hook also sees frames that stay on one bridge. Routing between
+  // two internal bridges is off in their own settings.
+  const std::string internal = std::string("\"") + kInternalBridgePrefix + "*\"";
+  chain += "iifname " + internal + " oifname != " + internal + " drop\n";
+  chain += "oifname " + internal + " iifname != " + internal + " drop\n";
   // Nearly all packets end at this rule, and masquerading has had them tracked anyway.
   chain += "ct state established,related accept\n";
   // A port that lb-ipvs or the administrator has published.

@@ -18,6 +18,10 @@
 
 namespace skep::net_bridge {
 
+// The names of internal networks' bridges begin with this. Their rules name only the prefix, so they
+// also hold while a restarted driver hasn't restored those networks yet.
+inline constexpr const char* kInternalBridgePrefix = "ski";
+
 class Firewall {
  public:
   struct Rule {

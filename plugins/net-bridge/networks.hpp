@@ -23,6 +23,7 @@ struct NetworkEntry {
   uint32_t gateway = 0;
   uint32_t mtu = 0;
   std::string device;
+  bool internal = false;
   bool operator==(const NetworkEntry&) const = default;
 };
 

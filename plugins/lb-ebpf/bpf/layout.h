@@ -85,6 +85,8 @@ struct frontend {
   __be16 target;    /* 0: the port that the client asked for */
   __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
   __u8 own_targets; /* some backend has its own target for this port */
+  __be32 address;   /* of a published port: the node's only one at which it answers; 0: all */
+  __u32 unused;
 };
 
 /* A Maglev table is stored in pages. With the kernel's own header a page fits into 4 KiB. */

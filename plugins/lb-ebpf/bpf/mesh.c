@@ -174,6 +174,7 @@ static __noinline bool find_target(struct __sk_buff* skb, const struct settings*
                                    packet->protocol};
   const struct frontend* frontend = bpf_map_lookup_elem(&frontends, &key);
   if (!frontend) return false;
+  if (frontend->address && frontend->address != packet->tuple.destination) return false;
   struct flow_state* known = find_choice(packet);
   if (!known || packet->flags & tcp_syn) {
     if (skb->ifindex != loopback_index &&

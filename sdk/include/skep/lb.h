@@ -25,7 +25,7 @@
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
- * "needs_fabric"?: BOOL, "max_backends"?: N}.
+ * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "max_backends"?: N}.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
 #define SKEP_LB_H
@@ -53,11 +53,13 @@ typedef struct skep_lb_1 {
   /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..],
    *  "remove"?: [SERVICE-ID..]} -> {"generation": N (the one now in force)}.
    * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp",
-   *  "published": N, "target": N, "mode"?: "ingress"|"host"}],
+   *  "published": N, "target": N, "mode"?: "ingress"|"host", "address"?: IP}],
    *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
    *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
    *  "weight"?: N (1), "state"?: "active" (default) | "draining", "node_address"?: IP,
    *  "mac"?: MAC, "targets"?: [{"protocol", "published": N, "target": N}]}]}.
+   * In "ingress", a port with an address answers at that address of the node only. The host sends it only to a driver
+   * with the capability port_addresses, and never one number with two addresses.
    * A backend's targets replace those of the service's ports, for it alone; with target 0 it is
    * draining for that port. Its flows survive a change that leaves its target as it was.
    * A service with vips and no ports covers every port. In "ingress", a backend's address is on

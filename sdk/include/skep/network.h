@@ -7,8 +7,8 @@
  * A driver with the capability {"scope": "local"} serves single-node networks and allocates
  * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply and later calls.
  *
- * Optional capabilities: {"several_subnets"?: BOOL, "confinement"?: BOOL}. The host sends "more_subnets" and
- * "confined" only to a driver that has them.
+ * Optional capabilities: {"several_subnets"?: BOOL, "confinement"?: BOOL, "separation"?: BOOL}. The host sends
+ * "more_subnets" only to a driver that has the first, "confined" the second, "internal" and "sealed" the third.
  *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
  * skep/lb.h: base 0 is the full set and may come in pages. All have the form
@@ -34,12 +34,13 @@ typedef struct skep_network_1 {
   uint32_t reserved;
   /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {},
    *  "ingress"?: BOOL, "tunnel"?: {"id": N, "port": N (UDP), "local": IP (this node's)},
-   *  "more_subnets"?: [{"subnet": CIDR, "gateway": IP}]}
+   *  "more_subnets"?: [{"subnet": CIDR, "gateway": IP}], "internal"?: BOOL}
    * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}.
    * Repeating the request returns the same reply. A global driver is given subnet, gateway and
    * tunnel; repeating the request with a different "local" moves the tunnel there. The ingress
    * network has tunnel id 0 and no endpoints; creating it creates the fabric. With more_subnets, an
-   * endpoint's address may be in any subnet, and it reaches the endpoints and virtual IPs of all. */
+   * endpoint's address may be in any subnet, and it reaches the endpoints and virtual IPs of all.
+   * The node forwards no packet from or to an internal local network. */
   skep_call create;
   /* {"network"} -> {}. SKEP_E_PRECONDITION if the network still has endpoints. Succeeds if it is
    * unknown. Leaves nothing behind. */
@@ -51,12 +52,12 @@ typedef struct skep_network_1 {
   /* {"network", "endpoint"} -> {}. Frees the address. Succeeds if the endpoint is unknown. */
   skep_call endpoint_remove;
   /* {"network", "endpoint", "netns": PATH, "interface": "eth0", "default_route"?: BOOL (true), "isolated"?: BOOL,
-   *  "confined"?: BOOL}
+   *  "confined"?: BOOL, "sealed"?: BOOL}
    * -> {"interface": NAME}. The interface is up and has its address; with default_route, that route leads to the
    * gateway. Isolated endpoints of a local network don't reach each other. Idempotent by (endpoint, netns).
    * A confined endpoint of a local network only answers connections that come from or through the node, whatever
    * packets it sends. The host gives it a MAC that begins with 02:43, and it can't send from another MAC or
-   * address. */
+   * address. A sealed endpoint of a local network sends to the node only, and only from its own MAC and address. */
   skep_call join;
   /* {"network", "endpoint", "netns"?: PATH} -> {}. Succeeds if the namespace is already gone. */
   skep_call leave;

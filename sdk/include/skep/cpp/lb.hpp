@@ -38,6 +38,7 @@ struct BalancerCapabilities {
   bool connection_count = false;
   bool needs_fabric = false;
   std::optional<int64_t> max_backends = std::nullopt;
+  bool port_addresses = false;  // it honours LbPort::address
 };
 
 struct LbEndpoint {
@@ -58,6 +59,7 @@ struct LbPort {
   int64_t published = 0;
   int64_t target = 0;
   std::string mode = "ingress";
+  std::string address = {};  // the node's only address at which it answers; empty: all
 
   bool operator==(const LbPort&) const = default;
 };
@@ -208,6 +210,7 @@ class BalancerDriver : public BaseDriver {
                      {"draining", has.draining},
                      {"connection_count", has.connection_count},
                      {"needs_fabric", has.needs_fabric}};
+    if (has.port_addresses) document["port_addresses"] = true;
     if (has.max_backends) document["max_backends"] = *has.max_backends;
     return document;
   }
@@ -250,10 +253,13 @@ class BalancerDriver : public BaseDriver {
     return list;
   }
   static LbPort read_port(const Members& members) {
-    return {one_of(members, "protocol", {"tcp", "udp", "sctp"}, ""),
+    LbPort port = {one_of(members, "protocol", {"tcp", "udp", "sctp"}, ""),
             members.integer_within("published", 1, 65535),
             members.integer_within("target", 1, 65535),
             one_of(members, "mode", {"ingress", "host"}, "ingress")};
+    if (members.has("address"))
+      port.address = checked_address(members.text("address"), members.path_to("address"), false);
+    return port;
   }
   static LbPort read_target(const Members& members) {
     return {one_of(members, "protocol", {"tcp", "udp", "sctp"}, ""),
@@ -295,6 +301,7 @@ class BalancerDriver : public BaseDriver {
                        {"published", port.published},
                        {"target", port.target},
                        {"mode", port.mode}});
+      if (!port.address.empty()) ports.back()["address"] = port.address;
     }
     json backends = json::array();
     for (const LbBackend& backend : service.backends) {
