@@ -129,6 +129,7 @@ Index::Index(const store::View& view) : view_(view) {
   find_ingress();
   view.each_network(add);
   view.each_node(add);
+  view.each_node([this](const store::Row<model::Node>& node) { refresh_guests(nullptr, node); });
   view.each_task([this](const store::Row<model::Task>& task) { note_task(*task); });
   refresh_silent_tasks();
   view.each_service(add);
@@ -157,6 +158,7 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
       view_.each_task_of_service(changed_id(*service), visit);
     } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       refresh(changed_id(*node));
+      refresh_guests(node->before, view_.node(changed_id(*node)));
       if (live_address(node->before) == live_address(node->after) &&
           has_balancer(node->before) == has_balancer(node->after) &&
           same_for_templates(node->before, node->after)) {
@@ -175,6 +177,27 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
     differences.push_back(std::move(change));
   }
   return differences;
+}
+
+// A guest is listed as a task without a service, which nodes of any version understand. It never
+// `serves`, so it can't take a name away from a service that does.
+void Index::refresh_guests(const store::Row<model::Node>& before,
+                           const store::Row<model::Node>& after) {
+  std::map<model::IdBits, Entries> all;
+  if (before) {
+    for (const model::OverlayGuest& guest : before->guests) all[guest.id.bits] = {};
+  }
+  if (const model::Ipv4 address = live_address(after)) {
+    for (const model::OverlayGuest& guest : after->guests) {
+      if (!guest.address) continue;
+      TaskEntry entry{guest.id, model::ServiceId{guest.id.bits}, guest.names.front(),
+                      NodeEntry{after->id, address}, guest.address.address};
+      entry.starting = true;
+      entry.former_names.assign(guest.names.begin() + 1, guest.names.end());
+      all[guest.id.bits][guest.network] = std::move(entry);
+    }
+  }
+  for (auto& [key, entries] : all) replace(key, std::move(entries));
 }
 
 // Nodes serve host-mode ports through this topic too, so one exists without an ingress network.

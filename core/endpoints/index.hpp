@@ -40,6 +40,7 @@ class Index {
   template <class Id>
   void refresh(Id id);
   void set_entries(const model::Task& task, Entries entries);
+  void refresh_guests(const store::Row<model::Node>& before, const store::Row<model::Node>& after);
   void find_ingress();
   // Call for each task whose entries may have changed, then call refresh_silent_tasks().
   void note_task(const model::Task& task);

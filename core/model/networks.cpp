@@ -212,6 +212,19 @@ Status validate_host_network(const ServiceSpec& spec) {
   return {};
 }
 
+Status validate_guest_names(const std::vector<std::string>& names) {
+  const auto is_plain = [](char letter) { return letter > ' ' && letter <= '~'; };
+  size_t bytes = 0;
+  for (const std::string& name : names) {
+    if (name.empty() || !std::ranges::all_of(name, is_plain))
+      return fail(ErrorKind::invalid, "Aliases: a name must be printable ASCII without spaces");
+    bytes += name.size() + 1;
+  }
+  if (bytes > 0 && bytes <= kGuestNameBytesMax) return {};
+  return fail(ErrorKind::invalid, "Aliases: a container's names on one network must have 1 to " +
+                                      std::to_string(kGuestNameBytesMax) + " bytes in all");
+}
+
 bool is_node_network(std::string_view name) {
   return name == kHostNetwork || name == kBridgeNetwork;
 }

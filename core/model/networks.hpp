@@ -20,6 +20,10 @@ inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
+// The limits for plain containers on overlays. With them a node's row fits one log entry.
+inline constexpr size_t kGuestsMax = 256;            // per node
+inline constexpr size_t kGuestNameBytesMax = 1024;  // all names of one container on one network
+
 // The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
 // below the kernel's ephemeral ports, which not every balancer can publish.
 inline constexpr uint16_t kHostPortChosenMin = 29000;
@@ -49,6 +53,9 @@ Status validate_endpoint(const EndpointSpec& endpoint);
 
 // Checks that a service on the host network asks for nothing that needs a namespace of its own.
 Status validate_host_network(const ServiceSpec& spec);
+
+// Checks the names under which a plain container is found on one network.
+Status validate_guest_names(const std::vector<std::string>& names);
 
 // Whether `name` is kHostNetwork or kBridgeNetwork.
 bool is_node_network(std::string_view name);

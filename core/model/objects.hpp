@@ -70,6 +70,7 @@ struct PortConfig {
   uint16_t target = 0;     // in the container
   uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator or the task's node chooses
   PublishMode mode = PublishMode::ingress;
+  Ipv4 address = {};  // plain containers only: the node's one address that answers; none: all
   auto operator<=>(const PortConfig&) const = default;
 
   Port on_node() const { return {published, protocol}; }
@@ -269,6 +270,18 @@ struct NodeTrust {
   bool operator==(const NodeTrust&) const = default;
 };
 
+// A plain container's place in an attachable overlay. Its node asks for it.
+struct OverlayGuest {
+  std::string container;  // id
+  NetworkId network;
+  std::vector<std::string> names;  // in DNS; at least one
+  Ipv4 asked = {};                 // the address that it needs; none: any
+  // Set by the leader. It draws the id, so that a node can't replace another's entry in the feed.
+  TaskId id = {};
+  Cidr address = {};  // none: `asked` is taken, or the network is full
+  bool operator==(const OverlayGuest&) const = default;
+};
+
 struct Node {
   NodeId id;
   Meta meta;
@@ -281,6 +294,7 @@ struct Node {
   std::optional<ManagerStatus> manager;
   WallTime certificate_expires_at;
   NodeTrust trust;
+  std::vector<OverlayGuest> guests{};  // none while it is down
   bool operator==(const Node&) const = default;
 };
 
@@ -480,6 +494,7 @@ struct NetworkAttachment {
   // which nodes can run a task, and whether it is confined.
   bool internal = false;
   bool several_subnets = false;
+  Ipv4 address = {};  // plain containers only: the one that the user chose; none: any
   bool operator==(const NetworkAttachment&) const = default;
 };
 

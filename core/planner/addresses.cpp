@@ -26,6 +26,15 @@ bool returns_addresses(const store::View& view, const Task& task) {
   return !task.status.holds_addresses || !view.node(task.node);
 }
 
+std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& node) {
+  std::vector<NetworkAddress> all;
+  if (!node) return all;
+  for (const model::OverlayGuest& guest : node->guests) {
+    if (guest.address) all.push_back({guest.network, guest.address});
+  }
+  return all;
+}
+
 std::string why_no_address(const store::View& view, model::NetworkId id) {
   const store::Row<model::Network> network = view.network(id);
   if (!network) return "network " + id.str() + " was removed";
@@ -39,6 +48,7 @@ void Addresses::reset(const store::View& view) {
   *this = Addresses();
   view.each_network([&](const store::Row<model::Network>& row) { follow_network({nullptr, row}); });
   view.each_service([&](const store::Row<model::Service>& row) { follow_service({nullptr, row}); });
+  view.each_node([&](const store::Row<model::Node>& row) { follow_node({nullptr, row}); });
   view.each_task([&](const store::Row<Task>& row) { follow_task(view, {nullptr, row}); });
 }
 
@@ -50,6 +60,7 @@ void Addresses::follow(const store::View& view, const store::RowChange& change) 
   } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
     follow_network(*network);
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    follow_node(*node);
     if (node->after) return;
     view.each_task_of_node(node->before->id,
                            [&](const store::Row<Task>& row) { due_.insert(Claim(*row)); });
@@ -74,6 +85,12 @@ void Addresses::follow_service(const store::Replaced<model::Service>& change) {
   follow_holder(before ? before->virtual_ips : List(), after ? after->virtual_ips : List());
   if (before && after && before->spec_version == after->spec_version) return;
   due_.insert(Claim((after ? after : before)->id));
+}
+
+void Addresses::follow_node(const store::Replaced<model::Node>& change) {
+  const List held = addresses_of_guests(change.after);
+  follow_holder(addresses_of_guests(change.before), held);
+  if (change.after && held.size() < change.after->guests.size()) due_nodes_.insert(change.after->id);
 }
 
 void Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
@@ -112,6 +129,9 @@ void Addresses::decide(store::Draft& draft, model::WallTime now) {
   if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
   reuse_freed(draft, now);
   for (const Claim claim : std::exchange(due_, {})) serve(draft, claim);
+  for (const model::NodeId id : std::exchange(due_nodes_, {})) {
+    if (const store::Row<model::Node> node = draft.node(id)) serve_guests(draft, *node);
+  }
   for (const model::NetworkId id : std::exchange(moved_, {})) {
     model::Network network = *draft.network(id);
     network.last_address = pool_of(id)->last;
@@ -190,6 +210,24 @@ void Addresses::serve_task(store::Draft& draft, Task task) {
   for (const model::NetworkId network : overlays) task.addresses.push_back(take(draft, network));
   task.status.error.clear();
   draft.put(std::move(task));
+}
+
+void Addresses::serve_guests(store::Draft& draft, model::Node node) {
+  bool served = false;
+  for (model::OverlayGuest& guest : node.guests) {
+    Pool* pool = pool_of(guest.network);
+    if (guest.address || pool == nullptr || pool->free.empty()) continue;
+    if (!guest.asked) {
+      guest.address = take(draft, guest.network).address;
+    } else if (pool->free.next_after(guest.asked.bits - 1) == guest.asked.bits) {
+      pool->free.remove(guest.asked.bits);
+      for (const model::Subnet& one : model::subnets_of(*draft.network(guest.network))) {
+        if (one.subnet.contains(guest.asked)) guest.address = {guest.asked, one.subnet.prefix};
+      }
+    }
+    served = served || static_cast<bool>(guest.address);
+  }
+  if (served) draft.put(std::move(node));
 }
 
 bool Addresses::available(model::NetworkId network, Claim claim) {

@@ -1,4 +1,4 @@
-// Allocates and frees task addresses and service virtual IPs.
+// Allocates and frees the addresses of tasks and plain containers, and service virtual IPs.
 //
 // An address is in use for exactly as long as a row lists it; the pools here are only an index. A task gets
 // all its addresses or none, so tasks that wait for two networks don't block each other. It keeps
@@ -8,6 +8,7 @@
 // A claim on a full network waits in that network's queue and costs nothing until an address is
 // freed. A freed address is not reused in the same decision: a large decision is committed in
 // parts, and a new leader might inherit only the part with the new holder.
+// A plain container doesn't wait: a user does, so its node is told that it got no address.
 //
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
@@ -53,6 +54,7 @@ class Addresses final : public Module {
 
   void follow_network(const store::Replaced<model::Network>& change);
   void follow_service(const store::Replaced<model::Service>& change);
+  void follow_node(const store::Replaced<model::Node>& change);
   void follow_task(const store::View& view, const store::Replaced<model::Task>& change);
   void follow_holder(const List& before, const List& after);
 
@@ -60,6 +62,7 @@ class Addresses final : public Module {
   void serve(store::Draft& draft, Claim claim);
   void serve_service(store::Draft& draft, model::Service service);
   void serve_task(store::Draft& draft, model::Task task);
+  void serve_guests(store::Draft& draft, model::Node node);
   // Whether the network has a free address. If not, the claim is queued for one.
   bool available(model::NetworkId network, Claim claim);
   // Requires: available().
@@ -69,6 +72,7 @@ class Addresses final : public Module {
 
   std::map<model::NetworkId, Pool> pools_;
   std::set<Claim> due_;
+  std::set<model::NodeId> due_nodes_;  // with a guest that has no address
   std::map<Claim, model::NetworkId> waits_for_;
   std::set<model::NetworkId> moved_;                      // whose cursor is still to be written
   List freed_;                                            // since the last decide()

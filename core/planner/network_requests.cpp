@@ -2,10 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/network_requests.hpp"
 
+#include <algorithm>
+
 #include "core/allocator/networks.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/requests.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
@@ -13,6 +16,7 @@ namespace {
 
 // The row is sent to every node, and written again whenever an address is allocated.
 constexpr size_t kNetworkRowBytesMax = 64 * 1024;
+constexpr size_t kContainerIdBytes = 64;
 
 bool is_node_local(std::string_view name) {
   return name == "bridge" || name == "host" || name == "none";
@@ -135,7 +139,53 @@ Status remove_network(store::Draft& draft, model::NetworkId id) {
     return fail(ErrorKind::conflict,
                 "network " + network->spec.name + " is in use by service " + user->name);
   }
+  store::Row<model::Node> host;
+  draft.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    if (std::ranges::count(node->guests, id, &model::OverlayGuest::network) > 0) host = node;
+    return !host;
+  });
+  if (host) {
+    return fail(ErrorKind::conflict, "network " + network->spec.name +
+                                         " is in use by a container on " + described(*host));
+  }
   draft.erase(id);
+  return {};
+}
+
+Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
+                  model::IdSource& ids) {
+  const store::Row<model::Node> node = draft.node(id);
+  if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
+  if (node->status.state == model::NodeState::down)
+    return fail(ErrorKind::precondition, described(*node) + " is down");
+  SKEP_TRY(needs_level(draft, model::FeatureLevel::operations, "a container on an overlay"));
+  if (guests.size() > model::kGuestsMax) {
+    return fail(ErrorKind::too_large, "a node's containers can have at most " +
+                                          std::to_string(model::kGuestsMax) +
+                                          " addresses on overlays");
+  }
+  model::Node updated = *node;
+  updated.guests.clear();
+  for (model::OverlayGuest& guest : guests) {
+    SKEP_TRY(model::validate_guest_names(guest.names));
+    if (guest.container.size() > kContainerIdBytes)
+      return fail(ErrorKind::invalid, "a container's id has 64 characters");
+    const auto is_same = [&](const model::OverlayGuest& other) {
+      return other.container == guest.container && other.network == guest.network;
+    };
+    const store::Row<model::Network> network = draft.network(guest.network);
+    if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
+      continue;
+    const auto known = std::ranges::find_if(node->guests, is_same);
+    const bool stays = known != node->guests.end() && known->address &&
+                       (!guest.asked || guest.asked == known->address.address);
+    guest.id = stays ? known->id : model::TaskId{ids.next()};
+    guest.address = stays ? known->address : model::Cidr();
+    updated.guests.push_back(guest);
+  }
+  if (store::encoded_bytes(store::upsert(updated)) > kRowBytesMax)
+    return fail(ErrorKind::too_large, "the row of " + described(*node) + " would be too large");
+  draft.put(std::move(updated));
   return {};
 }
 

@@ -28,9 +28,16 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
                                         NetworkRole role = NetworkRole::overlay);
 
 // Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
-// gone. Errors: not_found, conflict (a service or a wanted task uses it; a service publishes a port
-// through it), and those of ingress_is_replaceable().
+// gone. Errors: not_found, conflict (a service or a wanted task uses it, or a plain container; a
+// service publishes a port through it), and those of ingress_is_replaceable().
 Status remove_network(store::Draft& draft, model::NetworkId id);
+
+// Replaces the node's list of plain containers on overlays. One that is already listed keeps its id,
+// and its address unless it asks for another. One on a network that is gone or not attachable is left
+// out, so that it can't block the others. Errors: not_found; precondition (the node is down); invalid
+// and too_large (the limits in model/networks.hpp); those of needs_level().
+Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
+                  model::IdSource& ids);
 
 // Replaces each network's name or id prefix in `task` with the id, and copies what its nodes must
 // know of the network. Errors: not_found, denied (the network none), invalid (ingress, an ambiguous

@@ -364,6 +364,7 @@ void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now) {
   if (!node || node->status.state == NodeState::down) return;
   model::Node updated = *node;
   updated.status = {NodeState::down, "heartbeat failure", node->status.address, {}, now};
+  updated.guests.clear();
   draft.put(updated);
 }
 
@@ -372,6 +373,7 @@ void node_left(store::Draft& draft, model::NodeId id) {
   if (!node) return;
   model::Node updated = *node;
   updated.status = {NodeState::down, "node left the cluster", node->status.address, {}, {}};
+  updated.guests.clear();
   draft.put(updated);
 }
 

@@ -34,6 +34,7 @@
   X(NodeDescription, "description") \
   X(NodeStatus, "status")           \
   X(NodeTrust, "trust")             \
+  X(OverlayGuest, "guest")          \
   X(Port, "port")                   \
   X(PortConfig, "port")             \
   X(Service, "service")             \

@@ -71,6 +71,7 @@ void fields(auto& visit, Is<model::PortConfig> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(target);
   SKEP_FIELD(mode);
+  SKEP_FIELD(address);  // never set in a service
   model::Port published{value.published, value.protocol};
   visit(published, SKEP_WIRE(published));
   if constexpr (kReads<decltype(visit)>) {
@@ -208,6 +209,15 @@ void fields(auto& visit, Is<model::NodeTrust> auto& value) {
   SKEP_FIELD(issuer);
 }
 
+void fields(auto& visit, Is<model::OverlayGuest> auto& value) {
+  SKEP_FIELD(container);
+  SKEP_FIELD(network);
+  SKEP_FIELD(names);
+  SKEP_FIELD(asked);
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+  SKEP_FIELD(address);
+}
+
 void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -218,6 +228,7 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD(manager);
   SKEP_FIELD_AS(certificate_expires_at, certificate_expires_at_unix_ns);
   SKEP_FIELD(trust);
+  SKEP_FIELD(guests);
 }
 
 // --- service
@@ -377,6 +388,7 @@ void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
   SKEP_NEW_FIELD(options, stacks, "an option of a network attachment");
   SKEP_NEW_FIELD(internal, stacks, "an internal network");
   SKEP_NEW_FIELD(several_subnets, stacks, "a network with several subnets");
+  SKEP_FIELD(address);  // never set in a service
 }
 
 void fields(auto& visit, Is<model::TaskSpec> auto& value) {

@@ -677,6 +677,23 @@ asio::awaitable<Result<std::set<std::string>>> AgentSession::wanted_images(
   co_return std::set<std::string>(message.keys().begin(), message.keys().end());
 }
 
+asio::awaitable<Result<std::vector<model::OverlayGuest>>> AgentSession::set_guests(
+    std::vector<model::OverlayGuest> guests) {
+  rpc::GuestsRequest request;
+  if (state_->connected()) request.set_session(state_->current->session);
+  for (const model::OverlayGuest& guest : guests) codec::encode(guest, request.add_guests());
+  std::string payload = request.SerializeAsString();
+  SKEP_CO_TRY_ASSIGN(const std::string answer,
+                     co_await call(Method::guests, std::move(payload), kStatusDeadline));
+  rpc::GuestsReply reply;
+  if (!reply.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of guests");
+  guests.clear();
+  for (const proto::OverlayGuest& stored : reply.guests()) {
+    SKEP_CO_TRY_ASSIGN(guests.emplace_back(), codec::decode(stored));
+  }
+  co_return guests;
+}
+
 asio::awaitable<Status> AgentSession::away(uint32_t keep_ms) {
   rpc::AwayRequest request;
   if (state_->connected()) request.set_session(state_->current->session);

@@ -116,6 +116,10 @@ class AgentSession {
                                             std::chrono::milliseconds deadline);
   // Those of `keys` (core/images/removal.hpp) that the services' specs have.
   asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
+  // Replaces this node's plain containers on overlays, and returns them as the leader has stored
+  // them. Errors: those of call(), and of planner::set_guests().
+  asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
+      std::vector<model::OverlayGuest> guests);
   // Announces that the agent will be down for up to keep_ms while its tasks keep running. Call
   // `stop` afterwards.
   asio::awaitable<Status> away(uint32_t keep_ms);

@@ -31,16 +31,27 @@ bool AssignmentFeed::follow(const store::RowChange& change) {
   return true;
 }
 
+bool AssignmentFeed::follow_guests(const model::Node& node) {
+  std::set<endpoints::Topic> networks;
+  for (const model::OverlayGuest& guest : node.guests) {
+    if (guest.address) networks.insert(guest.network);
+  }
+  if (std::exchange(guest_networks_, networks) == networks) return false;
+  needs_stale_ = true;
+  return true;
+}
+
 std::optional<std::string> AssignmentFeed::next(const store::View& view, EndpointFeed& endpoints) {
   rpc::AssignmentsItem item;
   if (generation_ == 0) {
     item.set_full(true);
+    if (const store::Row<model::Node> node = view.node(node_)) follow_guests(*node);
     view.each_task_of_node(node_,
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
   }
   const bool new_ingress = std::exchange(ingress_, endpoints.ingress()) != endpoints.ingress();
-  const bool changed = item.full() || !dirty_.empty() || new_ingress;
-  needs_stale_ = needs_stale_ || changed;
+  const bool changed = item.full() || !dirty_.empty() || new_ingress || needs_stale_;
+  needs_stale_ = changed;
   size_t bytes = 0;
   while (!dirty_.empty() && bytes < kItemBytes) {
     const model::TaskId id = *dirty_.begin();
@@ -103,6 +114,7 @@ void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
   for (const auto& [id, sent] : sent_) {
     for (const model::NetworkAddress& address : sent.addresses) wanted[address.network] = 0;
   }
+  for (const endpoints::Topic network : guest_networks_) wanted[network] = 0;
   for (const auto& [topic, known] : topics_) {
     if (wanted.contains(topic)) {
       wanted[topic] = known;

@@ -32,6 +32,8 @@ class AssignmentFeed {
 
   // Records an applied change's effect on this node. Returns true if there is something to send.
   bool follow(const store::RowChange& change);
+  // The same for the node's own row, which lists the overlays of its plain containers.
+  bool follow_guests(const model::Node& node);
   // Whether the node receives this topic.
   bool follows(endpoints::Topic topic) const { return topics_.contains(topic); }
 
@@ -66,6 +68,7 @@ class AssignmentFeed {
   Files unsent_files_;
   std::set<model::TaskId> dirty_;
   endpoints::Topic ingress_;
+  std::set<endpoints::Topic> guest_networks_;
   bool needs_stale_ = true;  // sent_ or ingress_ has changed since files and topics were chosen
   std::map<endpoints::Topic, uint64_t> topics_;  // each with the generation that was read
   std::deque<EndpointFeed::Page> pages_;         // read, and not sent yet

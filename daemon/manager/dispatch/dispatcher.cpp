@@ -13,7 +13,9 @@
 #include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
+#include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
@@ -204,16 +206,46 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
   co_return reply.SerializeAsString();
 }
 
-asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller,
-                                                        std::string payload) {
-  const model::NodeId node = caller.identity->node;
-  SKEP_CO_TRY_ASSIGN(const auto delay, limits_.status_delay(node, payload.size()));
+asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
+  SKEP_CO_TRY_ASSIGN(const auto delay, limits_.status_delay(node, bytes));
   if (delay.count() > 0) {
     const Alive alive = alive_;
     asio::steady_timer timer(loop_, delay);
     co_await timer.async_wait(asio::use_awaitable);
     if (alive.expired()) co_return manager_stopping();
   }
+  co_return Status{};
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::guests(transport::Caller caller,
+                                                        std::string payload) {
+  const model::NodeId node = caller.identity->node;
+  // The whole row is written again.
+  SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::GuestsRequest>(payload));
+  SKEP_CO_TRY(session_of(caller, request.session()));
+  std::vector<model::OverlayGuest> wanted;
+  for (const proto::OverlayGuest& sent : request.guests()) {
+    SKEP_CO_TRY_ASSIGN(wanted.emplace_back(), codec::decode(sent));
+    if (wanted.size() > model::kGuestsMax) break;  // enough to be refused
+  }
+  Queue::Request replace = [this, node, wanted](store::Draft& draft) {
+    return planner::set_guests(draft, node, wanted, ids_);
+  };
+  const Alive alive = alive_;
+  SKEP_CO_TRY(co_await queue_.submit(std::move(replace)));
+  if (alive.expired()) co_return manager_stopping();
+  rpc::GuestsReply reply;
+  if (const store::Row<model::Node> row = queue_.store().node(node)) {
+    for (const model::OverlayGuest& guest : row->guests) codec::encode(guest, reply.add_guests());
+  }
+  co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller,
+                                                        std::string payload) {
+  const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY(co_await pace(node, payload.size()));
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
   SKEP_CO_TRY(session_of(caller, request.session()));
   SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
@@ -359,7 +391,10 @@ void Dispatcher::on_node_changed(const store::Replaced<model::Node>& change) {
     end_session(change.before->id, "this node was removed from the cluster");
     return;
   }
-  if (const auto session = find_session(change.after->id)) session->node_changed();
+  if (const auto session = find_session(change.after->id)) {
+    session->node_changed();
+    if (session->feed.follow_guests(*change.after)) session->task_signal.notify();
+  }
   if (change.after->status.state == model::NodeState::down) detector_.forget(change.after->id);
 }
 

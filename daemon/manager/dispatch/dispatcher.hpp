@@ -45,6 +45,8 @@ class Dispatcher {
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
   // Commits task status.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
+  // Commits the node's list of plain containers on overlays, and answers with their addresses.
+  asio::awaitable<Result<std::string>> guests(transport::Caller caller, std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Marks the node down.
@@ -69,6 +71,8 @@ class Dispatcher {
  private:
   Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
                                               const std::string& session);
+  // Waits until the node may write that many bytes. Errors: unavailable.
+  asio::awaitable<Status> pace(model::NodeId node, size_t bytes);
   void end_session(model::NodeId node, std::string why);
   void log(const store::RowChange& change);
   void on_node_changed(const store::Replaced<model::Node>& change);

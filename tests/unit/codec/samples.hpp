@@ -10,7 +10,7 @@ namespace skep::samples {
 inline const model::Meta kMeta{77, 70, {1'700'000'000'000'000'001}, {1'700'000'000'000'000'002}};
 inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
 inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53, 5353,
-                                     model::PublishMode::host};
+                                     model::PublishMode::host, {0x7f000001}};
 
 inline model::Cluster cluster() {
   model::Cluster c;
@@ -69,6 +69,7 @@ inline model::Node node() {
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
   n.certificate_expires_at = {123};
   n.trust = {"roots", {"subject", "key"}};
+  n.guests = {{"c", kAddress.network, {"db"}, {0x0a000105}, {{17, 18}}, kAddress.address}};
   return n;
 }
 
