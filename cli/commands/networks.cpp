@@ -1,6 +1,6 @@
 // `skep network`: create, list, inspect, remove and prune networks, with docker's options.
 //
-// As in docker, the default driver is bridge. Unsupported settings, including that one, are sent
+// As in docker, the default driver is bridge. Unsupported settings are sent
 // anyway; the daemon's error names them.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>

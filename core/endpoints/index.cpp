@@ -88,9 +88,6 @@ bool same_for_templates(const store::Row<model::Node>& a, const store::Row<model
          a->description.platform == b->description.platform;
 }
 
-// 192.0.2.0/24. Drivers expect a subnet, but no node configures that of `ingress`.
-constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
-
 bool adds_or_removes_ingress(const store::RowChange& change) {
   const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
   if (!network || (network->before && network->after)) return false;

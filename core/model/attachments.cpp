@@ -3,6 +3,7 @@
 #include "core/model/attachments.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <set>
 
 #include "core/model/networks.hpp"
@@ -109,7 +110,7 @@ std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>&
   std::vector<TaskInterface> interfaces;
   interfaces.push_back({next_name()});
   for (const NetworkAttachment& network : networks) {
-    if (is_node_network(network.target) || network.target == kNoNetwork) continue;
+    if (is_node_network(network.target)) continue;
     const std::string name = chosen_interface_name(network);
     interfaces.push_back({name.empty() ? next_name() : name});
     // It can't fail: the spec was validated before it was stored.
@@ -120,6 +121,77 @@ std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>&
 
 bool is_confined(const TaskSpec& task) {
   return !task.networks.empty() && std::ranges::all_of(task.networks, &NetworkAttachment::internal);
+}
+
+Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
+  TaskSpec next;
+  next.networks = networks;
+  if (joins(next, kHostNetwork) || added.target == kHostNetwork)
+    return fail(ErrorKind::invalid, "the network host can't be combined with another, or changed");
+  if (next.networks.empty()) next.networks.push_back({kBridgeNetwork});
+  std::erase_if(next.networks, [&](const NetworkAttachment& one) {
+    return one.target == kNoNetwork || one.target == added.target;
+  });
+  std::set<std::string> taken;
+  for (const NetworkAttachment& one : next.networks) taken.insert(chosen_interface_name(one));
+  if (joins(next, kBridgeNetwork)) taken.insert("eth0");
+  if (chosen_interface_name(added) == kGatewayInterface)
+    return fail(ErrorKind::invalid, "the interface name gw0 is taken");
+  if (added.target != kBridgeNetwork && chosen_interface_name(added).empty()) {
+    size_t number = 0;
+    while (taken.contains("eth" + std::to_string(number))) ++number;
+    added.options[kInterfaceNameOption] = "eth" + std::to_string(number);
+  }
+  next.networks.push_back(std::move(added));
+  if (const Status valid = validate_attachments(next.networks); !valid) {
+    const std::string& text = valid.error().message;  // without the field of a service
+    return fail(valid.error().kind, text.substr(text.find(": ") + 2));
+  }
+  networks = std::move(next.networks);
+  return {};
+}
+
+bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target) {
+  const auto is_it = [&](const NetworkAttachment& one) { return one.target == target; };
+  if (networks.empty() ? target != kBridgeNetwork : std::erase_if(networks, is_it) == 0)
+    return false;
+  if (networks.empty()) networks.push_back({kNoNetwork});
+  return true;
+}
+
+bool is_on_bridge(const TaskSpec& plain) {
+  return plain.networks.empty() || joins(plain, kBridgeNetwork);
+}
+
+std::vector<std::string> user_networks_of(const TaskSpec& plain) {
+  std::vector<std::string> ids;
+  for (const NetworkAttachment& one : plain.networks) {
+    if (!is_node_network(one.target) && one.target != kNoNetwork) ids.push_back(one.target);
+  }
+  return ids;
+}
+
+TaskInterface plain_interface(const TaskSpec& plain, const std::string& target) {
+  bool has_eth0 = is_on_bridge(plain);
+  for (const NetworkAttachment& network : plain.networks) {
+    TaskInterface own;
+    own.name = chosen_interface_name(network);
+    if (own.name == "eth0") has_eth0 = false;
+    if (network.target != target || own.name.empty()) continue;
+    static_cast<void>(add_interface_sysctls(network, own));  // it was validated when it was added
+    return own;
+  }
+  return {has_eth0 ? "eth0" : kGatewayInterface};
+}
+
+Result<Port> parse_port_text(std::string_view text) {
+  Port port;
+  const auto read = std::from_chars(text.data(), text.data() + text.size(), port.number);
+  const std::string_view rest = text.substr(static_cast<size_t>(read.ptr - text.data()));
+  if (rest == "/sctp") return fail(ErrorKind::unimplemented, "not implemented yet: SCTP ports");
+  if (rest == "/udp") port.protocol = PortProtocol::udp;
+  if (port.number != 0 && (rest.empty() || rest == "/tcp" || rest == "/udp")) return port;
+  return fail(ErrorKind::invalid, "'" + std::string(text.substr(0, 200)) + "' is not a port");
 }
 
 }  // namespace skep::model

@@ -36,4 +36,24 @@ std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>&
 // begin nothing there.
 bool is_confined(const TaskSpec& task);
 
+// --- plain containers. Their list of networks is empty for the node's bridge alone, and names "none"
+// for no network. Each overlay and user-defined bridge in it has its interface's name as an option, so
+// that the names stay when another network goes.
+
+// The interface on the node's bridge while that isn't among the container's networks, or eth0 is taken.
+inline constexpr const char* kGatewayInterface = "gw0";
+
+// Adds a network, or replaces the settings for it. Errors: invalid; then `networks` is unchanged.
+Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
+// Returns whether the container was on it.
+bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target);
+bool is_on_bridge(const TaskSpec& plain);
+// The ids of its overlays and user-defined bridges. Also for a task.
+std::vector<std::string> user_networks_of(const TaskSpec& plain);
+// Its interface on one of those, or for any other `target` on the node's bridge.
+TaskInterface plain_interface(const TaskSpec& plain, const std::string& target);
+
+// "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.
+Result<Port> parse_port_text(std::string_view text);
+
 }  // namespace skep::model

@@ -242,7 +242,6 @@ bool joins(const TaskSpec& spec, std::string_view node_network) {
 std::vector<NetworkId> overlays_of(const TaskSpec& spec) {
   std::vector<NetworkId> ids;
   for (const NetworkAttachment& attachment : spec.networks) {
-    if (attachment.target == kNoNetwork) continue;
     if (!is_node_network(attachment.target)) ids.push_back(network_of(attachment));
   }
   return ids;

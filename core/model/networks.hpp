@@ -21,7 +21,7 @@ inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.ov
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
 // The limits for plain containers on overlays. With them a node's row fits one log entry.
-inline constexpr size_t kGuestsMax = 256;            // per node
+inline constexpr size_t kGuestsMax = 256;           // per node
 inline constexpr size_t kGuestNameBytesMax = 1024;  // all names of one container on one network
 
 // The numbers that a node chooses for host-mode ports. They are below those of the allocator, and

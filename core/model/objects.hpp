@@ -25,6 +25,7 @@
 #include "core/model/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/ids.hpp"
+#include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
 #include "core/model/time.hpp"
 
@@ -268,18 +269,6 @@ struct NodeTrust {
   std::string roots_pem;  // the roots it trusts, as concatenated PEM
   Issuer issuer;          // of its own certificate
   bool operator==(const NodeTrust&) const = default;
-};
-
-// A plain container's place in an attachable overlay. Its node asks for it.
-struct OverlayGuest {
-  std::string container;  // id
-  NetworkId network;
-  std::vector<std::string> names;  // in DNS; at least one
-  Ipv4 asked = {};                 // the address that it needs; none: any
-  // Set by the leader. It draws the id, so that a node can't replace another's entry in the feed.
-  TaskId id = {};
-  Cidr address = {};  // none: `asked` is taken, or the network is full
-  bool operator==(const OverlayGuest&) const = default;
 };
 
 struct Node {

@@ -90,7 +90,8 @@ void Addresses::follow_service(const store::Replaced<model::Service>& change) {
 void Addresses::follow_node(const store::Replaced<model::Node>& change) {
   const List held = addresses_of_guests(change.after);
   follow_holder(addresses_of_guests(change.before), held);
-  if (change.after && held.size() < change.after->guests.size()) due_nodes_.insert(change.after->id);
+  if (change.after && held.size() < change.after->guests.size())
+    due_nodes_.insert(change.after->id);
 }
 
 void Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {

@@ -349,7 +349,7 @@ void Agent::Core::reconcile(const AssignmentSet& wanted) {
 }
 
 void Agent::Core::assign_nothing() {
-  networks_->take({.changes = {{.topic = endpoints::kDirectory, .full = true}}});
+  networks_->take_nothing();
   assign(AssignmentSet{});
   collector_->in_cluster = false;
 }
@@ -366,7 +366,7 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     }
     co_await tasks_changed_.changed_within(left);
   }
-  co_return co_await networks_->cluster().all_removed(deadline - base::mono_time());
+  co_return co_await networks_->cluster_removed(deadline - base::mono_time());
 }
 
 asio::awaitable<void> Agent::Core::stop() {
@@ -534,6 +534,10 @@ asio::awaitable<netcheck::NodeReport> Agent::check_networks() {
 
 void Agent::take(const NetworkChanges& news) {
   core_->networks().take(news);
+}
+
+void Agent::take_row(const model::Node& row) {
+  core_->networks().guests().seen(row.guests);
 }
 
 asio::awaitable<Status> Agent::swap_balancer() {

@@ -57,6 +57,8 @@ class Agent {
   void assign(const AssignmentSet& wanted);
   // Applies network changes. Requires: start() has succeeded.
   void take(const NetworkChanges& news);
+  // Takes this node's row, as the leader has it. Requires: start() has succeeded.
+  void take_row(const model::Node& row);
   // Audits the networks now and starts repairing them. Requires: start() has succeeded.
   boost::asio::awaitable<netcheck::NodeReport> check_networks();
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the

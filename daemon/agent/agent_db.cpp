@@ -106,6 +106,7 @@ void each_plain_member(Record& record, const Visit& visit) {
   visit("as_given", record.spec.as_given);
   visit("image_id", record.image_id);
   visit("anonymous_volumes", record.anonymous_volumes);
+  visit("port_numbers", record.port_numbers);
   visit("stage", record.stage);
   visit("stopped_by_user", record.stopped_by_user);
   visit("restarts", record.restarts);
@@ -275,12 +276,20 @@ Result<StoredNetwork> read_network(const Statement& row) {
   if (!text.is_object() || !is_kind(text, "created_at", json::value_t::number_integer)) {
     return fail(ErrorKind::internal, "network " + id + " is damaged");
   }
+  const auto is_true = [&](const char* name) {
+    return text.contains(name) && text.at(name) == true;
+  };
   return StoredNetwork{id,
                        member(text, "name"),
                        member(text, "handle"),
                        member(text, "subnet"),
                        member(text, "gateway"),
-                       model::WallTime{text.value("created_at", int64_t{0})}};
+                       model::WallTime{text.value("created_at", int64_t{0})},
+                       is_true("user_defined"),
+                       is_true("internal"),
+                       is_true("attachable"),
+                       texts(text, "labels"),
+                       texts(text, "options")};
 }
 
 // Callers don't retry a failure of this file, so every kind of error becomes `internal`.
@@ -373,7 +382,12 @@ Status AgentDb::put(const StoredNetwork& network) {
                      {"handle", network.handle},
                      {"subnet", network.subnet},
                      {"gateway", network.gateway},
-                     {"created_at", network.created_at.unix_ns}};
+                     {"created_at", network.created_at.unix_ns},
+                     {"user_defined", network.user_defined},
+                     {"internal", network.internal},
+                     {"attachable", network.attachable},
+                     {"labels", network.labels},
+                     {"options", network.options}};
   return write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id},
                Text{more.dump(-1, ' ', false, json::error_handler_t::replace)});
 }

@@ -61,12 +61,17 @@ struct StoredPlain {
 };
 
 struct StoredNetwork {
-  std::string id;  // 64 hex for the bridge, otherwise a cluster network's id
+  std::string id;  // 64 hex for a bridge, otherwise a cluster network's id
   std::string name;
   std::string handle;
   std::string subnet;
   std::string gateway;
   model::WallTime created_at;
+  bool user_defined = false;  // a bridge that a user created; only such a one has the rest
+  bool internal = false;
+  bool attachable = false;
+  model::Labels labels{};
+  model::Labels options{};
 };
 
 // A volume's lifecycle stage. The row is written before each driver call, so the next start can

@@ -17,6 +17,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "core/endpoints/entries.hpp"
@@ -28,6 +29,12 @@ namespace skep::agent {
 // Configs and secrets with their data, by id. They are kept in memory only.
 using AssignedFiles = std::map<std::string, std::shared_ptr<const model::FileSpec>>;
 
+// What the networks know of a plain container, beside its spec.
+struct PlainName {
+  std::string id;  // 64 hex
+  std::string name;
+};
+
 // A task assigned to this node, with everything needed to run it.
 struct AssignedTask {
   model::Task task;                             // includes desired state; status may be stale
@@ -36,6 +43,7 @@ struct AssignedTask {
   // Those that its spec refers to, while the task is wanted. Absent for a task that was read from
   // agent.db and that no manager has confirmed yet.
   std::optional<AssignedFiles> files{};
+  std::optional<PlainName> plain{};  // only if this stands for a plain container
 };
 
 struct AssignmentSet {

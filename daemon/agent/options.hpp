@@ -43,6 +43,9 @@ struct AgentOptions {
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
+  // See AgentSession::set_guests(). Called only if a plain container is, or was, on an overlay.
+  using Guests = std::vector<model::OverlayGuest>;
+  std::function<boost::asio::awaitable<Result<Guests>>(Guests)> set_guests;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};

@@ -68,12 +68,18 @@ std::string status_words(const Container& c, model::WallTime now) {
   return "";
 }
 
+Json list_or_null(const std::vector<std::string>& values) {
+  return values.empty() ? Json(nullptr) : Json(values);
+}
+
 Json networks_json(const Container& container) {
   Json networks = Json::object();
   for (const agent::ContainerNetwork& network : container.networks) {
-    networks[network.name] = Json{{"IPAMConfig", nullptr},
+    Json fixed;
+    if (network.fixed_address) fixed["IPv4Address"] = network.fixed_address.str();
+    networks[network.name] = Json{{"IPAMConfig", std::move(fixed)},
                                   {"Links", nullptr},
-                                  {"Aliases", nullptr},
+                                  {"Aliases", list_or_null(network.aliases)},
                                   {"MacAddress", network.mac},
                                   {"NetworkID", network.network_id},
                                   {"EndpointID", network.endpoint_id},
@@ -83,16 +89,12 @@ Json networks_json(const Container& container) {
                                   {"IPv6Gateway", ""},
                                   {"GlobalIPv6Address", ""},
                                   {"GlobalIPv6PrefixLen", 0},
-                                  {"DNSNames", nullptr}};
+                                  {"DNSNames", list_or_null(network.dns_names)}};
   }
   return networks;
 }
 
 std::string network_mode(const Container& container) {
-  if (container.plain && container.networks.empty()) {
-    const std::vector<model::NetworkAttachment>& wanted = container.plain->spec.task.networks;
-    return wanted.empty() ? "bridge" : wanted.front().target;
-  }
   return container.networks.empty() ? "none" : container.networks.front().name;
 }
 
@@ -122,14 +124,12 @@ Json mounts_json(const Container& c) {
   return list;
 }
 
-constexpr const char* kEveryAddress = "0.0.0.0";
-
 // The host-mode ports by their targets: {"80/tcp": [...]}.
 Json bindings_json(const Container& c) {
   Json bindings = Json::object();
   for (const model::PortConfig& port : c.host_ports) {
     bindings[model::port_text({port.target, port.protocol})].push_back(
-        Json{{"HostIp", kEveryAddress}, {"HostPort", std::to_string(port.published)}});
+        Json{{"HostIp", port.address.str()}, {"HostPort", std::to_string(port.published)}});
   }
   return bindings;
 }
@@ -138,7 +138,7 @@ Json ports_json(const Container& c) {
   Json list = Json::array();
   const Json bound = bindings_json(c);
   for (const model::PortConfig& port : c.host_ports) {
-    list.push_back(Json{{"IP", kEveryAddress},
+    list.push_back(Json{{"IP", port.address.str()},
                         {"PrivatePort", port.target},
                         {"PublicPort", port.published},
                         {"Type", model::protocol_name(port.protocol)}});
@@ -203,10 +203,6 @@ Json state_json(const Container& c) {
                {"FinishedAt", model::time_text(c.finished_at)}};
   if (c.health) json["Health"] = health_json(*c.health);
   return json;
-}
-
-Json list_or_null(const std::vector<std::string>& values) {
-  return values.empty() ? Json(nullptr) : Json(values);
 }
 
 Json config_json(const Container& c) {

@@ -101,6 +101,11 @@ std::span<const Route> absent_routes();
 // walks a table is a LargeRead.
 Result<const store::View*> need_store(const Context& context);
 
+// Turns the networks that a client named for a new plain container into the list of its spec
+// (core/model/attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable); invalid.
+asio::awaitable<Status> resolve_plain_networks(Context& context,
+                                               std::vector<model::NetworkAttachment>& networks);
+
 // Logs who did `what`, whatever the log level. Every request that may change something gets a line
 // when it has ended. A handler calls this only for what that line would say too late.
 void audit(const Request& request, std::string_view what);

@@ -77,7 +77,7 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
     if (!honoured) co_return fail(ErrorKind::unimplemented, kNoPortAddresses);
   }
   auto applying = apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
-                         as_documents(std::move(change), &service_document));
+                                  as_documents(std::move(change), &service_document));
   co_return co_await std::move(applying);
 }
 

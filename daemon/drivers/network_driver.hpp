@@ -78,6 +78,7 @@ struct JoinRequest {
   bool isolated = false;
   bool confined = false;  // requires a MAC that begins with kConfinedMacPrefix
   bool sealed = false;    // it sends to the node only
+  bool operator==(const JoinRequest&) const = default;
 };
 
 // Balancers and firewall rules know a confined endpoint by it (skep/network.h).

@@ -43,6 +43,9 @@ TaskHost::Events Node::host_events() {
   events.wanted_images = [this](std::vector<std::string> keys) {
     return session_.wanted_images(std::move(keys));
   };
+  events.set_guests = [this](std::vector<model::OverlayGuest> guests) {
+    return session_.set_guests(std::move(guests));
+  };
   return events;
 }
 

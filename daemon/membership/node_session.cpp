@@ -89,6 +89,12 @@ asio::awaitable<Result<std::set<std::string>>> NodeSession::wanted_images(
   co_return co_await session_->wanted_images(std::move(keys));
 }
 
+asio::awaitable<Result<std::vector<model::OverlayGuest>>> NodeSession::set_guests(
+    std::vector<model::OverlayGuest> guests) {
+  if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
+  co_return co_await session_->set_guests(std::move(guests));
+}
+
 transport::OwnedTunnel NodeSession::open_own_tunnel(model::Principal principal) {
   auto ends = transport::local_tunnel(loop_);
   if (tunnel_handler_) tunnel_handler_(std::move(ends.second), std::move(principal));
@@ -126,6 +132,7 @@ agent::SessionEvents NodeSession::session_events() {
   };
   events.on_node = [this](const model::Node& row) {
     state_.member()->row = row;
+    host_.agent().take_row(row);
     loops_.role.wake();
   };
   events.on_managers = [this](std::vector<agent::ManagerAddress> managers) {

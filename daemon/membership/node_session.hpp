@@ -49,6 +49,9 @@ class NodeSession {
                                             std::chrono::milliseconds deadline);
   // See agent::WantedImages. Errors: unavailable without a connection.
   asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
+  // See AgentSession::set_guests().
+  asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
+      std::vector<model::OverlayGuest> guests);
 
   // See Control::serve_tunnels().
   void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }

@@ -159,6 +159,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.disk_limits = config_.disk_limits;
   options.wanted_images = events_.wanted_images;
   options.description_changed = [this] { notify_description_changed(); };
+  options.set_guests = events_.set_guests;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
     const std::string& name = member.id == drivers::kDockerVolumeBridge ? member.name : member.id;

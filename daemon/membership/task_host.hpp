@@ -29,6 +29,7 @@ class TaskHost {
   struct Events {
     // description() may return something new.
     std::function<void()> description_changed;
+    decltype(agent::AgentOptions::set_guests) set_guests{};
     // The status of these tasks has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;
     agent::PullFromManagers pull_from_managers;

@@ -172,7 +172,9 @@ class BridgeDriver : public sdk::Driver {
 
   const void* interface(std::string_view id) noexcept override;
 
-  json capabilities(const json&) { return {{"scope", "local"}, {"confinement", true}, {"separation", true}}; }
+  json capabilities(const json&) {
+    return {{"scope", "local"}, {"confinement", true}, {"separation", true}};
+  }
   json configure(const json& request);
   json probe(const json&);
   json restore(const json& request);

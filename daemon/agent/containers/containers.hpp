@@ -37,6 +37,10 @@ struct ContainerNetwork {
   int prefix_length = 0;
   std::string gateway;
   std::string mac;
+  // The rest is set for plain containers only.
+  std::vector<std::string> aliases{};
+  std::vector<std::string> dns_names{};
+  model::Ipv4 fixed_address{};
 };
 
 // One of a container's mounts.

@@ -7,6 +7,7 @@
 #include <iterator>
 #include <sstream>
 
+#include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
 
 namespace skep::agent {
@@ -96,7 +97,7 @@ ResolvConf task_resolv_conf(const model::TaskSpec& task, const NodeResolver& nod
   std::erase(settings.search, ".");  // stands for an empty list
 
   ResolvConf conf;
-  conf.uses_resolver = !model::overlays_of(task).empty() ||
+  conf.uses_resolver = !model::user_networks_of(task).empty() ||
                        (settings.nameservers.empty() && node_has_servers && node.has_own);
   if (conf.uses_resolver) use_resolver(settings);
   for (const std::string& server : settings.nameservers) conf.text += "nameserver " + server + "\n";

@@ -48,7 +48,7 @@ ContainerController::~ContainerController() {
 void ContainerController::adopt(Phase phase) {
   if (!stored().intended) return;
   Container row = new_row();
-  if (phase != Phase::ended) row.networks = node_.networks.shown(stored().endpoints);
+  if (phase != Phase::ended && !row.plain) row.networks = node_.networks.shown(stored().endpoints);
   node_.table.put(std::move(row));
   shown_ = true;
   if (phase == Phase::running) begin_watch();
@@ -86,10 +86,7 @@ asio::awaitable<Status> ContainerController::prepare() {
   SKEP_CO_TRY(co_await prepare_steps());
   if (config().keeps_files) {
     exit_.reset();
-    node_.table.change(id_, [this](Container& shown) {
-      shown.networks = node_.networks.shown(stored().endpoints);
-      shown.health = stored().health;
-    });
+    node_.table.change(id_, [this](Container& shown) { shown.health = stored().health; });
     co_return Status();
   }
   Container row = new_row();
@@ -270,7 +267,7 @@ void ContainerController::note_exit(ProcessExit exit) {
     row.exit_code = exit.exit_code;
     row.oom_killed = exit.oom_killed;
     row.finished_at = exit.finished_at;
-    row.networks.clear();
+    if (!row.plain) row.networks.clear();
   });
   if (exit.oom_killed) publish("oom");
   publish("die", {{"exitCode", std::to_string(exit.exit_code)}});

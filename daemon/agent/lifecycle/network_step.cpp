@@ -37,11 +37,9 @@ class NetworkStep final : public ContainerStep {
       };
       co_return co_await container_.node.disk.run(std::move(copy));
     }
-    const std::vector<ContainerNetwork> shown = networks.shown(container_.stored.endpoints);
-    // Programs advertise their hostname's address to peers, so use the first overlay's, if any.
-    const std::string& address = shown[shown.size() > 1 ? 1 : 0].address;
-    co_return rewrite_hosts(files, config.spec.container, container_hostname(config), address,
-                            shown.front().gateway);
+    const TaskNetworks::Endpoints& endpoints = container_.stored.endpoints;
+    co_return rewrite_hosts(files, config.spec.container, container_hostname(config),
+                            own_address(config.spec, endpoints), endpoints.front().gateway);
   }
 
   asio::awaitable<Status> undo(Undo extent) override {

@@ -227,7 +227,9 @@ std::vector<model::Network> ClusterNetworks::list() const {
 std::string ClusterNetworks::name_of(model::NetworkId id) const {
   const auto found = networks_.find(id);
   const bool named = found != networks_.end() && !found->second.stored().name.empty();
-  return named ? found->second.stored().name : id.str();
+  if (named) return found->second.stored().name;
+  const auto* listed = plane_.directory().find<endpoints::NetworkEntry>(id.bits);
+  return listed && !listed->ingress ? listed->spec.name : id.str();
 }
 
 std::vector<model::PortConfig> ClusterNetworks::ports_of(const model::Task& task) const {
@@ -244,13 +246,14 @@ bool ClusterNetworks::awaits_ports() const {
          std::ranges::any_of(networks_, [](const auto& one) { return one.second.is_ingress(); });
 }
 
-asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds limit) {
+asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds limit,
+                                                     model::NetworkId kept) {
   const auto deadline = base::mono_time() + limit;
-  while (!networks_.empty()) {
+  while (networks_.size() > networks_.count(kept)) {
     const auto left = deadline - base::mono_time();
     if (left <= left.zero()) {
       co_return fail(ErrorKind::unavailable,
-                     "network " + name_of(networks_.begin()->first) + " could not be removed yet");
+                     "network " + name_of(networks_.rbegin()->first) + " could not be removed yet");
     }
     co_await removed_.changed_within(left);
   }

@@ -64,6 +64,9 @@ class ClusterNetworks {
   // True if ports were published before this start and the managers haven't sent them yet.
   bool awaits_ports() const;
   const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }
+  // The ports that services publish on all nodes.
+  std::set<model::Port> ingress_ports() const;
+  const HostPorts& host_ports() const { return host_ports_; }
 
   // Opens host-mode ports for the task at `address`, and waits for the balancer. Processes hold
   // `listening`. Errors: those of HostPorts::claim(); unavailable, with the reason.
@@ -77,8 +80,8 @@ class ClusterNetworks {
   void close_host_ports(model::TaskId task);
   void remove_host_ports(model::TaskId task);
 
-  // Waits until no network is left here. Errors: unavailable after `limit`.
-  boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit);
+  // Waits until no network but `kept` is left here. Errors: unavailable after `limit`.
+  boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit, model::NetworkId kept);
 
  private:
   boost::asio::awaitable<void> run(model::NetworkId id);
@@ -88,7 +91,6 @@ class ClusterNetworks {
   drivers::RestorePlan balancer_plan();
   void resend();
   void wake_guard();
-  std::set<model::Port> ingress_ports() const;
   void host_ports_changed(model::TaskId task);
 
   async::CoroutineGroup& background_;

@@ -87,6 +87,7 @@ std::set<model::Port> HostPorts::ports() const {
 std::vector<drivers::BalancedService> HostPorts::services(
     model::Ipv4 node, const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::BalancedService> by_port;
+  std::map<model::Port, model::Ipv4> addresses;  // an open holder's counts
   for (const auto& [task, holder] : tasks_) {
     for (const model::PortConfig& port : holder.ports) {
       if (in_use.contains(port.on_node())) continue;
@@ -94,6 +95,7 @@ std::vector<drivers::BalancedService> HostPorts::services(
                                                port.published, port.target};
       drivers::BalancedService& service = by_port[port.on_node()];
       service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
+      if (service.ports.empty() || !holder.closed) addresses[port.on_node()] = port.address;
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(
           {task.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
@@ -101,7 +103,10 @@ std::vector<drivers::BalancedService> HostPorts::services(
     }
   }
   std::vector<drivers::BalancedService> all;
-  for (auto& [port, service] : by_port) all.push_back(std::move(service));
+  for (auto& [port, service] : by_port) {
+    if (addresses.at(port)) service.ports.front().address = addresses.at(port).str();
+    all.push_back(std::move(service));
+  }
   return all;
 }
 

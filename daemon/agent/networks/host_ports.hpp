@@ -44,6 +44,8 @@ class HostPorts {
 
   bool empty() const { return tasks_.empty(); }
   bool knows(model::TaskId task) const { return tasks_.contains(task); }
+  // None if no open task has it.
+  model::TaskId holder_of(model::Port port) const;
   // All that the balancer serves here, also for closed tasks.
   std::set<model::Port> ports() const;
   // One service for each port that isn't `in_use` by a process. `node` is this node's address.
@@ -56,9 +58,6 @@ class HostPorts {
     List ports;
     bool closed = false;
   };
-
-  // None if no open task has it.
-  model::TaskId holder_of(model::Port port) const;
 
   std::map<model::TaskId, Holder> tasks_;
 };

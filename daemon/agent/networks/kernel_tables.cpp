@@ -4,12 +4,17 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <bit>
+#include <cerrno>
 #include <cstdio>
+#include <cstring>
 #include <fstream>
 #include <string>
+
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
 namespace {
@@ -84,6 +89,28 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
   }
   std::erase_if(found, [&](model::Port port) { return !ports.contains(port); });
   return found;
+}
+
+Status can_bind(model::Ipv4 address, model::Port port) {
+  const bool tcp = port.protocol == model::PortProtocol::tcp;
+  const Descriptor probe(::socket(AF_INET, (tcp ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC, 0));
+  const int past_time_wait = tcp ? 1 : 0;
+  sockaddr_in at{};
+  at.sin_family = AF_INET;
+  at.sin_port = htons(port.number);
+  at.sin_addr.s_addr = htonl(address.bits);
+  if (probe &&
+      ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &past_time_wait, sizeof(int)) == 0 &&
+      ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0) {
+    return {};
+  }
+  const int code = errno;
+  const std::string name = "port " + model::port_text(port);
+  if (code == EADDRINUSE)
+    return fail(ErrorKind::conflict, name + " is already allocated: a process on the node has it");
+  if (code == EADDRNOTAVAIL)
+    return fail(ErrorKind::invalid, address.str() + " is not an address of this node");
+  return fail(ErrorKind::internal, name + ": " + std::strerror(code));
 }
 
 std::vector<model::Cidr> machine_routes() {

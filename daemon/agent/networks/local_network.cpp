@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/local_network.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "daemon/agent/identity_text.hpp"
@@ -48,22 +49,23 @@ boost::asio::awaitable<Status> LocalNetwork::ensure() {
 }
 
 boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
-                                                                    drivers::JoinRequest join) {
+                                                                    drivers::JoinRequest join,
+                                                                    std::string address) {
   SKEP_CO_TRY(co_await ensure());
-  StoredEndpoint any_address{endpoint.network, endpoint.endpoint};
+  StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address)};
   if (join.confined) {
     // The id is a hash in hex, so its first digits are as good as random ones.
-    any_address.mac = drivers::kConfinedMacPrefix;
-    for (size_t at = 0; at < 8; at += 2) any_address.mac += ":" + endpoint.endpoint.substr(at, 2);
+    asked.mac = drivers::kConfinedMacPrefix;
+    for (size_t at = 0; at < 8; at += 2) asked.mac += ":" + endpoint.endpoint.substr(at, 2);
   }
-  Result<StoredEndpoint> made = co_await create_endpoint(driver_, any_address);
+  Result<StoredEndpoint> made = co_await create_endpoint(driver_, asked);
   if (!made && made.error().kind == ErrorKind::not_found) {
     // The network disappeared (the driver was replaced). Recreate it, once.
     network_.reset();
     SKEP_CO_TRY(co_await ensure());
-    made = co_await create_endpoint(driver_, any_address);
+    made = co_await create_endpoint(driver_, asked);
   }
-  if (!made) co_return made;
+  if (!made || join.netns.empty()) co_return made;
   join.network = endpoint.network;
   join.endpoint = endpoint.endpoint;
   SKEP_CO_TRY(co_await driver_.join(join));
@@ -84,7 +86,7 @@ boost::asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint,
   join.network = endpoint.network;
   join.endpoint = endpoint.endpoint;
   SKEP_CO_TRY(co_await create_endpoint(driver_, std::move(endpoint)));
-  SKEP_CO_TRY(co_await driver_.join(join));
+  if (!join.netns.empty()) SKEP_CO_TRY(co_await driver_.join(join));
   co_return Status();
 }
 
@@ -97,8 +99,10 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   Result<std::vector<StoredNetwork>> networks = db_.networks();
   if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
+    // Ours comes first: until the driver has it back, its firewall doesn't know it.
+    std::ranges::stable_sort(*networks, {}, &StoredNetwork::user_defined);
     for (StoredNetwork& network : *networks) {
-      if (network.name != kName) continue;  // cluster-wide
+      if (network.name != kName && !network.user_defined) continue;  // cluster-wide
       if (network.id != id_) ids.push_back(network.id);
       plan.objects.push_back({network.id, network.handle});
       if (network.id == id_) own = std::move(network);

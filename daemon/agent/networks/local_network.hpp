@@ -37,9 +37,12 @@ class LocalNetwork {
   // A task's planned endpoint, before any driver call.
   StoredEndpoint planned(model::TaskId task) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
-  // result has the driver's handle and addresses.
+  // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a namespace
+  // adds no interface. An empty `address` leaves the choice to the driver.
   boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
-                                                        drivers::JoinRequest join);
+                                                        drivers::JoinRequest join,
+                                                        std::string address);
+  // Also for an endpoint on a user-defined bridge.
   boost::asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
   // One message for each discrepancy in the kernel, including endpoints.

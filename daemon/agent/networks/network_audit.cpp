@@ -136,6 +136,12 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   Findings found;
   const auto bridge = co_await tasks_.bridge().check();
   add_drift(LocalNetwork::kName, bridge, found);
+  std::map<std::string, std::string> own;  // names by id
+  for (const auto& [id, network] : tasks_.user_bridges().all()) own[id] = network.name;
+  for (const auto& one : own) {
+    const auto drift = co_await tasks_.user_bridges().check(one.first);
+    if (tasks_.user_bridges().all().contains(one.first)) add_drift(one.second, drift, found);
+  }
   if (!cluster_.plane().configured()) co_return found;
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
@@ -181,6 +187,10 @@ asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {
     names.insert(drivers::kIngressScope);  // the balancer is attached to the bridge
   }
   std::set<std::string> resent;
+  for (const auto& [id, network] : tasks_.user_bridges().all()) {
+    if (names.contains(network.name)) resent.insert(id);
+  }
+  for (const std::string& id : resent) warn_of_repair(co_await tasks_.user_bridges().repair(id));
   for (const auto& [id, network] : cluster_.all()) {
     if (!names.contains(cluster_.name_of(id))) continue;
     cluster_.resend_nodes();

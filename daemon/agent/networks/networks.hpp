@@ -1,14 +1,16 @@
 // The networks that this node knows, as the Engine API needs them.
 //
-// Read-only, answered from memory, on the event loop. Cluster networks are created and removed
+// Reads are answered from memory. Runs on the event loop. Cluster networks are created and removed
 // through a manager, not here.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <boost/asio/awaitable.hpp>
 #include <string>
 #include <vector>
 
 #include "core/model/objects.hpp"
+#include "core/model/result.hpp"
 
 namespace skep::agent {
 
@@ -16,7 +18,7 @@ class Networks {
  public:
   virtual ~Networks() = default;
 
-  // The node-local networks ("bridge", "host") and their members.
+  // The node-local networks ("bridge", "host", and the bridges that users have created).
   struct Local {
     std::string id;  // 64 hex
     std::string name;
@@ -24,8 +26,18 @@ class Networks {
     std::string subnet;
     std::string gateway;
     model::WallTime created_at;
+    bool user_defined = false;  // only such a one has the rest
+    bool internal = false;
+    bool attachable = false;
+    model::Labels labels{};
+    model::Labels options{};
   };
   virtual std::vector<Local> local_networks() const = 0;
+  // Returns the new network's id. Errors: those of UserBridges::create(); unavailable on a node that
+  // can't serve names.
+  virtual boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) = 0;
+  // Errors: not_found; conflict while a running container is on it; the driver's.
+  virtual boost::asio::awaitable<Status> remove_bridge(std::string id) = 0;
   // The cluster's networks as last known to this node. Empty outside a cluster.
   virtual std::vector<model::Network> cluster_networks() const = 0;
   // Whether this node has the drivers that overlay networks need.

@@ -17,7 +17,7 @@ namespace asio = boost::asio;
 
 namespace {
 
-// nullopt for an endpoint on the bridge, whose id has another form.
+// nullopt for an endpoint on a bridge, whose id has another form.
 std::optional<model::NetworkId> overlay_of(const StoredEndpoint& endpoint) {
   return model::NetworkId::parse(endpoint.network);
 }
@@ -28,12 +28,14 @@ bool has_interfaces(model::TaskState state) {
 
 }  // namespace
 
-bool TaskNetworks::Reservation::on_host() const {
-  return model::joins(*spec, model::kHostNetwork);
+std::string own_address(const model::TaskSpec& spec, const std::vector<StoredEndpoint>& endpoints) {
+  if (endpoints.empty() || model::joins(spec, model::kNoNetwork)) return "";
+  const std::string& address = endpoints[endpoints.size() > 1 ? 1 : 0].address;
+  return address.substr(0, address.find('/'));
 }
 
-bool TaskNetworks::Reservation::on_bridge() const {
-  return !on_host() && !model::joins(*spec, model::kNoNetwork);
+bool TaskNetworks::Reservation::on_host() const {
+  return model::joins(*spec, model::kHostNetwork);
 }
 
 TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
@@ -42,24 +44,28 @@ TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& optio
       background_(background),
       namespaces_(options.run_dir + "/netns"),
       bridge_(loop, drivers.local, db, options),
+      user_bridges_(loop, drivers.local, db, options),
       cluster_(loop, options, db, std::move(drivers), bridge_, background,
                {[this] { return overlay_endpoints(); }, [this] { driver_started(); }}),
+      guests_(loop, options, [this] { driver_started(); }),
       locks_(loop),
       changed_(loop) {}
 
 asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks) {
   all_known_ = !tasks.empty();
+  SKEP_CO_TRY(user_bridges_.load());
   for (const StoredTask& task : tasks) {
     const Endpoints& endpoints = task.container.endpoints;
     if (endpoints.empty()) continue;
     add_reservation(task.assigned, endpoints).attached = has_interfaces(task.status.state);
-    if (tasks_.at(task.assigned.task.id).on_bridge())
+    if (!tasks_.at(task.assigned.task.id).on_host())
       cluster_.restore_host_ports(task.assigned.task.id, task.status);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
   co_await bridge_.restore(std::move(known));
   SKEP_CO_TRY(co_await cluster_.start());
   if (cluster_.plane().configured()) background_.start(keep_attached());
+  background_.start(guests_.run());
   co_return Status();
 }
 
@@ -85,9 +91,10 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
                                   " could not be adopted: " + adopted.error().message);
     }
   }
-  for (const auto& [id, task] : tasks_) {  // plain containers don't wait for this
-    const std::string& endpoint = task.endpoints.front().endpoint;
-    if (std::ranges::count(kept, endpoint) == 0) kept.push_back(endpoint);
+  // Plain containers don't wait for this.
+  const LocalNetwork::KnownEndpoints known = bridge_endpoints();
+  for (const StoredEndpoint& endpoint : known.endpoints) {
+    if (std::ranges::count(kept, endpoint.endpoint) == 0) kept.push_back(endpoint.endpoint);
   }
   all_known_ = true;
   co_await bridge_.end_restore(std::move(kept));
@@ -95,6 +102,7 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
 }
 
 void TaskNetworks::take(const NetworkChanges& news) {
+  alone_ = false;
   if (!cluster_.informed()) changed_.notify();
   cluster_.take(news);
 }
@@ -103,17 +111,20 @@ TaskNetworks::Endpoints TaskNetworks::reserve(const AssignedTask& task) {
   const model::TaskId id = task.task.id;
   if (knows(id)) return tasks_.at(id).endpoints;
   Endpoints endpoints = {bridge_.planned(id)};
-  for (const char* name : {model::kHostNetwork, model::kNoNetwork}) {
-    if (model::joins(*task.spec, name)) endpoints.front().network = name;
-  }
+  if (model::joins(*task.spec, model::kHostNetwork))
+    endpoints.front().network = model::kHostNetwork;
   for (const model::NetworkAddress& one : task.task.addresses) {
-    endpoints.push_back(
-        {.network = one.network.str(),
-         .endpoint = sha256_hex("endpoint " + one.network.str() + " of " + id.str()),
-         .address = one.address.str(),
-         .mac = mac_of(one.address.address)});
+    endpoints.push_back(planned_on(one.network.str(), id));
+    endpoints.back().address = one.address.str();
+    endpoints.back().mac = mac_of(one.address.address);
   }
-  return add_reservation(task, std::move(endpoints)).endpoints;
+  if (task.plain) {
+    for (const std::string& network : model::user_networks_of(*task.spec))
+      endpoints.push_back(planned_on(network, id));
+  }
+  add_reservation(task, endpoints);
+  if (task.plain && !task.spec->host_ports.empty()) send_lone_news();
+  return endpoints;
 }
 
 TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& task,
@@ -124,6 +135,13 @@ TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& tas
   if (stack != task.service_labels.end()) client.stack = stack->second;
   if (task.spec->container.dns) client.upstreams = task.spec->container.dns->nameservers;
   client.confined = model::is_confined(*task.spec);
+  if (task.plain) {
+    Reservation& plain = tasks_[id] = {std::move(endpoints), std::move(client), task.spec, {}};
+    plain.plain = task.plain;
+    describe_plain(id, plain);
+    announce_plain(plain);
+    return plain;
+  }
   for (const StoredEndpoint& endpoint : endpoints) {
     const std::optional<model::NetworkId> overlay = overlay_of(endpoint);
     if (!overlay || !cluster_.plane().configured()) continue;
@@ -147,6 +165,14 @@ asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
 // Tasks on different overlays must not reach each other through the bridge, unless they
 // ask for that network.
 drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
+  if (task.plain) {
+    const bool apart = !model::is_on_bridge(*task.spec);
+    return {.netns = model::joins(*task.spec, model::kNoNetwork) ? "" : task.client.netns,
+            .interface = task.interfaces.front().name,
+            .isolated = apart,
+            .confined = task.client.confined,
+            .sealed = apart};
+  }
   return {.netns = task.client.netns,
           .interface = task.interfaces.front().name,
           .isolated = task.endpoints.size() > 1 && !model::joins(*task.spec, model::kBridgeNetwork),
@@ -156,7 +182,7 @@ drivers::JoinRequest TaskNetworks::bridge_join(const Reservation& task) {
 asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::TaskId id) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   Reservation& task = tasks_.at(id);
-  if (!task.on_bridge()) co_return task.endpoints;
+  if (task.on_host()) co_return task.endpoints;
   if (!task.spec->host_ports.empty()) cluster_.expect_host_ports(id);
   if (cluster_.plane().configured() && !cluster_.plane().guarded()) {
     const Status guarded = co_await cluster_.plane().guard_tunnels();
@@ -164,7 +190,8 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
   }
   const drivers::JoinRequest join = bridge_join(task);
-  SKEP_CO_TRY_ASSIGN(task.endpoints.front(), co_await bridge_.attach(task.endpoints.front(), join));
+  SKEP_CO_TRY_ASSIGN(task.endpoints.front(),
+                     co_await bridge_.attach(task.endpoints.front(), join, ""));
   SKEP_CO_TRY(co_await attach_overlays(task));
   task.attached = true;
   co_return task.endpoints;
@@ -175,6 +202,7 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   const Reservation& task = tasks_.at(id);
   const HostPorts::List& wanted = task.spec->host_ports;
   if (task.on_host()) co_return wanted;  // the process opens them itself
+  if (task.plain) SKEP_CO_TRY(co_await check_plain_ports(id));
   SKEP_CO_TRY_ASSIGN(std::set<model::Port> listening,
                      co_await namespaces_.listening_on_node(HostPorts::candidates(wanted)));
   co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,
@@ -187,7 +215,10 @@ std::filesystem::path TaskNetworks::resolver_mark(const std::string& task) const
 }
 
 Status TaskNetworks::use_resolver(model::TaskId task) {
-  if (tasks_.at(task).endpoints.size() > 1) return {};
+  return tasks_.at(task).endpoints.size() > 1 ? Status() : mark_resolver(task);
+}
+
+Status TaskNetworks::mark_resolver(model::TaskId task) const {
   const std::filesystem::path mark = resolver_mark(task.str());
   SKEP_TRY(base::make_folder(mark.parent_path(), base::FolderMode::closed));
   if (!std::ofstream(mark)) return fail(ErrorKind::internal, "can't write " + mark.string());
@@ -206,9 +237,15 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
     if (!uses_resolver(task)) co_return Status();
     co_return co_await plane.resolver().attach(task.client);
   }
-  SKEP_CO_TRY(co_await plane.prepare());
+  const auto is_overlay = [](const StoredEndpoint& one) { return overlay_of(one).has_value(); };
+  if (std::ranges::any_of(task.endpoints, is_overlay)) SKEP_CO_TRY(co_await plane.prepare());
   for (size_t number = 1; number < task.endpoints.size(); ++number) {
     StoredEndpoint& endpoint = task.endpoints[number];
+    if (!is_overlay(endpoint)) {
+      SKEP_CO_TRY(co_await join_user_bridge(task, number));
+      continue;
+    }
+    if (task.plain) SKEP_CO_TRY(co_await claim_address(task, number));
     SKEP_CO_TRY(co_await cluster_.network(overlay_of(endpoint).value()).ready());
     SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
     const drivers::JoinRequest join{.network = endpoint.network,
@@ -233,19 +270,16 @@ asio::awaitable<Status> TaskNetworks::release(model::TaskId id) {
   task.attached = false;
   cluster_.remove_host_ports(id);
   if (uses_resolver(task)) cluster_.plane().resolver().detach(task.client.task);
-  while (task.endpoints.size() > 1) {
-    if (cluster_.plane().configured()) {
-      SKEP_CO_TRY(co_await detach_overlay(task.endpoints.back(), task.client.netns));
-      cluster_.network(overlay_of(task.endpoints.back()).value()).release(id);
-    }
-    task.endpoints.pop_back();
-  }
-  if (task.on_bridge())
+  while (task.endpoints.size() > 1)
+    SKEP_CO_TRY(co_await drop_endpoint(id, task.endpoints.size() - 1));
+  if (!task.on_host())
     SKEP_CO_TRY(co_await bridge_.detach(task.endpoints.front(), task.client.netns));
   SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
   std::error_code missing;
   std::filesystem::remove(resolver_mark(id.str()), missing);
+  const bool had_plain_ports = task.plain && !task.spec->host_ports.empty();
   tasks_.erase(id);
+  if (had_plain_ports) send_lone_news();
   co_return Status();
 }
 
@@ -283,7 +317,9 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
 }
 
 asio::awaitable<Status> TaskNetworks::attach_all_again() {
-  return each_attached([this](Reservation& task) { return attach_overlays(task); });
+  return each_attached([this](Reservation& task) {
+    return task.plain ? attach_plain_again(task) : attach_overlays(task);
+  });
 }
 
 asio::awaitable<Status> TaskNetworks::repair_bridge() {
@@ -311,7 +347,7 @@ asio::awaitable<Status> TaskNetworks::each_attached(Step step) {
   Status outcome;
   for (const model::TaskId id : ids) {
     const async::NameLocks::Held lock = co_await locks_.hold(id.str());
-    if (!knows(id) || !tasks_.at(id).attached || !tasks_.at(id).on_bridge()) continue;
+    if (!knows(id) || !tasks_.at(id).attached || tasks_.at(id).on_host()) continue;
     const Status attached = co_await step(tasks_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
   }
@@ -337,7 +373,9 @@ asio::awaitable<void> TaskNetworks::sweep() {
 LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {
   Endpoints all;
   for (const auto& [id, task] : tasks_) {
-    if (task.on_bridge()) all.push_back(task.endpoints.front());
+    for (const StoredEndpoint& endpoint : task.endpoints) {
+      if (!task.on_host() && !overlay_of(endpoint)) all.push_back(endpoint);
+    }
   }
   return {std::move(all), all_known_};
 }
@@ -345,7 +383,9 @@ LocalNetwork::KnownEndpoints TaskNetworks::bridge_endpoints() const {
 LocalNetwork::KnownEndpoints TaskNetworks::overlay_endpoints() const {
   Endpoints all;
   for (const auto& [id, task] : tasks_) {
-    all.insert(all.end(), task.endpoints.begin() + 1, task.endpoints.end());
+    for (const StoredEndpoint& endpoint : task.endpoints) {
+      if (overlay_of(endpoint)) all.push_back(endpoint);
+    }
   }
   return {std::move(all), all_known_};
 }
@@ -396,6 +436,10 @@ model::Ipv4 TaskNetworks::local_address(const Endpoints& endpoints) {
 std::vector<Networks::Local> TaskNetworks::local_networks() const {
   std::vector<Local> all;
   if (std::optional<Local> bridge = bridge_.description()) all.push_back(std::move(*bridge));
+  for (const auto& [id, one] : user_bridges_.all()) {
+    all.push_back({id, one.name, model::kBridgeNetwork, one.subnet, one.gateway, one.created_at,
+                   one.user_defined, one.internal, one.attachable, one.labels, one.options});
+  }
   all.push_back({.id = sha256_hex("network host of " + options_.node_name),
                  .name = model::kHostNetwork,
                  .driver = model::kHostNetwork});
@@ -405,7 +449,6 @@ std::vector<Networks::Local> TaskNetworks::local_networks() const {
 std::vector<ContainerNetwork> TaskNetworks::shown(const Endpoints& endpoints) const {
   std::vector<ContainerNetwork> all;
   for (const StoredEndpoint& endpoint : endpoints) {
-    if (endpoint.network == model::kNoNetwork) return {{.name = model::kNoNetwork}};
     if (endpoint.network == model::kHostNetwork) {
       const Local host = local_networks().back();
       return {{.name = host.name, .network_id = host.id, .endpoint_id = endpoint.endpoint}};

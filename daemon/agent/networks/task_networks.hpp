@@ -5,10 +5,12 @@
 // anything exists, and release() works after a crash at any step. Every step is idempotent.
 //
 // A task on the host network has one endpoint too, but no driver knows it, and its namespace is the
-// node's. The same goes for a plain container on the network none, but it has its own namespace.
+// node's.
 //
 // A task on internal networks only has its eth0 too, so that a port can be published at any time.
 // That endpoint is confined: it passes replies and nothing else.
+//
+// A plain container counts as a task here; plain_networks.cpp has what differs.
 //
 // Attached tasks are reattached after skepd or a driver restarts. This leaves correct kernel state
 // unchanged, and registers the tasks with the drivers and the resolver. Runs on the loop.
@@ -25,9 +27,15 @@
 #include "daemon/agent/networks/cluster_networks.hpp"
 #include "daemon/agent/networks/network_namespace.hpp"
 #include "daemon/agent/networks/networks.hpp"
+#include "daemon/agent/networks/overlay_guests.hpp"
+#include "daemon/agent/networks/user_bridges.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
+
+// The address that a container's host name leads to; empty without a network. Programs advertise it
+// to their peers, so it is on the first network that the user chose.
+std::string own_address(const model::TaskSpec& spec, const std::vector<StoredEndpoint>& endpoints);
 
 class TaskNetworks final : public Networks {
  public:
@@ -44,6 +52,10 @@ class TaskNetworks final : public Networks {
   // removed.
   boost::asio::awaitable<void> adopt_existing(std::vector<AssignedTask> tasks);
   void take(const NetworkChanges& news);
+  // The node is in no cluster, until the next take().
+  void take_nothing();
+  // Waits until the cluster's networks are gone. Errors: unavailable after `limit`.
+  boost::asio::awaitable<Status> cluster_removed(std::chrono::nanoseconds limit);
   // Removes the namespaces and bridge endpoints that belong to no task.
   boost::asio::awaitable<void> sweep();
   // See Agent::swap_balancer().
@@ -69,12 +81,27 @@ class TaskNetworks final : public Networks {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
+  // Gives an attached plain container the networks of `spec`. Returns its endpoints. Errors: as
+  // attach(); it then has the networks that it had.
+  boost::asio::awaitable<Result<Endpoints>> change_plain(model::TaskId id, model::TaskSpec spec);
+  // Changes a plain container's name in DNS, if it has a reservation. Errors: invalid.
+  Status rename_plain(model::TaskId id, const std::string& name);
+  // `changed` gets the id of a plain container whose endpoints have changed without a request.
+  void watch_plain(std::function<void(const std::string&)> changed) {
+    plain_changed_ = std::move(changed);
+  }
+  // Requires: knows().
+  const Endpoints& endpoints_of(model::TaskId task) const { return tasks_.at(task).endpoints; }
+  // As `docker inspect` shows a plain container's networks. It has no `endpoints` unless it runs.
+  std::vector<ContainerNetwork> shown_plain(const PlainName& plain, const model::TaskSpec& spec,
+                                            const Endpoints& endpoints) const;
+
   // Whether this node can answer at 127.0.0.11.
   bool has_resolver() const { return cluster_.plane().configured(); }
   bool empty() const { return tasks_.empty(); }
   // Repairs drift by recreating the bridge and rejoining all tasks. Errors: the last driver error.
   boost::asio::awaitable<Status> repair_bridge();
-  // Repairs drift by reattaching the tasks of these overlays (ids). Errors: the last driver error.
+  // Repairs drift by reattaching the tasks of these overlays and user-defined bridges (ids). Errors: the last driver error.
   boost::asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
   // Whether the task listens on the targets of all its published TCP ports. One is enough if there
@@ -95,10 +122,14 @@ class TaskNetworks final : public Networks {
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
 
   std::vector<Local> local_networks() const override;
+  boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) override;
+  boost::asio::awaitable<Status> remove_bridge(std::string id) override;
   std::vector<model::Network> cluster_networks() const override { return cluster_.list(); }
   bool supports_overlays() const override { return cluster_.plane().usable().has_value(); }
 
   LocalNetwork& bridge() { return bridge_; }
+  UserBridges& user_bridges() { return user_bridges_; }
+  OverlayGuests& guests() { return guests_; }
   ClusterNetworks& cluster() { return cluster_; }
 
  private:
@@ -108,12 +139,13 @@ class TaskNetworks final : public Networks {
     std::shared_ptr<const model::TaskSpec> spec;
     std::vector<model::TaskInterface> interfaces;  // one for each endpoint
     bool attached = false;  // all interfaces were added, by this skepd or an earlier one
+    std::optional<PlainName> plain{};
 
     bool on_host() const;
-    bool on_bridge() const;  // neither on the host network nor on none
   };
 
   std::filesystem::path resolver_mark(const std::string& task) const;
+  Status mark_resolver(model::TaskId task) const;
   bool uses_resolver(const Reservation& task) const;
   Reservation& add_reservation(const AssignedTask& task, Endpoints endpoints);
   boost::asio::awaitable<Status> attach_overlays(Reservation& task);
@@ -127,14 +159,39 @@ class TaskNetworks final : public Networks {
   LocalNetwork::KnownEndpoints overlay_endpoints() const;
   void driver_started();
 
+  static StoredEndpoint planned_on(const std::string& network, model::TaskId task);
+  // Removes the endpoint at this place of the list, which isn't the first.
+  boost::asio::awaitable<Status> drop_endpoint(model::TaskId id, size_t number);
+  std::string name_of(const std::string& network) const;
+  // Derives the rest of the reservation from its spec and its endpoints.
+  void describe_plain(model::TaskId id, Reservation& task);
+  // Tells the resolver and the leader the names and addresses that it has.
+  void announce_plain(const Reservation& task);
+  static model::OverlayGuest guest_of(const Reservation& task, const StoredEndpoint& endpoint);
+  void name_on_bridge(const Reservation& task, const StoredEndpoint& endpoint);
+  boost::asio::awaitable<Status> join_user_bridge(Reservation& task, size_t number);
+  boost::asio::awaitable<Status> claim_address(Reservation& task, size_t number);
+  boost::asio::awaitable<Status> attach_plain_again(Reservation& task);
+  boost::asio::awaitable<Status> reshape(model::TaskId id,
+                                         std::shared_ptr<const model::TaskSpec> wanted);
+  // A task waits for a port, but the user of a plain container gets an answer.
+  boost::asio::awaitable<Status> check_plain_ports(model::TaskId id);
+  bool has_plain_ports() const;
+  // Outside a cluster: stands in for the managers' feed, while a plain container has ports.
+  void send_lone_news();
+
   const AgentOptions& options_;
   async::CoroutineGroup& background_;
   NetworkNamespaces namespaces_;
   LocalNetwork bridge_;
+  UserBridges user_bridges_;
   ClusterNetworks cluster_;
+  OverlayGuests guests_;
   std::map<model::TaskId, Reservation> tasks_;
   async::NameLocks locks_;  // by task: one change at a time
   bool all_known_ = false;  // tasks_ has every task with local resources
+  std::function<void(const std::string&)> plain_changed_;
+  bool alone_ = false;  // the node is known to be in no cluster
   bool attach_again_ = true;
   async::Signal changed_;
 };

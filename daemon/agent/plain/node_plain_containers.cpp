@@ -6,6 +6,7 @@
 #include <cctype>
 #include <utility>
 
+#include "core/model/attachments.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
@@ -36,6 +37,21 @@ void name_anonymous_volumes(const PlainRequest& request, ImageConfig image, Plai
   }
 }
 
+Status publish_exposed_ports(const ImageConfig& image, PlainSpec* spec) {
+  std::vector<model::PortConfig>& ports = spec->task.host_ports;
+  std::vector<std::string> exposed = spec->exposed_ports;
+  exposed.insert(exposed.end(), image.exposed_ports.begin(), image.exposed_ports.end());
+  for (const std::string& text : exposed) {
+    SKEP_TRY_ASSIGN(const model::Port port, model::parse_port_text(text));
+    const auto leads_there = [&](const model::PortConfig& one) {
+      return one.target == port.number && one.protocol == port.protocol;
+    };
+    if (ports.size() > model::kHostPortsMax || std::ranges::any_of(ports, leads_there)) continue;
+    ports.push_back({"", port.protocol, port.number, 0, model::PublishMode::host});
+  }
+  return {};
+}
+
 }  // namespace
 
 NodePlainContainers::NodePlainContainers(PlainContext context, Images& images,
@@ -48,6 +64,9 @@ NodePlainContainers::NodePlainContainers(PlainContext context, Images& images,
 }
 
 void NodePlainContainers::begin() {
+  context_.node.networks.watch_plain([this](const std::string& id) {
+    if (owners_.contains(id)) owners_.at(id)->note_endpoints();
+  });
   std::vector<std::string> ids;
   for (const auto& [id, container] : owners_) {
     container->adopt();
@@ -79,7 +98,13 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   task.maps_docker_paths = true;
   if (task.container.hostname.empty() && model::joins(task, model::kHostNetwork))
     task.container.hostname = options.hostname;
-  name_anonymous_volumes(request, parse_image_config(image ? image->config_json : ""), &record);
+  const ImageConfig config = parse_image_config(image ? image->config_json : "");
+  name_anonymous_volumes(request, config, &record);
+  if (request.publish_all) SKEP_CO_TRY(publish_exposed_ports(config, &record.spec));
+  if (task.host_ports.size() > model::kHostPortsMax)
+    co_return fail(ErrorKind::invalid, "a container can publish at most 256 ports");
+  const bool loses_ports = model::joins(task, model::kHostNetwork) && !task.host_ports.empty();
+  if (loses_ports) task.host_ports.clear();
   SKEP_CO_TRY(model::validate_mounts(task.container.mounts));
 
   CreatedPlain created{record.id, ""};
@@ -87,6 +112,10 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   PlainContainer& container = *owners_.at(created.id);
   const Status made = co_await container.create();
   created.warning = container.warnings();
+  if (loses_ports) {
+    if (!created.warning.empty()) created.warning += "; ";
+    created.warning += "on the host network, published ports have no effect";
+  }
   context_.node.background.start(run(created.id));
   if (!made) co_return fail(made.error());
   co_return created;

@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "core/model/validate.hpp"
+#include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/resolv_conf.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
@@ -34,6 +36,14 @@ ContainerConfig plain_config(const PlainRecord& record) {
           record.spec.task, /*keeps_files=*/true, record.anonymous_volumes};
 }
 
+// With the numbers that they have now.
+std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
+  std::vector<model::PortConfig> ports = record.spec.task.host_ports;
+  ports.resize(std::min(ports.size(), record.port_numbers.size()));
+  for (size_t at = 0; at < ports.size(); ++at) ports[at].published = record.port_numbers[at];
+  return ports;
+}
+
 bool wants_restart(const PlainRecord& record) {
   const PlainSpec& spec = record.spec;
   if (record.stopped_by_user || spec.restart == RestartRule::no) return false;
@@ -56,6 +66,9 @@ StoredTask as_network_user(const StoredPlain& stored) {
   StoredTask user{.container = stored.container};
   user.assigned.task.id = sandbox_of(stored.record.id);
   user.assigned.spec = std::make_shared<const model::TaskSpec>(stored.record.spec.task);
+  user.assigned.plain = PlainName{stored.record.id, stored.record.name};
+  user.status.local_address = TaskNetworks::local_address(stored.container.endpoints);
+  user.status.host_ports = open_ports(stored.record);
   const PlainStage stage = stored.record.stage;
   const bool may_run = stage == PlainStage::starting || stage == PlainStage::running;
   user.status.state = may_run ? model::TaskState::running : model::TaskState::complete;
@@ -229,7 +242,46 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
   co_return Status();
 }
 
+asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
+  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  model::TaskSpec wanted = record().spec.task;
+  SKEP_CO_TRY(edit(wanted.networks, has_process()));
+  const std::string address = own_address(record().spec.task, stored_.container.endpoints);
+  if (has_process()) {
+    SKEP_CO_TRY_ASSIGN(stored_.container.endpoints,
+                       co_await node_.networks.change_plain(sandbox_of(record().id), wanted));
+  }
+  stored_.record.spec.task = std::move(wanted);
+  SKEP_CO_TRY(enter(record().stage));
+  const bool moved = own_address(record().spec.task, stored_.container.endpoints) != address;
+  co_return has_process() && moved ? write_network_files() : Status();
+}
+
+void PlainContainer::note_endpoints() {
+  const model::TaskSpec& spec = record().spec.task;
+  const std::string address = own_address(spec, stored_.container.endpoints);
+  stored_.container.endpoints = node_.networks.endpoints_of(sandbox_of(record().id));
+  enter_or_warn(record().stage);
+  if (own_address(spec, stored_.container.endpoints) == address) return;
+  const Status written = write_network_files();
+  if (!written) base::log_warning("agent", record().name + ": " + written.error().message);
+}
+
+// In place, because they are mounted. Its name servers change only together with its own address.
+Status PlainContainer::write_network_files() {
+  const ContainerConfig config = plain_config(record());
+  const TaskNetworks::Endpoints& endpoints = stored_.container.endpoints;
+  const ContainerFiles files{container_files_folder(node_.options, config.id)};
+  const std::string hostname = container_hostname(config);
+  const ResolvConf resolv =
+      task_resolv_conf(config.spec, read_node_resolver(node_.networks.has_resolver()));
+  SKEP_TRY(write_container_files(files, config.spec, hostname, resolv.text));
+  return rewrite_hosts(files, config.spec.container, hostname, own_address(config.spec, endpoints),
+                       endpoints.front().gateway);
+}
+
 Status PlainContainer::rename(std::string name) {
+  SKEP_TRY(node_.networks.rename_plain(sandbox_of(record().id), name));
   const std::string before = std::exchange(stored_.record.name, std::move(name));
   const Status saved = enter(record().stage);
   if (saved) {
@@ -283,13 +335,22 @@ asio::awaitable<Status> PlainContainer::launch() {
     enter_or_warn(PlainStage::running);
     co_return begun;
   }
-  node_.table.change(own.id, [](Container& row) { row.networks.clear(); });
   co_return begun;
 }
 
 asio::awaitable<Status> PlainContainer::begin_process() {
   stored_.container.endpoints = node_.networks.reserve(as_network_user(stored_).assigned);
   SKEP_CO_TRY(co_await container_.prepare());
+  if (!record().spec.task.host_ports.empty()) {
+    SKEP_CO_TRY_ASSIGN(const HostPorts::List ports,
+                       co_await node_.networks.open_host_ports(sandbox_of(record().id)));
+    stored_.record.port_numbers.clear();
+    for (const model::PortConfig& port : ports)
+      stored_.record.port_numbers.push_back(port.published);
+  }
+  // A client that sees the event "start" asks for the addresses and ports at once.
+  if (!record().port_numbers.empty()) SKEP_CO_TRY(save_container());
+  node_.table.change(record().id, [this](Container& row) { complete_row(row); });
   // The runtime has created the process, and the network is attached. Nothing runs yet.
   SKEP_CO_TRY(co_await container_.start());
   co_return Status();
@@ -297,6 +358,8 @@ asio::awaitable<Status> PlainContainer::begin_process() {
 
 asio::awaitable<Status> PlainContainer::release() {
   if (released_) co_return Status();
+  node_.networks.cluster().close_host_ports(sandbox_of(record().id));
+  stored_.record.port_numbers.clear();
   Status done = co_await container_.undo(Undo::release);
   if (!done && done.error().kind == ErrorKind::precondition) {
     // A start took effect although it reported a failure.
@@ -361,6 +424,10 @@ void PlainContainer::complete_row(Container& row) const {
   row.created_at = own.created_at;
   row.error = own.error;
   row.limits = own.spec.task.limits;
+  row.host_ports = has_process() ? open_ports(own) : HostPorts::List();
+  row.networks = node_.networks.shown_plain(
+      {own.id, own.name}, own.spec.task,
+      has_process() ? stored_.container.endpoints : TaskNetworks::Endpoints());
   const std::optional<model::HealthCheck> effective = row.spec.health_check;
   row.spec = own.spec.task.container;
   row.spec.health_check = effective;

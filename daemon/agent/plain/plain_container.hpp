@@ -66,6 +66,11 @@ class PlainContainer final : private ContainerOwner {
   asio::awaitable<Status> set_paused(bool paused);
   // `edit` may change the limits and the restart rule. Its error is returned.
   asio::awaitable<Status> update(std::function<Status(PlainSpec&)> edit);
+  // Connects it or disconnects it. `edit` changes its list of networks, and is told whether it runs.
+  using NetworksEdit = std::function<Status(std::vector<model::NetworkAttachment>&, bool runs)>;
+  asio::awaitable<Status> change_networks(NetworksEdit edit);
+  // Stores and shows the endpoints that TaskNetworks has for it now.
+  void note_endpoints();
   // Requires: the name is valid and free.
   Status rename(std::string name);
 
@@ -98,6 +103,7 @@ class PlainContainer final : private ContainerOwner {
   asio::awaitable<Status> start_for_user();
   // Ends the process, and leaves the container idle, also if it is to be removed after its exit.
   asio::awaitable<Status> halt(Stop how);
+  Status write_network_files();
   void note_exit();
   // Chooses the stage that follows an exit or a failed start, and the time of a restart.
   void plan_next();

@@ -18,7 +18,7 @@ namespace skep::agent {
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 
 struct PlainSpec {
-  // Its networks are empty (the default bridge), or name "bridge", "host" or "none".
+  // core/model/attachments.hpp explains its networks. Its ports are `host_ports`.
   model::TaskSpec task;
   RestartRule restart = RestartRule::no;
   int64_t restarts_max = 0;  // with on_failure; 0: no limit
@@ -37,6 +37,7 @@ struct PlainRequest {
       volumes{};                // paths that get an anonymous volume, unless they have a mount
   std::string volume_driver{};  // of those and of the image's; empty: local
   std::vector<std::string> volumes_from{};  // "NAME[:ro|:rw]"; the API turns them into mounts
+  bool publish_all = false;                 // each exposed port without a binding gets one
 };
 
 // How far the owner has come. It is stored before the work, so the next skepd can finish that.
@@ -56,6 +57,7 @@ struct PlainRecord {
   PlainSpec spec;
   std::string image_id{};                        // what the spec's reference meant at creation
   std::vector<std::string> anonymous_volumes{};  // made for it; removed with it on request
+  std::vector<uint16_t> port_numbers{};          // of the spec's ports, from a start to the release
   PlainStage stage = PlainStage::creating;
   bool stopped_by_user = false;  // since its last start
   int64_t restarts = 0;          // by its rule, since a user started it

@@ -182,12 +182,18 @@ struct NetworkView {
 NetworkView cluster_network_view(const model::Network& network);
 std::string network_to_json(const NetworkView& network);
 
-// Body of POST /networks/create. A node-local network is `unimplemented`.
+// Body of POST /networks/create. Without a driver it is "bridge".
 struct NetworkCreate {
   model::NetworkSpec spec;
   bool ingress = false;
 };
 Result<NetworkCreate> parse_network_create(std::string_view json);
+// Body of POST /networks/ID/connect and /disconnect.
+struct NetworkConnect {
+  std::string container;
+  model::NetworkAttachment settings;  // without a target
+};
+Result<NetworkConnect> parse_network_connect(std::string_view json);
 // Responses of POST /networks/create and POST /networks/prune.
 std::string created_network_to_json(std::string_view id);
 std::string pruned_networks_to_json(const std::vector<std::string>& names);

@@ -42,8 +42,8 @@ struct Table<model::Subnet> {
 
 namespace {
 
-// Docker's drivers of node-local networks. No driver means bridge.
-constexpr std::array kLocalNetworkDrivers = {"", "bridge", "host", "ipvlan", "macvlan", "null"};
+// Docker's other drivers of node-local networks.
+constexpr std::array kLocalNetworkDrivers = {"host", "ipvlan", "macvlan", "null"};
 
 void print_ipam(const NetworkView& network, Writer& out) {
   out.raw(R"({"Driver":"default","Options":null,"Config":)");
@@ -74,17 +74,17 @@ Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) 
   return {};
 }
 
-tl::unexpected<Error> no_local_networks() {
-  return fail(ErrorKind::unimplemented,
-              "not implemented yet: creating local networks (use --driver overlay)");
-}
-
-Status parse_scope(const Json& json, model::NetworkSpec&, const Path& path) {
+// The driver decides the scope, so this row comes after the driver's.
+Status parse_scope(const Json& json, model::NetworkSpec& spec, const Path& path) {
   std::string scope;
   SKEP_TRY(Codec<std::string>::parse(json, scope, path));
-  if (scope == "local") return no_local_networks();
-  if (scope.empty() || scope == "swarm" || scope == "global") return {};
-  return wrong_value(path, "unknown value '" + scope + "', expected swarm");
+  if (scope.empty()) return {};
+  if (scope != "local" && scope != "swarm" && scope != "global")
+    return wrong_value(path, "unknown value '" + scope + "', expected swarm or local");
+  const bool is_bridge = spec.driver.empty() || spec.driver == model::kBridgeNetwork;
+  if (is_bridge == (scope == "local")) return {};
+  return fail(ErrorKind::unimplemented,
+              "not implemented yet: Scope " + scope + " with this driver");
 }
 
 std::span<const Field<model::NetworkSpec>> network_spec_rows() {
@@ -155,8 +155,39 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
     SKEP_TRY(Codec<bool>::parse(*ingress, request.ingress, Path{nullptr, "Ingress"}));
   }
   if (std::ranges::count(kLocalNetworkDrivers, request.spec.driver) != 0) {
-    return no_local_networks();
+    return fail(ErrorKind::unimplemented, "not implemented yet: Driver " + request.spec.driver);
   }
+  if (request.spec.driver.empty()) request.spec.driver = model::kBridgeNetwork;
+  if (request.ingress && request.spec.driver == model::kBridgeNetwork)
+    return fail(ErrorKind::invalid, "Ingress: needs the driver overlay");
+  return request;
+}
+
+Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network,
+                             const Path& path) {
+  if (json.is_null()) return {};
+  using T = model::NetworkAttachment;
+  static const Field<T> rows[] = {field<T, &T::aliases>("Aliases"),
+                                  field<T, &T::options>("DriverOpts")};
+  SKEP_TRY(parse_fields<T>(json, network, path, rows));
+  SKEP_TRY(refuse_unsupported("EndpointConfig", json));
+  const Json* address = find_path(json, "IPAMConfig.IPv4Address");
+  const Path inner{&path, "IPAMConfig.IPv4Address"};
+  return address ? Codec<model::Ipv4>::parse(*address, network.address, inner) : Status();
+}
+
+// Force is for endpoints that Docker has lost track of, so it changes nothing here.
+Result<NetworkConnect> parse_network_connect(std::string_view text) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  using T = NetworkConnect;
+  static const Field<T> rows[] = {field<T, &T::container>("Container")};
+  T request;
+  const Path top;
+  SKEP_TRY(parse_fields<T>(json, request, top, rows));
+  if (request.container.empty()) return fail(ErrorKind::invalid, "Container: missing");
+  const Path inner{&top, "EndpointConfig"};
+  if (const Json* settings = find_member(json, "EndpointConfig"))
+    SKEP_TRY(parse_endpoint_config(*settings, request.settings, inner));
   return request;
 }
 

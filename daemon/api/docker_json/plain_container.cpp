@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/size.hpp"
 #include "daemon/api/docker_json/tables.hpp"
@@ -60,8 +61,9 @@ constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
 constexpr const char* kGivenConfig[] = {"AttachStdin", "AttachStdout", "AttachStderr",
                                         "StopTimeout"};
 constexpr const char* kGivenHostConfig[] = {
-    "Binds", "Mounts",    "Tmpfs",      "VolumesFrom", "VolumeDriver", "ShmSize", "ExtraHosts",
-    "Dns",   "DnsSearch", "DnsOptions", "GroupAdd",    "Ulimits",      "Sysctls", "NetworkMode"};
+    "Binds",      "Mounts",      "Tmpfs",        "VolumesFrom",    "VolumeDriver", "ShmSize",
+    "ExtraHosts", "Dns",         "DnsSearch",    "DnsOptions",     "GroupAdd",     "Ulimits",
+    "Sysctls",    "NetworkMode", "PortBindings", "PublishAllPorts"};
 
 tl::unexpected<Error> not_honoured(const std::string& what) {
   return fail(ErrorKind::unimplemented, "not implemented yet: " + what.substr(0, 200));
@@ -87,6 +89,41 @@ Status parse_keys(const Json& json, TextList& out, const Path& path) {
   if (json.is_array() && json.empty()) return {};
   if (!json.is_object()) return wrong_type(path, "an object", json);
   for (const auto& item : json.items()) out.push_back(item.key());
+  return {};
+}
+
+// {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
+Status parse_port_bindings(const Json& json, std::vector<model::PortConfig>& ports,
+                           const Path& path) {
+  if (json.is_array() && json.empty()) return {};
+  if (!json.is_object()) return wrong_type(path, "an object", json);
+  for (const auto& item : json.items()) {
+    const std::string key = item.key();
+    const Path inner{&path, key};
+    SKEP_TRY_ASSIGN(const model::Port target, model::parse_port_text(key));
+    if (item.value().is_null()) continue;
+    if (!item.value().is_array()) return wrong_type(inner, "a list", item.value());
+    for (const Json& binding : item.value()) {
+      if (!binding.is_object()) return wrong_type(inner, "an object", binding);
+      if (ports.size() >= model::kHostPortsMax) return wrong_value(path, "more than 256 ports");
+      model::PortConfig port{"", target.protocol, target.number, 0, model::PublishMode::host};
+      const Json* address = find_member(binding, "HostIp");
+      if (address && *address != "0.0.0.0")
+        SKEP_TRY(Codec<model::Ipv4>::parse(*address, port.address, inner));
+      std::string number;
+      if (const Json* given = find_member(binding, "HostPort"))
+        SKEP_TRY(Codec<std::string>::parse(*given, number, inner));
+      if (number.find('-') != number.npos)
+        return not_honoured(inner.text() + ": a choice of ports");
+      if (!number.empty() && number != "0") {
+        SKEP_TRY_ASSIGN(const model::Port published, model::parse_port_text(number));
+        port.published = published.number;
+        if (std::ranges::count(ports, port.on_node(), &model::PortConfig::on_node) > 0)
+          return wrong_value(path, "port " + model::port_text(port.on_node()) + " is given twice");
+      }
+      ports.push_back(port);
+    }
+  }
   return {};
 }
 
@@ -156,7 +193,9 @@ AskedRows asked_host_rows() {
       SKEP_ASKED("NetworkMode", network),
       SKEP_ASKED_SPEC("OomScoreAdj", oom_score_adj),
       SKEP_ASKED("PidMode", pid_mode),
+      SKEP_ASKED_BY("PortBindings", parse_port_bindings, spec.task.host_ports),
       SKEP_ASKED_SPEC("Privileged", privileged),
+      SKEP_ASKED("PublishAllPorts", publish_all),
       SKEP_ASKED_SPEC("ReadonlyRootfs", read_only),
       SKEP_ASKED("SecurityOpt", security),
       SKEP_ASKED("ShmSize", shm_bytes),
@@ -374,15 +413,26 @@ Status apply_security_option(const std::string& text, model::Privileges& privile
   return {};
 }
 
+// The networks keep the names that the client gave them, and one may be listed twice.
 Status apply_network(const Json& json, AskedContainer& asked) {
+  std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
   const std::string mode = asked.network_disabled ? model::kNoNetwork : asked.network;
-  if (mode == model::kHostNetwork || mode == model::kNoNetwork) {
-    asked.spec.task.networks = {{.target = mode}};
-  } else if (!mode.empty() && mode != "default" && mode != model::kBridgeNetwork) {
-    return not_honoured("HostConfig.NetworkMode " + mode);
+  if (mode.starts_with("container:")) return not_honoured("HostConfig.NetworkMode container:NAME");
+  const bool is_default = mode.empty() || mode == "default";
+  if (!is_default) networks.push_back({mode});
+  const Json* endpoints = find_path(json, "NetworkingConfig.EndpointsConfig");
+  if (!endpoints || (endpoints->is_array() && endpoints->empty())) return {};
+  const Path path{nullptr, "NetworkingConfig.EndpointsConfig"};
+  if (!endpoints->is_object()) return wrong_type(path, "an object", *endpoints);
+  for (const auto& item : endpoints->items()) {
+    const std::string name = item.key();
+    const bool repeats_mode = name == "default" || name == mode || name == asked.network;
+    if (repeats_mode && is_empty_value(item.value())) continue;
+    model::NetworkAttachment network{name == "default" ? model::kBridgeNetwork : name};
+    const Path inner{&path, name};
+    SKEP_TRY(parse_endpoint_config(item.value(), network, inner));
+    networks.push_back(std::move(network));
   }
-  const Json* endpoints = find_member(json, "NetworkingConfig");
-  if (endpoints && !is_empty_value(*endpoints)) return not_honoured("NetworkingConfig");
   return {};
 }
 

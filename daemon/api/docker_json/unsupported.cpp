@@ -5,8 +5,8 @@
 //
 // What is left for a service is of three kinds. Linux has no use for it: credential specs and
 // their runtime configs. It belongs to Docker's managed plugins, which skep's drivers replace:
-// plugin tasks, secret drivers and cluster volumes. Or it comes with containers that have no
-// service (issue 25): attachment tasks. SCTP ports and mounts of images are rare, and not planned.
+// plugin tasks, secret drivers and cluster volumes. Or skep has its own way: attachment
+// tasks. SCTP ports and mounts of images are rare, and not planned.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -32,6 +32,11 @@ struct Unsupported {
 
 constexpr std::array kUnsupported = {
     Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
+    Unsupported{"EndpointConfig", "GwPriority"},
+    Unsupported{"EndpointConfig", "IPAMConfig.IPv6Address"},
+    Unsupported{"EndpointConfig", "IPAMConfig.LinkLocalIPs"},
+    Unsupported{"EndpointConfig", "Links"},
+    Unsupported{"EndpointConfig", "MacAddress"},
     Unsupported{"FileSpec", "Driver"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},

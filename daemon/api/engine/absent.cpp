@@ -30,8 +30,6 @@ Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
 std::span<const Route> absent_routes() {
   static const Route routes[] = {
       {"PUT", "/volumes/{name}", &no_cluster_volumes, Role::admin},
-      {"POST", "/networks/{id}/connect", &not_yet, Role::admin},
-      {"POST", "/networks/{id}/disconnect", &not_yet, Role::admin},
       {"POST", "/containers/{id}/attach", &not_yet, Role::admin},
       {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
       {"POST", "/containers/{id}/resize", &not_yet, Role::admin},

@@ -1,14 +1,17 @@
 // Networks: this node's own and the cluster's, in one list.
 //
 // Every node answers reads: a manager from its store, any other node from the list that its agent
-// was last sent. So `network ls` and `docker inspect` work without a quorum too. Only cluster
-// networks can be created and removed, and only on a manager; the leader decides whether a name or
-// a subnet is free and whether a network is in use. A network lists this node's containers only.
+// was last sent. So `network ls` and `docker inspect` work without a quorum too. Any node
+// creates and removes bridges of its own. Cluster networks need a manager; the leader decides whether
+// a name or a subnet is free and whether a network is in use. A network lists this node's containers only.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>
 
+#include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
+#include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -27,6 +30,10 @@ NetworkView network_view(const agent::Networks::Local& network) {
   view.created_at = network.created_at;
   view.scope = "local";
   view.driver = network.driver;
+  view.internal = network.internal;
+  view.attachable = network.attachable;
+  view.labels = network.labels;
+  view.options = network.options;
   if (const std::optional<model::Cidr> subnet = model::Cidr::parse(network.subnet)) {
     const model::Ipv4 gateway = model::Ipv4::parse(network.gateway).value_or(model::Ipv4());
     view.subnets.push_back({.subnet = *subnet, .gateway = gateway});
@@ -66,7 +73,7 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
         return network.id == end.network_id ||
                (network.scope == "local" && network.name == end.name);
       });
-      if (view == views.end()) continue;
+      if (view == views.end() || (container->plain && end.endpoint_id.empty())) continue;
       const std::string address =
           end.address.empty() ? "" : end.address + "/" + std::to_string(end.prefix_length);
       view->containers[container->id] = {container->name, end.endpoint_id, end.mac, address};
@@ -75,10 +82,13 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
   return views;
 }
 
-// The ids of the networks that services use. Empty without a store.
-std::set<std::string> networks_of_services(const store::View* store) {
+// The ids of the networks that services and plain containers use. Empty without a store.
+std::set<std::string> networks_in_use(const store::View* store) {
   std::set<std::string> ids;
   if (!store) return ids;
+  store->each_node([&](const store::Row<model::Node>& node) {
+    for (const model::OverlayGuest& guest : node->guests) ids.insert(guest.network.str());
+  });
   store->each_service([&](const store::Row<model::Service>& service) {
     const auto spec = store->spec_of(*service);
     if (!spec) return;
@@ -88,7 +98,7 @@ std::set<std::string> networks_of_services(const store::View* store) {
 }
 
 bool predefined(const NetworkView& network) {
-  return network.scope == "local";
+  return network.scope == "local" && model::is_node_network(network.name);
 }
 
 Result<List> select_networks(const NetworkSources& sources, const Request& request) {
@@ -96,7 +106,7 @@ Result<List> select_networks(const NetworkSources& sources, const Request& reque
                                                                   "scope", "type", "dangling"}));
   SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
   const std::function<bool(std::string_view)> named = filters.pattern("name");
-  const auto used = networks_of_services(dangling ? sources.snapshot : nullptr);
+  const auto used = networks_in_use(dangling ? sources.snapshot : nullptr);
   const auto unused = [&](const NetworkView& network) {
     return !predefined(network) && !network.ingress && network.containers.empty() &&
            !used.contains(network.id);
@@ -158,14 +168,14 @@ Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& 
   return fail(ErrorKind::not_found, "network " + reference + " not found");
 }
 
-// The network that the request's path names. An empty `scope` allows any.
-asio::awaitable<Result<NetworkView>> find_view(Context& context, const Request& request,
+// An empty `scope` allows any.
+asio::awaitable<Result<NetworkView>> find_view(Context& context, std::string reference,
                                                std::string_view scope) {
   LargeRead read = co_await LargeRead::begin(context);
   const NetworkSources sources(context, read);
   NetworkView view;
   const auto pick = [&]() -> Status {
-    SKEP_TRY_ASSIGN(view, pick_view(sources, request.parameter("id"), scope));
+    SKEP_TRY_ASSIGN(view, pick_view(sources, reference, scope));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(pick));
@@ -174,54 +184,86 @@ asio::awaitable<Result<NetworkView>> find_view(Context& context, const Request& 
 
 asio::awaitable<Result<Response>> inspect_network(Context& context, const Request& request,
                                                   Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const NetworkView view,
-                     co_await find_view(context, request, request.query_value("scope")));
+  SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, request.parameter("id"),
+                                                                request.query_value("scope")));
   co_return Response::json(docker_json::network_to_json(view));
+}
+
+// Cluster networks get their events from the store.
+void record_network_event(Context& context, const char* action, const NetworkView& network,
+                          const std::string& container = "") {
+  model::Labels attributes = {{"name", network.name}, {"type", network.driver}};
+  if (!container.empty()) attributes["container"] = container;
+  context.events.record("network", action, network.id, std::move(attributes));
 }
 
 asio::awaitable<Result<Response>> create_network(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
+  if (asked.spec.driver == model::kBridgeNetwork) {
+    NetworkView made;
+    made.name = asked.spec.name;
+    made.driver = asked.spec.driver;
+    SKEP_CO_TRY_ASSIGN(made.id, co_await context.networks.create_bridge(std::move(asked.spec)));
+    record_network_event(context, "create", made);
+    co_return Response::json(docker_json::created_network_to_json(made.id), 201);
+  }
   SKEP_CO_TRY(need_store(context));
+  for (const agent::Networks::Local& own : context.networks.local_networks()) {
+    if (own.user_defined && own.name == asked.spec.name)
+      co_return fail(ErrorKind::conflict, "network with name " + own.name + " already exists");
+  }
   manager::CreateNetwork create{std::move(asked.spec), asked.ingress};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(docker_json::created_network_to_json(id), 201);
 }
 
-asio::awaitable<Result<Response>> remove_network(Context& context, const Request& request,
-                                                 Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, request, ""));
-  if (predefined(view)) {
-    co_return fail(ErrorKind::denied,
-                   view.name + " is a pre-defined network and cannot be removed");
+asio::awaitable<Status> remove_view(Context& context, const NetworkView& view) {
+  if (view.scope == "local") {
+    SKEP_CO_TRY(co_await context.networks.remove_bridge(view.id));
+    record_network_event(context, "destroy", view);
+    co_return Status();
   }
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Network> network, find_network(*store, view.id));
   const manager::RemoveNetwork remove{network->id};
   SKEP_CO_TRY(co_await context.control.write(remove));
+  co_return Status();
+}
+
+asio::awaitable<Result<Response>> remove_network(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const NetworkView view,
+                     co_await find_view(context, request.parameter("id"), ""));
+  if (predefined(view)) {
+    co_return fail(ErrorKind::denied,
+                   view.name + " is a pre-defined network and cannot be removed");
+  }
+  // Only a bridge can be removed without a leader.
+  if (view.scope != "local") SKEP_CO_TRY(co_await context.control.fresh());
+  SKEP_CO_TRY(co_await remove_view(context, view));
   co_return Response::empty(204);
 }
 
-// The cluster networks that no service uses and that match the request's filters.
-asio::awaitable<Result<std::vector<model::Network>>> prunable_networks(Context& context,
-                                                                       const Request& request) {
+// The networks that seem unused and that match the request's filters. Only a manager has the cluster's.
+asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& context,
+                                                                    const Request& request) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
                      until_filter(filters, context.options.now()));
-  std::vector<model::Network> networks;
-  if (context.control.membership().state == manager::LocalState::inactive) co_return networks;
   LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const NetworkSources sources(context, read);
+  std::vector<NetworkView> networks;
   const auto search = [&] {
-    const std::set<std::string> used = networks_of_services(store);
-    store->each_network([&](const store::Row<model::Network>& network) {
-      const model::Labels& labels = network->spec.labels;
-      if (network->ingress || used.contains(network->id.str())) return;
-      if (until && network->meta.created_at > *until) return;
-      if (filters.has("label!") && filters.allows_label("label!", labels)) return;
-      if (filters.allows_label("label", labels)) networks.push_back(*network);
-    });
+    const std::set<std::string> used = networks_in_use(sources.snapshot);
+    for (const NetworkView& network : all_networks(sources)) {
+      if (predefined(network) || network.ingress || used.contains(network.id)) continue;
+      if (network.scope != "local" && !sources.snapshot) continue;
+      if (until && network.created_at > *until) continue;
+      if (filters.has("label!") && filters.allows_label("label!", network.labels)) continue;
+      if (filters.allows_label("label", network.labels)) networks.push_back(network);
+    }
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(search));
@@ -230,17 +272,16 @@ asio::awaitable<Result<std::vector<model::Network>>> prunable_networks(Context& 
 
 asio::awaitable<Result<Response>> prune_networks(Context& context, const Request& request,
                                                  Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const std::vector<model::Network> networks,
+  SKEP_CO_TRY_ASSIGN(const std::vector<NetworkView> networks,
                      co_await prunable_networks(context, request));
   std::vector<std::string> names;
-  for (const model::Network& network : networks) {
-    const manager::RemoveNetwork remove{network.id};
-    const Result<std::string> removed = co_await context.control.write(remove);
+  for (const NetworkView& network : networks) {
+    const Status removed = co_await remove_view(context, network);
     if (removed) {
-      names.push_back(network.spec.name);
+      names.push_back(network.name);
       continue;
     }
-    // The leader may still find that it is in use or already removed.
+    // Its owner may still find that it is in use or already removed.
     const ErrorKind kind = removed.error().kind;
     if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) {
       co_return fail(removed.error());
@@ -252,7 +293,117 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
   co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 
+// How a plain container's spec names the network.
+std::string target_of_view(const NetworkView& network) {
+  return predefined(network) ? network.name : network.id;
+}
+
+// Completes a client's settings for joining this network.
+Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
+  if (network.scope != "local" && !network.attachable) {
+    return fail(ErrorKind::denied, "network " + network.name +
+                                       " is not manually attachable; create it with --attachable");
+  }
+  const auto holds = [&](const model::Subnet& one) {
+    return one.subnet.contains(settings.address);
+  };
+  if (settings.address && predefined(network))
+    return fail(ErrorKind::invalid, "an address can be chosen on user-defined networks only");
+  if (settings.address && std::ranges::none_of(network.subnets, holds)) {
+    return fail(ErrorKind::invalid,
+                settings.address.str() + " is in no subnet of network " + network.name);
+  }
+  settings.target = target_of_view(network);
+  settings.internal = network.internal;
+  return {};
+}
+
+// Returns the id of the plain container whose networks `edit` has changed.
+asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
+                                                   std::string container,
+                                                   agent::PlainContainer::NetworksEdit edit) {
+  SKEP_CO_TRY_ASSIGN(const auto row, context.containers.find(container));
+  if (!row->plain) {
+    co_return fail(ErrorKind::conflict,
+                   "container " + row->name + " belongs to a service: use `docker service update`");
+  }
+  const std::string_view access = model::host_access(row->plain->spec.task);
+  if (!access.empty())
+    SKEP_CO_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
+  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner, context.plain.owner(row->id));
+  SKEP_CO_TRY(co_await owner->change_networks(std::move(edit)));
+  co_return row->id;
+}
+
+asio::awaitable<Result<Response>> connect_network(Context& context, const Request& request,
+                                                  Exchange&) {
+  SKEP_CO_TRY_ASSIGN(docker_json::NetworkConnect asked,
+                     docker_json::parse_network_connect(request.body));
+  SKEP_CO_TRY_ASSIGN(const NetworkView view,
+                     co_await find_view(context, request.parameter("id"), ""));
+  SKEP_CO_TRY(aim_at(view, asked.settings));
+  const agent::PlainContainer::NetworksEdit edit =
+      [&](std::vector<model::NetworkAttachment>& networks, bool runs) -> Status {
+    std::vector<model::NetworkAttachment> others = networks;
+    if (runs && model::remove_plain_network(others, asked.settings.target)) {
+      return fail(ErrorKind::denied, "endpoint with name " + asked.container +
+                                         " already exists in network " + view.name);
+    }
+    return model::add_plain_network(networks, asked.settings);
+  };
+  SKEP_CO_TRY_ASSIGN(const std::string id,
+                     co_await edit_networks(context, request, asked.container, edit));
+  record_network_event(context, "connect", view, id);
+  co_return Response::empty(200);
+}
+
+asio::awaitable<Result<Response>> disconnect_network(Context& context, const Request& request,
+                                                     Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const docker_json::NetworkConnect asked,
+                     docker_json::parse_network_connect(request.body));
+  Result<NetworkView> view = co_await find_view(context, request.parameter("id"), "");
+  if (!view && view.error().kind != ErrorKind::not_found) co_return fail(view.error());
+  // A stopped container may still list a network that was removed. It shows its id then.
+  const std::string target = view ? target_of_view(*view) : request.parameter("id");
+  const agent::PlainContainer::NetworksEdit edit =
+      [&](std::vector<model::NetworkAttachment>& networks, bool) -> Status {
+    if (target == model::kHostNetwork)
+      return fail(ErrorKind::invalid, "a container can't be disconnected from the network host");
+    if (target != model::kNoNetwork && model::remove_plain_network(networks, target)) return {};
+    if (!view) return fail(view.error());
+    return fail(ErrorKind::conflict,
+                "container " + asked.container + " is not connected to network " + view->name);
+  };
+  SKEP_CO_TRY_ASSIGN(const std::string id,
+                     co_await edit_networks(context, request, asked.container, edit));
+  if (view) record_network_event(context, "disconnect", *view, id);
+  co_return Response::empty(200);
+}
+
 }  // namespace
+
+asio::awaitable<Status> resolve_plain_networks(Context& context,
+                                               std::vector<model::NetworkAttachment>& networks) {
+  if (networks.empty()) co_return Status();
+  const std::string first = networks.front().target;
+  if (networks.size() == 1 && (model::is_node_network(first) || first == model::kNoNetwork) &&
+      !networks.front().address) {
+    co_return Status();
+  }
+  if (networks.size() > model::kAttachmentsMax)
+    co_return fail(ErrorKind::invalid, "a container can be on at most 256 networks");
+  std::vector<model::NetworkAttachment> resolved(1);
+  resolved.front().target = model::kNoNetwork;
+  for (model::NetworkAttachment& network : networks) {
+    if (network.target == model::kNoNetwork)
+      co_return fail(ErrorKind::invalid, "the network none can't be combined with another");
+    SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, network.target, ""));
+    SKEP_CO_TRY(aim_at(view, network));
+    SKEP_CO_TRY(model::add_plain_network(resolved, network));
+  }
+  networks = std::move(resolved);
+  co_return Status();
+}
 
 std::span<const Route> network_routes() {
   static const Route routes[] = {
@@ -260,7 +411,9 @@ std::span<const Route> network_routes() {
       {"GET", "/networks/{id}", &inspect_network, Role::read, Fresh::preferred},
       {"POST", "/networks/create", &create_network, Role::deploy},
       {"POST", "/networks/prune", &prune_networks, Role::deploy, Fresh::required},
-      {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::required},
+      {"POST", "/networks/{id}/connect", &connect_network, Role::deploy},
+      {"POST", "/networks/{id}/disconnect", &disconnect_network, Role::deploy},
+      {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::preferred},
   };
   return routes;
 }

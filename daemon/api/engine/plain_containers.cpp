@@ -95,6 +95,7 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
   SKEP_CO_TRY(add_volumes_from(context, asked));
+  SKEP_CO_TRY(co_await resolve_plain_networks(context, asked.spec.task.networks));
   const model::TaskSpec& task = asked.spec.task;
   SKEP_CO_TRY(model::validate_plain_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));

@@ -257,7 +257,8 @@ class Tracer {
       if (task->address != address) continue;
       trace_.nodes.insert(task->node.id);
       say("Network {} leads to {}.", network.spec.name, way_to(network, *task, to_.port));
-      if (store_.task(task->id)->status.state == model::TaskState::running) return Outcome::arrives;
+      const store::Row<model::Task> row = store_.task(task->id);  // null: a plain container
+      if (!row || row->status.state == model::TaskState::running) return Outcome::arrives;
       say("That task isn't running yet.");
       return Outcome::fails;
     }
@@ -367,7 +368,8 @@ class Tracer {
 
   std::string way_to(const Network& network, const endpoints::TaskEntry& task,
                      std::optional<model::Port> port) const {
-    const std::string end = fmt::format("{} at {}{}", label(*store_.task(task.id)),
+    const store::Row<model::Task> row = store_.task(task.id);
+    const std::string end = fmt::format("{} at {}{}", row ? label(*row) : "container " + task.name,
                                         task.address.str(), port ? ":" + port_text(*port) : "");
     if (task.node.id == here_) return end + " on the same node";
     return fmt::format("{} on {}, through the tunnel to {}:{}/udp", end, hostname(task.node.id),

@@ -29,6 +29,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/images/create DELETE:/images/{name...} GET:/distribution/{name...}/json POST:/auth
   GET:/images/get GET:/images/{name...}/get POST:/images/{name...}/push POST:/images/prune POST:/build/prune GET:/system/df
   POST:/networks/create POST:/networks/prune DELETE:/networks/{id}
+  POST:/networks/{id}/connect POST:/networks/{id}/disconnect
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}

@@ -206,6 +206,10 @@ class FakeNetworks final : public agent::Networks {
   std::vector<Local> local_networks() const override { return world_.networks; }
   std::vector<model::Network> cluster_networks() const override { return world_.cluster_networks; }
   bool supports_overlays() const override { return false; }
+  asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec) override {
+    co_return fail(ErrorKind::unavailable, "this world creates no bridges");
+  }
+  asio::awaitable<Status> remove_bridge(std::string) override { co_return Status(); }
 
  private:
   const ApiWorld& world_;

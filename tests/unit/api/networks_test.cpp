@@ -119,8 +119,8 @@ TEST_CASE("a network is created and shown as requested") {
 TEST_CASE("invalid or unimplemented network settings are rejected by name") {
   ClusterWorld world;
   const auto [members, status, words] = GENERATE(table<std::string, int, std::string>({
-      {R"("Driver":"")", 501, "local networks"},
-      {R"("Scope":"local")", 501, "local networks"},
+      {R"("Driver":"macvlan")", 501, "Driver macvlan"},
+      {R"("Scope":"local")", 501, "Scope local"},
       {R"("EnableIPv6":true)", 501, "EnableIPv6"},
       {R"("EnableIPv4":false)", 501, "EnableIPv4 false"},
       {R"("ConfigOnly":true)", 501, "ConfigOnly"},
@@ -154,11 +154,11 @@ TEST_CASE("a worker shows the cluster's networks with its own containers, but ca
   CHECK(network_names(world.ask("GET", "/networks")) == "bridge used");
   CHECK(Json::parse(world.ask("GET", "/networks/22").body)["Containers"]["c"]["IPv4Address"] ==
         "10.0.1.3/24");
-  for (const Response& answer :
-       {world.ask("POST", "/networks/create", R"({"Driver":"overlay"})"),
-        world.ask("DELETE", "/networks/used"), world.ask("POST", "/networks/prune")}) {
+  for (const Response& answer : {world.ask("POST", "/networks/create", R"({"Driver":"overlay"})"),
+                                 world.ask("DELETE", "/networks/used")}) {
     CHECK(told(answer).starts_with("503 This node is not a swarm manager."));
   }
+  CHECK(told(world.ask("POST", "/networks/prune")) == R"(200 {"NetworksDeleted":[]})");
   CHECK(world.ask("DELETE", "/networks/bridge").status == 403);
 }
 

@@ -9,8 +9,8 @@ namespace skep::samples {
 
 inline const model::Meta kMeta{77, 70, {1'700'000'000'000'000'001}, {1'700'000'000'000'000'002}};
 inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
-inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53, 5353,
-                                     model::PublishMode::host, {0x7f000001}};
+inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53,
+                                     5353,  model::PublishMode::host, {0x7f000001}};
 
 inline model::Cluster cluster() {
   model::Cluster c;

@@ -1,0 +1,63 @@
+// The addresses of this node's plain containers on overlays, which the leader allocates.
+//
+// Level-triggered: the node sends its whole list whenever that differs from the one in its row. So a
+// lost answer, a crash or a new leader leaks no address. The leader empties the row when the node is
+// down. A node that returns asks for the addresses that its containers still have, and usually gets
+// them, because freed addresses are reused last. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "daemon/agent/options.hpp"
+#include "daemon/base/async/signal.hpp"
+
+namespace skep::agent {
+
+class OverlayGuests {
+ public:
+  // `options` must outlive this object. `lost` is called when the leader has refused an address that
+  // a container may have.
+  OverlayGuests(boost::asio::any_io_executor loop, const AgentOptions& options,
+                std::function<void()> lost);
+
+  // Keeps the leader's list equal to ours. Ends only by cancellation.
+  boost::asio::awaitable<void> run();
+
+  // Lists the guest, or changes its names, without waiting.
+  void keep(model::OverlayGuest guest);
+  // As keep(), and returns its address. The caller must drop() it, also after an error, but not
+  // during this call. Errors:
+  // not_found (the network), conflict (the asked address is taken), exhausted (the network, or this
+  // node's share), invalid (its names); those of AgentOptions::set_guests.
+  boost::asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest guest);
+  // Gives the address back. Doesn't wait; an unknown guest is fine.
+  void drop(const std::string& container, model::NetworkId network);
+  // Takes the list in this node's row.
+  void seen(std::vector<model::OverlayGuest> stored);
+
+ private:
+  // Null unless the leader has it as it is wanted.
+  const model::OverlayGuest* stored_as(const model::OverlayGuest& wanted) const;
+  bool all_granted() const;
+  boost::asio::awaitable<Status> send();
+  void wake();
+
+  const AgentOptions& options_;
+  std::function<void()> lost_;
+  std::map<std::pair<std::string, model::NetworkId>, model::OverlayGuest> wanted_;
+  std::vector<model::OverlayGuest> stored_;
+  uint64_t wakes_ = 0;
+  uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
+  Status outcome_;             // of that round
+  async::Signal woken_;
+  async::Signal served_;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,166 @@
+// The choice of a subnet comes first, then the networks' life.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/user_bridges.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "core/model/networks.hpp"
+#include "core/model/validate.hpp"
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/drivers/balancer_driver.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+namespace {
+
+constexpr const char* kBridgesLock = "bridges";
+constexpr uint8_t kChosenBridgePrefix = 20;
+// dockerd begins at 172.17.0.0, and home networks at 192.168.0.0.
+constexpr model::Cidr kBridgePools[] = {{{0xac140000}, 14}, {{0xac180000}, 13}, {{0xc0a88000}, 17}};
+
+Status validate_bridge(const model::NetworkSpec& spec) {
+  SKEP_TRY(model::validate_network_spec(spec));
+  if (model::is_node_network(spec.name) || spec.name == model::kNoNetwork ||
+      spec.name == drivers::kIngressScope) {
+    return fail(ErrorKind::denied, spec.name + " is a pre-defined network and cannot be created");
+  }
+  const auto lacks = [](const std::string& what) {
+    return fail(ErrorKind::unimplemented, "not implemented yet: " + what + " of a bridge network");
+  };
+  if (!spec.more_subnets.empty()) return lacks("a second subnet");
+  if (spec.ip_range && spec.ip_range != spec.subnet) return lacks("the IPRange");
+  if (!spec.auxiliary.empty()) return lacks("the AuxiliaryAddresses");
+  for (const auto& [key, value] : spec.options) {
+    if (key != model::kMtuOption) return lacks("the option " + key.substr(0, 200));
+  }
+  return {};
+}
+
+drivers::NetworkRequest bridge_request(const StoredNetwork& network) {
+  drivers::NetworkRequest request;
+  request.network = network.id;
+  request.name = network.name;
+  request.subnet = network.subnet;
+  request.gateway = network.gateway;
+  request.internal = true;
+  const auto mtu = network.options.find(std::string(model::kMtuOption));
+  if (mtu != network.options.end())
+    std::from_chars(mtu->second.data(), mtu->second.data() + mtu->second.size(), request.mtu);
+  return request;
+}
+
+tl::unexpected<Error> no_such_bridge(const std::string& id) {
+  return fail(ErrorKind::not_found, "network " + id + " not found");
+}
+
+}  // namespace
+
+Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used) {
+  if (asked) {
+    std::vector<model::Cidr> taken = used.routes;
+    std::erase_if(taken, [&](model::Cidr route) { return route.prefix < asked.prefix; });
+    taken.insert(taken.end(), used.networks.begin(), used.networks.end());
+    for (const model::Cidr other : taken) {
+      if (!other.overlaps(asked)) continue;
+      return fail(ErrorKind::denied, "the subnet " + asked.str() + " overlaps " + other.str() +
+                                         ", which is in use on this node");
+    }
+    return asked;
+  }
+  for (const model::Cidr pool : kBridgePools) {
+    model::Cidr next{pool.address, kChosenBridgePrefix};
+    const auto overlaps = [&next](model::Cidr other) { return other.overlaps(next); };
+    for (; pool.contains(next.address); next.address.bits = next.last().bits + 1) {
+      if (std::ranges::none_of(used.networks, overlaps) &&
+          std::ranges::none_of(used.routes, overlaps)) {
+        return next;
+      }
+    }
+  }
+  return fail(ErrorKind::exhausted,
+              "no subnet is left for a bridge network; remove unused networks, or give a subnet");
+}
+
+UserBridges::UserBridges(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+                         const AgentOptions& options)
+    : driver_(driver), db_(db), options_(options), locks_(std::move(loop)) {}
+
+Status UserBridges::load() {
+  SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, db_.networks());
+  for (const StoredNetwork& row : rows) {
+    if (row.user_defined) networks_[row.id] = row;
+  }
+  return {};
+}
+
+asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec,
+                                                         SubnetsInUse used) {
+  SKEP_CO_TRY(validate_bridge(spec));
+  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  if (networks_.size() >= kCountMax) {
+    co_return fail(ErrorKind::exhausted, "a node can have at most " + std::to_string(kCountMax) +
+                                             " bridge networks; remove unused ones");
+  }
+  for (const auto& [id, other] : networks_) {
+    if (other.name == spec.name)
+      co_return fail(ErrorKind::conflict, "network with name " + spec.name + " already exists");
+    if (const auto theirs = model::Cidr::parse(other.subnet)) used.networks.push_back(*theirs);
+  }
+  SKEP_CO_TRY_ASSIGN(const model::Cidr subnet, choose_bridge_subnet(spec.subnet, used));
+  StoredNetwork network;
+  SKEP_CO_TRY_ASSIGN(network.id, random_hex_id());
+  network.name = spec.name;
+  network.subnet = subnet.str();
+  network.gateway = spec.gateway ? spec.gateway.str() : "";
+  network.created_at = options_.clock();
+  network.user_defined = true;
+  network.internal = spec.internal;
+  network.attachable = spec.attachable;
+  network.labels = std::move(spec.labels);
+  network.options = std::move(spec.options);
+  const drivers::NetworkRequest request = bridge_request(network);
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
+  network.handle = made.handle;
+  network.gateway = made.gateway;
+  if (const Status stored = db_.put(network); !stored) {
+    SKEP_CO_TRY(co_await driver_.remove(network.id));
+    co_return fail(stored.error());
+  }
+  networks_[network.id] = network;
+  co_return network.id;
+}
+
+asio::awaitable<Status> UserBridges::remove(std::string id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  if (!networks_.contains(id)) co_return no_such_bridge(id);
+  SKEP_CO_TRY(co_await driver_.remove(id));
+  SKEP_CO_TRY(db_.remove_network(id));
+  networks_.erase(id);
+  co_return Status();
+}
+
+asio::awaitable<Status> UserBridges::repair(std::string id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  if (!networks_.contains(id)) co_return no_such_bridge(id);
+  const drivers::NetworkRequest request = bridge_request(networks_.at(id));
+  SKEP_CO_TRY(co_await driver_.create(request));
+  co_return Status();
+}
+
+asio::awaitable<Result<StoredEndpoint>> UserBridges::attach(StoredEndpoint endpoint,
+                                                            drivers::JoinRequest join) {
+  Result<StoredEndpoint> made = co_await create_endpoint(driver_, endpoint);
+  if (!made && made.error().kind == ErrorKind::not_found) {  // the driver couldn't restore it
+    SKEP_CO_TRY(co_await repair(endpoint.network));
+    made = co_await create_endpoint(driver_, endpoint);
+  }
+  if (made) SKEP_CO_TRY(co_await driver_.join(join));
+  co_return made;
+}
+
+}  // namespace skep::agent

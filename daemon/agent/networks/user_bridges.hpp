@@ -1,0 +1,69 @@
+// The bridge networks that users have created on this node.
+//
+// Each is a row of agent.db, from which the driver gets it back after a restart or a reboot
+// (local_network.hpp). A row is written after the driver's answer: a bridge without a row is removed
+// at the next start. The node forwards nothing from or to these bridges, whether or not the user
+// called them internal. Containers reach the outside through the node's own bridge, as tasks do
+// (docs/decisions/0056). Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/options.hpp"
+#include "daemon/base/async/name_locks.hpp"
+#include "daemon/drivers/network_driver.hpp"
+
+namespace skep::agent {
+
+// What a new bridge's subnet must avoid.
+struct SubnetsInUse {
+  std::vector<model::Cidr> networks;  // skep's, and the addresses of the cluster's nodes
+  std::vector<model::Cidr> routes;    // the machine's
+};
+
+// The first free /20 of 172.20.0.0 to 172.31.255.255, then of 192.168.128.0/17; or `asked`, which may
+// lie within a wider route. Pure. Errors: exhausted; denied for an overlap, as in Docker.
+Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used);
+
+class UserBridges {
+ public:
+  static constexpr size_t kCountMax = 200;  // the audit checks each, every few seconds
+
+  // The references must outlive this object.
+  UserBridges(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+              const AgentOptions& options);
+
+  // Reads the rows. Errors: the database's.
+  Status load();
+  const std::map<std::string, StoredNetwork>& all() const { return networks_; }  // by id
+
+  // Returns the id. Errors: invalid; unimplemented (a setting); conflict (the name); exhausted; those
+  // of choose_bridge_subnet(), the driver and the database.
+  boost::asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
+  // Errors: not_found; the driver's, which refuses while there are endpoints; the database's.
+  boost::asio::awaitable<Status> remove(std::string id);
+  // Creates in the kernel whatever is missing. Errors: not_found; the driver's.
+  boost::asio::awaitable<Status> repair(std::string id);
+
+  // Creates the endpoint, with its address if it has one, and joins it. Errors: as repair().
+  boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
+                                                        drivers::JoinRequest join);
+  // One message for each discrepancy in the kernel.
+  boost::asio::awaitable<Result<std::vector<std::string>>> check(std::string id) const {
+    return driver_.check(std::move(id), "");
+  }
+
+ private:
+  drivers::NetworkDriver& driver_;
+  AgentDb& db_;
+  const AgentOptions& options_;
+  std::map<std::string, StoredNetwork> networks_;
+  async::NameLocks locks_;  // one name: networks come and go one at a time
+};
+
+}  // namespace skep::agent

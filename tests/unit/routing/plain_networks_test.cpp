@@ -1,0 +1,144 @@
+// Tests the rules for plain containers' networks: addresses on overlays, subnets, interfaces, ports.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/endpoints/index.hpp"
+#include "core/model/attachments.hpp"
+#include "core/model/networks.hpp"
+#include "daemon/agent/networks/host_ports.hpp"
+#include "daemon/agent/networks/user_bridges.hpp"
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+// Two nodes, and the attachable network `open` with the addresses 10.9.0.2 to 10.9.0.6.
+struct GuestWorld : NetworkWorld {
+  GuestWorld() : NetworkWorld(2) {
+    open = add_network({.name = "open", .attachable = true, .subnet = cidr("10.9.0.0/29")}).value();
+  }
+  model::OverlayGuest guest(const std::string& name, std::string_view asked = "") const {
+    return {name, open, {name}, model::Ipv4::parse(asked).value_or(model::Ipv4())};
+  }
+  Status set(size_t index, const std::vector<model::OverlayGuest>& guests) {
+    return ask([&](store::Draft& draft) {
+      return planner::set_guests(draft, node(index), guests, ids());
+    });
+  }
+  std::string addresses(size_t index) const {
+    std::string text;
+    for (const model::OverlayGuest& one : store().node(node(index))->guests)
+      text += one.container + "=" + (one.address ? one.address.str() : "none") + " ";
+    return text;
+  }
+
+  model::NetworkId open;
+};
+
+TEST_CASE(
+    "a plain container keeps its overlay address while it is listed, also under a new leader") {
+  GuestWorld world;
+  REQUIRE(world.set(0, {world.guest("a"), world.guest("b", "10.9.0.6")}));
+  CHECK(world.addresses(0) == "a=10.9.0.2/29 b=10.9.0.6/29 ");
+  world.forget_and_replan();
+  REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
+  CHECK(world.addresses(1) == "c=none d=none ");
+  REQUIRE(world.set(0, {world.guest("a")}));
+  CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
+  CHECK(outcome(world.remove(world.open)).starts_with("409 network open is in use by a container"));
+}
+
+// In Docker such an address can stay taken for good.
+TEST_CASE("a node that is down loses its containers' addresses, and can ask for them again") {
+  GuestWorld world;
+  REQUIRE(world.set(0, {world.guest("a")}));
+  world.lose(0);
+  CHECK(world.addresses(0).empty());
+  CHECK_FALSE(world.set(0, {world.guest("a")}).has_value());
+  world.pass(std::chrono::seconds(1));
+  world.regain(0);
+  REQUIRE(world.set(0, {world.guest("a", "10.9.0.2")}));
+  CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
+}
+
+TEST_CASE("a node can't choose a guest's id or address, enter a closed network, or list too much") {
+  GuestWorld world;
+  model::OverlayGuest forged = world.guest("a");
+  forged.id = {world.open.bits};
+  forged.address = cidr("10.9.0.1/8");
+  model::OverlayGuest intruder = world.guest("b");
+  intruder.network = world.add_network("closed").value();
+  REQUIRE(world.set(0, {forged, intruder, forged}));
+  CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
+  CHECK(world.store().node(world.node(0))->guests.at(0).id != forged.id);
+  CHECK_FALSE(world.set(0, std::vector(model::kGuestsMax + 1, forged)).has_value());
+  for (const std::string& name : {std::string(), std::string("a\nb"), std::string(2000, 'a')}) {
+    forged.names = {name};
+    CHECK(outcome(world.set(0, {forged})).starts_with("400"));
+  }
+}
+
+TEST_CASE("the feed lists a plain container until its node gives it up") {
+  GuestWorld world;
+  world.edit(world.node(0), [](model::Node& node) { node.status.address = "192.0.2.1"; });
+  endpoints::Index index(world.store());
+  for (const size_t count : {size_t{1}, size_t{0}}) {
+    const store::Row<model::Node> before = world.store().node(world.node(0));
+    REQUIRE(world.set(0, std::vector(count, world.guest("a"))));
+    std::vector<store::RowChange> changes;
+    changes.emplace_back(store::Replaced<model::Node>{before, world.store().node(world.node(0))});
+    CHECK(index.follow(changes).size() == 1);
+    CHECK(index.full(world.open).upsert.size() == count);
+    CHECK(endpoints::Index(world.store()).full(world.open).upsert.size() == count);
+  }
+}
+
+TEST_CASE(
+    "a bridge's subnet avoids networks and routes, but a chosen one may lie in a wider route") {
+  agent::SubnetsInUse used;
+  used.networks = {cidr("172.20.0.0/20")};
+  used.routes = {cidr("172.20.16.0/24"), cidr("10.0.0.0/8")};
+  const auto choose = [&](std::string_view asked) {
+    const Result<model::Cidr> subnet = agent::choose_bridge_subnet(cidr(asked), used);
+    return subnet ? subnet->str() : outcome(subnet).substr(0, 3);
+  };
+  CHECK(choose("") == "172.20.32.0/20");
+  CHECK(choose("10.5.0.0/16") == "10.5.0.0/16");
+  CHECK(choose("172.20.1.0/24") == "403");
+  CHECK(choose("172.20.16.0/23") == "403");
+  used.routes.push_back(cidr("172.16.0.0/12"));
+  CHECK(choose("") == "192.168.128.0/20");
+  used.routes.push_back(cidr("192.168.0.0/16"));
+  CHECK_FALSE(agent::choose_bridge_subnet(model::Cidr(), used).has_value());
+}
+
+TEST_CASE("a plain container's interfaces keep their names while its other networks come and go") {
+  model::TaskSpec spec;
+  const auto name_on = [&](const char* target) {
+    return model::plain_interface(spec, target).name;
+  };
+  REQUIRE(model::add_plain_network(spec.networks, {"a"}));
+  CHECK(name_on("bridge") + name_on("a") == "eth0eth1");
+  CHECK(model::remove_plain_network(spec.networks, "bridge"));
+  REQUIRE(model::add_plain_network(spec.networks, {"b"}));
+  CHECK(name_on("bridge") + name_on("a") + name_on("b") == "gw0eth1eth0");
+  CHECK_FALSE(model::add_plain_network(spec.networks, {"host"}).has_value());
+  CHECK_FALSE(model::add_plain_network(spec.networks, {"bridge", {"alias"}}).has_value());
+  CHECK_FALSE(model::remove_plain_network(spec.networks, "bridge"));
+  for (const char* target : {"a", "b"}) CHECK(model::remove_plain_network(spec.networks, target));
+  CHECK(model::joins(spec, model::kNoNetwork));
+}
+
+TEST_CASE("a port at one address doesn't open on all while its predecessor drains") {
+  agent::HostPorts ports;
+  model::PortConfig port{.target = 80, .published = 8080};
+  const model::TaskId old{{0, 1}};
+  ports.restore(old, {2}, {port});
+  ports.close(old);
+  port.address = {0x7f000001};
+  ports.restore(model::TaskId{{0, 2}}, {3}, {port});
+  CHECK(ports.services({1}, {}).at(0).ports.at(0).address == "127.0.0.1");
+}
+
+}  // namespace
+}  // namespace skep::test
