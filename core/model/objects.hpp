@@ -27,6 +27,7 @@
 #include "core/model/ids.hpp"
 #include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
+#include "core/model/privileges.hpp"
 #include "core/model/time.hpp"
 
 namespace skep::model {
@@ -347,31 +348,6 @@ struct Mount {
   std::optional<VolumeOptions> volume;
   std::optional<TmpfsOptions> tmpfs;
   bool operator==(const Mount&) const = default;
-};
-
-// `unset` acts like `builtin`; the API shows which of them was given.
-enum class SeccompMode : uint8_t { unset, builtin, unconfined, custom };
-enum class AppArmorMode : uint8_t { unset, builtin, disabled };
-
-// The parts of a container's SELinux label. If all are empty it gets no label; otherwise an empty
-// part has the runtime's default.
-struct SelinuxContext {
-  bool disable = false;  // no label, whatever the parts say
-  std::string user;
-  std::string role;
-  std::string type;
-  std::string level;
-  bool operator==(const SelinuxContext&) const = default;
-};
-
-// How a container's processes are confined.
-struct Privileges {
-  SeccompMode seccomp = SeccompMode::unset;
-  std::string seccomp_profile;  // JSON in Docker's format; only with SeccompMode::custom
-  AppArmorMode apparmor = AppArmorMode::unset;
-  bool no_new_privileges = false;
-  SelinuxContext selinux{};
-  bool operator==(const Privileges&) const = default;
 };
 
 // A config or a secret that a container sees as a file. Its data is never part of a spec, because
