@@ -190,9 +190,9 @@ asio::awaitable<Status> PlainContainer::remove(Removal how) {
   container_.changed().notify();
   const Result<Turn> turn = co_await take_turn(how.force);
   if (gone_) co_return Status();
+  discarded_ = turn && (how.force || record().stage == PlainStage::idle);
   if (!turn) co_return fail(turn.error());
-  if (record().stage != PlainStage::idle && !how.force) {
-    discarded_ = false;
+  if (!discarded_) {
     co_return fail(ErrorKind::conflict, "container " + record().name +
                                             " is running: stop it first, or force its removal");
   }
