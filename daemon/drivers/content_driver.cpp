@@ -120,16 +120,15 @@ images::DiskSpace read_space(const json& document) {
 
 #define CONTENT_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_CONTENT_1, skep_runtime_content_1, field)
 
-Status ContentDriver::check_offered() const {
-  if (plugin_ != nullptr && plugin_->has(SKEP_RUNTIME_CONTENT_1)) return {};
-  return fail(ErrorKind::unimplemented,
-              "the runtime driver can't transfer images: it lacks " SKEP_RUNTIME_CONTENT_1);
+Status ContentDriver::check_offered(std::string_view interface) const {
+  if (plugin_ != nullptr && plugin_->has(interface)) return {};
+  return fail(ErrorKind::unimplemented, "the runtime driver lacks " + std::string(interface));
 }
 
 asio::awaitable<Result<std::string>> ContentDriver::feed(const host::Operation& operation,
                                                          json request, Source source) {
   using namespace asio::experimental::awaitable_operators;
-  SKEP_CO_TRY(check_offered());
+  SKEP_CO_TRY(check_offered(operation.interface));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   TransferFifo fifo(loop);
   SKEP_CO_TRY(fifo.make_in(folder_));
@@ -145,7 +144,7 @@ asio::awaitable<Result<std::string>> ContentDriver::feed(const host::Operation& 
 asio::awaitable<Status> ContentDriver::drain(const host::Operation& operation, json request,
                                              Sink sink) {
   using namespace asio::experimental::awaitable_operators;
-  SKEP_CO_TRY(check_offered());
+  SKEP_CO_TRY(check_offered(operation.interface));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   TransferFifo fifo(loop);
   SKEP_CO_TRY(fifo.make_in(folder_));

@@ -74,12 +74,13 @@ class ContentDriver {
   // Of the file system that holds the images.
   Reply<images::DiskSpace> space();
 
- private:
-  Status check_offered() const;
+  // These three also serve files_driver.hpp.
+  Status check_offered(std::string_view interface = "skep.runtime.content/1") const;
   // Each adds "fifo" to the request and makes the call.
   Reply<std::string> feed(const host::Operation& operation, nlohmann::json request, Source source);
   Reply<void> drain(const host::Operation& operation, nlohmann::json request, Sink sink);
 
+ private:
   Plugin* plugin_;
   std::string folder_;
 };

@@ -80,25 +80,6 @@ constexpr std::string_view kLaterMembers[] = {
     "log.forward",
 };
 
-json mount_json(const ContainerMount& mount) {
-  json document = json::object();
-  document["type"] = mount.type == ContainerMount::Type::bind ? "bind" : "tmpfs";
-  put(document, "source", mount.source);
-  document["target"] = mount.target;
-  put(document, "read_only", mount.read_only);
-  put(document, "populate", mount.populate);
-  put(document, "volume", mount.volume);
-  put(document, "subpath", mount.subpath);
-  if (mount.bind.propagation != "rprivate") put(document, "propagation", mount.bind.propagation);
-  put(document, "non_recursive", mount.bind.non_recursive);
-  put(document, "create_source", mount.bind.create_mountpoint);
-  put(document, "writable_below", mount.read_only && mount.bind.read_only_non_recursive);
-  put(document, "exec", !mount.tmpfs.options.empty() && mount.tmpfs.options.back() == "exec");
-  put(document, "size_bytes", mount.tmpfs.size_bytes);
-  put(document, "mode", mount.tmpfs.mode);
-  return document;
-}
-
 json ulimit_json(const model::Ulimit& ulimit) {
   json document = json::object();
   document["name"] = ulimit.name;
@@ -160,6 +141,25 @@ std::vector<ContainerMount> mounts_of(const json& request) {
 }
 
 }  // namespace
+
+json mount_json(const ContainerMount& mount) {
+  json document = json::object();
+  document["type"] = mount.type == ContainerMount::Type::bind ? "bind" : "tmpfs";
+  put(document, "source", mount.source);
+  document["target"] = mount.target;
+  put(document, "read_only", mount.read_only);
+  put(document, "populate", mount.populate);
+  put(document, "volume", mount.volume);
+  put(document, "subpath", mount.subpath);
+  if (mount.bind.propagation != "rprivate") put(document, "propagation", mount.bind.propagation);
+  put(document, "non_recursive", mount.bind.non_recursive);
+  put(document, "create_source", mount.bind.create_mountpoint);
+  put(document, "writable_below", mount.read_only && mount.bind.read_only_non_recursive);
+  put(document, "exec", !mount.tmpfs.options.empty() && mount.tmpfs.options.back() == "exec");
+  put(document, "size_bytes", mount.tmpfs.size_bytes);
+  put(document, "mode", mount.tmpfs.mode);
+  return document;
+}
 
 json to_json(const ContainerRequest& request) {
   const model::ContainerSpec& spec = request.spec;

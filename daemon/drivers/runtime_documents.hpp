@@ -12,6 +12,7 @@
 
 namespace skep::drivers {
 
+nlohmann::json mount_json(const ContainerMount& mount);
 nlohmann::json to_json(const ContainerRequest& request);
 nlohmann::json to_json(const ExecRequest& request);
 nlohmann::json to_json(const RegistryAuth& auth);

@@ -57,6 +57,9 @@ std::string image_key(const std::string& reference) {
 int64_t read_pid(const json& document) {
   return document.at("pid").get<int64_t>();
 }
+AttachPoints read_attach_points(const json& document) {
+  return {document.at("output").get<std::string>(), document.value("stdin", "")};
+}
 int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
@@ -80,6 +83,7 @@ asio::awaitable<Status> check_members(Plugin& plugin, std::vector<std::string> n
 
 #define RUNTIME_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_1, skep_runtime_1, field)
 #define EXEC_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_EXEC_1, skep_runtime_exec_1, field)
+#define ATTACH_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_ATTACH_1, skep_runtime_attach_1, field)
 #define IMAGES_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_IMAGES_1, skep_runtime_images_1, field)
 
 RuntimeDriver::RuntimeDriver(Plugin& plugin) : plugin_(&plugin) {}
@@ -191,6 +195,22 @@ asio::awaitable<Status> RuntimeDriver::exec_kill(std::string id, std::string exe
   request["signal"] = "SIGKILL";
   request["group"] = true;
   return call_for_status(*plugin_, EXEC_CALL(signal), {}, to_text(request), CallOptions());
+}
+
+asio::awaitable<Result<AttachPoints>> RuntimeDriver::attach_open(std::string id) {
+  return ask(*plugin_, ATTACH_CALL(open), {}, to_text(id_document(id)), CallOptions(),
+             &read_attach_points);
+}
+
+asio::awaitable<Status> RuntimeDriver::attach_resize(std::string id, int64_t rows,
+                                                     int64_t columns) {
+  const json request = {{"id", id}, {"rows", rows}, {"cols", columns}};
+  return call_for_status(*plugin_, ATTACH_CALL(resize), {}, to_text(request), CallOptions());
+}
+
+asio::awaitable<Status> RuntimeDriver::attach_close_stdin(std::string id) {
+  return call_for_status(*plugin_, ATTACH_CALL(close_stdin), {}, to_text(id_document(id)),
+                         CallOptions());
 }
 
 asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(

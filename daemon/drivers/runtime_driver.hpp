@@ -131,6 +131,12 @@ struct ExecRequest {
   int64_t columns = 0;
 };
 
+// Where the streams of a container's main process are.
+struct AttachPoints {
+  std::string output;  // a socket
+  std::string input;   // a FIFO; empty: none
+};
+
 struct ImageInfo {
   std::string id;  // "sha256:.."
   std::vector<std::string> tags;
@@ -216,6 +222,10 @@ class RuntimeDriver {
   virtual Reply<void> exec_close_stdin(std::string id, std::string exec_id);
   // Kills the process and, if the driver can, its children. It must still be waited for.
   virtual Reply<void> exec_kill(std::string id, std::string exec_id);
+
+  virtual Reply<AttachPoints> attach_open(std::string id);
+  virtual Reply<void> attach_resize(std::string id, int64_t rows, int64_t columns);
+  virtual Reply<void> attach_close_stdin(std::string id);
 
   // `on_progress` may be empty. No deadline: cancel the coroutine to give up.
   virtual Reply<ImageInfo> image_pull(std::string reference, std::optional<RegistryAuth> auth,

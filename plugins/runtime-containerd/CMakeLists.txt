@@ -73,7 +73,7 @@ file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  apparmor.cpp bind_sources.cpp
+  apparmor.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_common.cpp populate_record.cpp populate_view.cpp record.cpp registries.cpp registry_client.cpp
@@ -85,7 +85,7 @@ target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgCon
   PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
-add_executable(skep-log skep_log/main.c skep_log/children.c skep_log/line.c skep_log/sink.c)
+add_executable(skep-log skep_log/main.c skep_log/attach.c skep_log/children.c skep_log/line.c skep_log/sink.c)
 skep_warnings(skep-log)
 target_compile_definitions(skep-log PRIVATE _GNU_SOURCE)
 target_link_options(skep-log PRIVATE -static)
@@ -104,11 +104,11 @@ target_link_libraries(skep-log-forward PRIVATE OpenSSL::SSL)
 set_target_properties(skep-log-forward PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 add_dependencies(runtime-containerd skep-log skep-log-forward)
 
-# It runs inside containers, whose images may have no C library.
-add_executable(skep-stdin skep_stdin.c)
-skep_warnings(skep-stdin)
-target_compile_definitions(skep-stdin PRIVATE _GNU_SOURCE)
-target_link_options(skep-stdin PRIVATE -static)
-set_target_properties(skep-stdin PROPERTIES POSITION_INDEPENDENT_CODE OFF
-  RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
-add_dependencies(runtime-containerd skep-stdin)
+# It runs for each `docker cp`.
+find_package(LibArchive REQUIRED)
+add_executable(skep-copy copy/main.cpp copy/pack.cpp copy/root.cpp copy/unpack.cpp)
+skep_warnings(skep-copy)
+target_include_directories(skep-copy PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
+target_link_libraries(skep-copy PRIVATE skep_sdk LibArchive::LibArchive)
+set_target_properties(skep-copy PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
+add_dependencies(runtime-containerd skep-copy)

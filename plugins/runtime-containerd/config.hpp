@@ -18,8 +18,8 @@ struct Config {
   std::string space = "k8s.io";  // containerd's namespace; CRI pulls only into k8s.io
   std::string snapshotter = "overlayfs";
   std::string runtime = "io.containerd.runc.v2";
-  std::filesystem::path log_program;    // skep-log; empty when it was not found
-  std::filesystem::path stdin_program;  // skep-stdin
+  std::filesystem::path log_program;   // skep-log; empty when it was not found
+  std::filesystem::path copy_program;  // skep-copy
   std::string init_program = "/usr/bin/tini-static";
   std::string registry_config_path;  // containerd's config_path; empty: ask containerd
   std::filesystem::path data_dir;

@@ -107,20 +107,13 @@ void run_first(const std::string& program, const std::vector<std::string>& words
   spec["process"]["args"] = command;
 }
 
-void add_first_programs(const json& request, const Config& config, json& spec) {
+void add_init(const json& request, const Config& config, json& spec) {
   if (request.value("init", false)) {
     if (access(config.init_program.c_str(), X_OK) != 0) {
       throw Failure(SKEP_E_PRECONDITION, "init needs " + config.init_program +
                                              " on this node: install the package tini");
     }
     run_first(config.init_program, {"/sbin/docker-init", "--"}, spec);  // scripts know this name
-  }
-  // A terminal stays open by itself.
-  if (request.value("stdin_open", false) && !request.value("tty", false)) {
-    if (access(config.stdin_program.c_str(), X_OK) != 0) {
-      throw Failure(SKEP_E_PRECONDITION, "skep-stdin was not found beside the driver");
-    }
-    run_first(config.stdin_program.string(), {"/sbin/skep-stdin"}, spec);
   }
 }
 
@@ -209,7 +202,7 @@ json Containers::create(const json& request) {
 
 std::optional<json> Containers::try_create_container(const json& request) {
   Draft draft(request);
-  const std::string uri = log_uri(request);
+  log_arguments(request);  // checks them, before anything is made
   draft.under_lease.lease = Leases::name_for_container(draft.id);
   draft.leased = leases_.take_for_container(draft.id);
   try {
@@ -311,7 +304,7 @@ void Containers::write_record(Draft& draft) {
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
   draft.spec = container_spec(draft.prepared, image, user);
-  add_first_programs(draft.request, config_, draft.spec);
+  add_init(draft.request, config_, draft.spec);
   keep_tmpfs_modes(draft.request, config_.data_dir / "modes", draft.spec);
   if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {
     draft.spec["process"]["apparmorProfile"] = profile;
@@ -362,9 +355,10 @@ void Containers::create_task(Draft& draft) {
     for (auto& root : *request.mutable_rootfs()) root.add_options("context=\"" + label + "\"");
   }
   request.set_terminal(draft.request.value("tty", false));
-  const std::string uri = log_uri(draft.request);
-  request.set_stdout(uri);
-  if (!request.terminal()) request.set_stderr(uri);
+  const Streams streams = open_streams(draft.request);
+  request.set_stdin(streams.in);
+  request.set_stdout(streams.out);
+  request.set_stderr(streams.err);
   CallOptions options = draft.under_lease;
   options.timeout_ms = kTaskTimeoutMs;
   const auto attempt = [&] {
@@ -418,7 +412,7 @@ void Containers::undo(const Draft& draft) {
   leases_.leave(draft.under_lease.lease);
 }
 
-std::string Containers::log_uri(const json& request) const {
+std::vector<std::string> Containers::log_arguments(const json& request) const {
   const json log = request.value("log", json::object());
   const std::string dir = log.value("dir", std::string());
   if (dir.empty()) return {};
@@ -430,23 +424,26 @@ std::string Containers::log_uri(const json& request) const {
   std::error_code error;
   fs::create_directories(dir, error);
   if (error) throw Failure(SKEP_E_INVALID, "log.dir: " + dir + ": " + error.message());
-  std::string uri = "binary://" + url_encoded(config_.log_program.string()) +
-                    "?dir=" + url_encoded(dir) +
-                    "&max_bytes=" + std::to_string(log.value("max_bytes", int64_t{0})) +
-                    "&max_files=" + std::to_string(log.value("max_files", int64_t{1})) +
-                    "&buffer_bytes=" + std::to_string(log.value("buffer_bytes", int64_t{0}));
-  if (log.value("discard", false)) return uri + "&discard=1";
+  std::vector<std::string> words = {"dir", dir};
+  const auto with = [&words](const char* name, const std::string& value) {
+    words.insert(words.end(), {name, value});
+    return words;
+  };
+  with("max_bytes", std::to_string(log.value("max_bytes", int64_t{0})));
+  with("max_files", std::to_string(log.value("max_files", int64_t{1})));
+  with("buffer_bytes", std::to_string(log.value("buffer_bytes", int64_t{0})));
+  if (log.value("discard", false)) return with("discard", "1");
   json attrs = log.value("attrs", json::object());
   if (log.contains("tag")) attrs["tag"] = log.at("tag");
   if (!attrs.empty()) write_log_settings(dir + "/attrs", attrs);
-  if (!log.contains("forward")) return log.value("compress", false) ? uri + "&compress=1" : uri;
+  if (!log.contains("forward")) return log.value("compress", false) ? with("compress", "1") : words;
   const std::string forwarder = config_.log_program.string() + "-forward";
   if (!fs::exists(forwarder, error)) throw Failure(SKEP_E_PRECONDITION, forwarder + " is missing");
   json settings = log.at("forward");
   settings["container_id"] = id_of(request);
   settings["attrs"] = log.value("attrs", json::object());
   write_log_settings(dir + "/forward", settings);
-  return uri + "&forwarder=" + url_encoded(forwarder);
+  return with("forwarder", forwarder);
 }
 
 }  // namespace skep::containerd

@@ -426,6 +426,7 @@ bool Containers::delete_own_snapshot(const std::string& id) {
 
 void Containers::delete_snapshot(const std::string& id) {
   unpin_subpaths(pins_folder(id));  // first: after a crash, only the snapshot leads to them
+  fs::remove_all(streams_folder(id));
   snapshots::RemoveSnapshotRequest request;
   request.set_snapshotter(config_.snapshotter);
   request.set_key(id);
@@ -474,7 +475,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
     if (std::ssize(argv) > count && argv.front() == word)
       argv.erase(argv.begin(), argv.begin() + count);
   };
-  drop("/sbin/skep-stdin", 1);
+  drop("/sbin/skep-stdin", 1);  // of a container from before 0.7
   drop("/sbin/docker-init", 2);
   json out = {{"id", record.id()},
               {"spec", request},

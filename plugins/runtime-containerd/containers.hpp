@@ -23,6 +23,7 @@
 #include "runtime-containerd/pending.hpp"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/rpc.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace containerd::v1::types {
 class Process;
@@ -52,6 +53,11 @@ class Containers {
   sdk::json release(const sdk::json& request);
   sdk::json pause(const sdk::json& request);
   sdk::json update(const sdk::json& request);
+  sdk::json attach(const sdk::json& request);
+  sdk::json resize(const sdk::json& request);
+  sdk::json close_stdin(const sdk::json& request);
+  // `action` names the operation of skep.runtime.files/1.
+  void copy(HeldPtr held, const char* action);
   // Throws Failure(SKEP_E_NOTFOUND) when it does not exist.
   void restore(const std::string& id);
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
@@ -65,6 +71,14 @@ class Containers {
 
  private:
   struct Draft;  // a container being created
+  // What a new task's streams are, and what must stay open until it is created.
+  struct Streams {
+    std::string in;
+    std::string out;
+    std::string err;
+    std::vector<Descriptor> writers;
+    Descriptor root_lock;
+  };
 
   std::optional<sdk::json> existing(const sdk::json& request);
   // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
@@ -76,8 +90,12 @@ class Containers {
   void write_record(Draft& draft);
   void create_task(Draft& draft);
   void undo(const Draft& draft);
-  std::string log_uri(const sdk::json& request) const;
   void delete_task(const std::string& id);  // kills it first, if need be
+  // For skep-log, as names and values. Empty if the container has no log.
+  std::vector<std::string> log_arguments(const sdk::json& request) const;
+  Streams open_streams(const sdk::json& request) const;
+  std::filesystem::path streams_folder(const std::string& id) const;  // its FIFOs and its socket
+  uint32_t live_pid(const std::string& id);  // 0 if it has no process, started or not
   void delete_snapshot(const std::string& id);
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();

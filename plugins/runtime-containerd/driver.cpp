@@ -153,6 +153,14 @@ class ContainerdDriver final : public sdk::Driver {
   json exec_close_stdin(const json& request) { return session().execs.close_stdin(request); }
   json exec_signal(const json& request) { return session().execs.signal(request); }
 
+  json attach_open(const json& request) { return session().containers.attach(request); }
+  json attach_resize(const json& request) { return session().containers.resize(request); }
+  json attach_close_stdin(const json& request) { return session().containers.close_stdin(request); }
+
+  void files_stat(Call call) { copy(std::move(call), "stat"); }
+  void files_read(Call call) { copy(std::move(call), "read"); }
+  void files_write(Call call) { copy(std::move(call), "write"); }
+
   void image_pull(Call call) {
     hold(std::move(call), [this](HeldPtr held) { session_->images.pull(held); });
   }
@@ -188,6 +196,7 @@ class ContainerdDriver final : public sdk::Driver {
   }
   template <class Begin>
   void hold(Call call, Begin begin);
+  void copy(Call call, const char* action);
   void end_session(std::string_view reason);
 
   std::unique_ptr<Session> session_;
@@ -209,6 +218,10 @@ void ContainerdDriver::hold(Call call, Begin begin) {
   } catch (const std::exception& other) {
     held->fail(SKEP_E_INTERNAL, other.what());
   }
+}
+
+void ContainerdDriver::copy(Call call, const char* action) {
+  hold(std::move(call), [this, action](HeldPtr held) { session_->containers.copy(held, action); });
 }
 
 json ContainerdDriver::configure(const json& request) {
@@ -296,6 +309,12 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
                                                op<&Me::transfer<&Transfers::save>>,
                                                op<&Me::content_push>,
                                                op<&Me::content_space>};
+  static const skep_runtime_attach_1 attach = {sizeof attach, 0, op<&Me::attach_open>,
+                                               op<&Me::attach_resize>, op<&Me::attach_close_stdin>};
+  static const skep_runtime_files_1 files = {sizeof files, 0, op<&Me::files_stat>,
+                                             op<&Me::files_read>, op<&Me::files_write>};
+  if (id == SKEP_RUNTIME_ATTACH_1) return &attach;
+  if (id == SKEP_RUNTIME_FILES_1) return &files;
   if (id == SKEP_BASE_1) return &base;
   if (id == SKEP_RUNTIME_1) return &runtime;
   if (id == SKEP_RUNTIME_EXEC_1) return &exec;
@@ -308,8 +327,9 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
 
 }  // namespace skep::containerd
 
-#define SKEP_CONTAINERD_INTERFACES \
-  "skep.base/1 skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1 skep.runtime.content/1"
+#define SKEP_CONTAINERD_INTERFACES                                        \
+  "skep.base/1 skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1 " \
+  "skep.runtime.content/1 skep.runtime.attach/1 skep.runtime.files/1"
 
 SKEP_DECLARE_NOTE("runtime-containerd", "0.1.0", SKEP_CONTAINERD_INTERFACES);
 

@@ -182,6 +182,24 @@ LOCK_SLOT(skep_runtime_content_1, save, 56);
 LOCK_SLOT(skep_runtime_content_1, push, 64);
 LOCK_SLOT(skep_runtime_content_1, space, 72);
 
+LOCK_TEXT(SKEP_RUNTIME_ATTACH_1, "skep.runtime.attach/1");
+
+LOCK_SIZE(skep_runtime_attach_1, 32);
+LOCK_FIELD(skep_runtime_attach_1, struct_size, 0, uint32_t);
+LOCK_FIELD(skep_runtime_attach_1, reserved, 4, uint32_t);
+LOCK_SLOT(skep_runtime_attach_1, open, 8);
+LOCK_SLOT(skep_runtime_attach_1, resize, 16);
+LOCK_SLOT(skep_runtime_attach_1, close_stdin, 24);
+
+LOCK_TEXT(SKEP_RUNTIME_FILES_1, "skep.runtime.files/1");
+
+LOCK_SIZE(skep_runtime_files_1, 32);
+LOCK_FIELD(skep_runtime_files_1, struct_size, 0, uint32_t);
+LOCK_FIELD(skep_runtime_files_1, reserved, 4, uint32_t);
+LOCK_SLOT(skep_runtime_files_1, stat, 8);
+LOCK_SLOT(skep_runtime_files_1, read, 16);
+LOCK_SLOT(skep_runtime_files_1, write, 24);
+
 /* ---- skep/network.h */
 
 LOCK_TEXT(SKEP_NETWORK_1, "skep.network/1");

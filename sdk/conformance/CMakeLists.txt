@@ -21,7 +21,7 @@ skep_library(skep_conformance
     life/repeat_cases.cpp life/walk.cpp
     network/endpoint_cases.cpp network/network_kind.cpp network/probe.cpp network/restart_cases.cpp
     network/global_cases.cpp network/traffic.cpp network/traffic_cases.cpp network/wiring.cpp
-    runtime/crash_cases.cpp runtime/exec_cases.cpp runtime/image_cases.cpp runtime/restart_cases.cpp
+    runtime/access_cases.cpp runtime/crash_cases.cpp runtime/exec_cases.cpp runtime/image_cases.cpp runtime/restart_cases.cpp
     runtime/run_cases.cpp runtime/runtime_kind.cpp runtime/stop_cases.cpp runtime/watch_cases.cpp
     volume/object_cases.cpp volume/publish_cases.cpp volume/restart_cases.cpp volume/volume_kind.cpp
     volume/volume_use.cpp

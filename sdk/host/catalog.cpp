@@ -102,6 +102,20 @@ constexpr std::array kContentOperations{
     CONTENT(space, "", reads, kRequired, kUsualMs),
 };
 
+#define ATTACH(field, ...) SLOT(SKEP_RUNTIME_ATTACH_1, skep_runtime_attach_1, field, __VA_ARGS__)
+constexpr std::array kAttachOperations{
+    ATTACH(open, "id", reads, kRequired, kUsualMs),
+    ATTACH(resize, "", changes, kRequired, kUsualMs),
+    ATTACH(close_stdin, "", changes, kRequired, kUsualMs),
+};
+
+#define FILES(field, ...) SLOT(SKEP_RUNTIME_FILES_1, skep_runtime_files_1, field, __VA_ARGS__)
+constexpr std::array kFilesOperations{
+    FILES(stat, "", reads, kRequired, kUsualMs),
+    FILES(read, "", waits, kRequired, kNoDeadline),
+    FILES(write, "", waits, kRequired, kNoDeadline),
+};
+
 #define NETWORK(field, ...) SLOT(SKEP_NETWORK_1, skep_network_1, field, __VA_ARGS__)
 constexpr std::array kNetworkOperations{
     NETWORK(create, "network", changes, kRequired, kNetworkMs),
@@ -168,6 +182,8 @@ static_assert(complete<skep_runtime_1>(kRuntimeOperations));
 static_assert(complete<skep_runtime_exec_1>(kExecOperations));
 static_assert(complete<skep_runtime_images_1>(kImagesOperations));
 static_assert(complete<skep_runtime_content_1>(kContentOperations));
+static_assert(complete<skep_runtime_attach_1>(kAttachOperations));
+static_assert(complete<skep_runtime_files_1>(kFilesOperations));
 static_assert(complete<skep_network_1>(kNetworkOperations));
 static_assert(complete<skep_lb_1>(kLbOperations));
 static_assert(complete<skep_volume_1>(kVolumeOperations));
@@ -178,6 +194,8 @@ constexpr std::array kAllInterfaces{
     Interface{SKEP_RUNTIME_EXEC_1, "runtime", kOptional, kExecOperations},
     Interface{SKEP_RUNTIME_IMAGES_1, "runtime", kOptional, kImagesOperations},
     Interface{SKEP_RUNTIME_CONTENT_1, "runtime", kOptional, kContentOperations},
+    Interface{SKEP_RUNTIME_ATTACH_1, "runtime", kOptional, kAttachOperations},
+    Interface{SKEP_RUNTIME_FILES_1, "runtime", kOptional, kFilesOperations},
     Interface{SKEP_NETWORK_1, "network", kRequired, kNetworkOperations},
     Interface{SKEP_LB_1, "lb", kRequired, kLbOperations},
     Interface{SKEP_VOLUME_1, "volume", kRequired, kVolumeOperations},

@@ -1,5 +1,6 @@
 # The published schemas (*.json), and the two C++ libraries that embed and apply them.
-set(schema_files base.json runtime.json runtime-exec.json runtime-images.json runtime-content.json network.json
+set(schema_files base.json runtime.json runtime-exec.json runtime-images.json runtime-content.json
+  runtime-attach.json runtime-files.json network.json
   lb.json volume.json)
 list(TRANSFORM schema_files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 set(embedded ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)

@@ -1,11 +1,13 @@
 /* Declarations shared by the parts of skep-log. main.c reads the two pipes. line.c splits each
  * stream into lines and encodes them as JSON objects. sink.c appends them to a file that is rotated
- * by size. children.c has the processes that some containers need besides. Nothing here waits for
- * a log server, and a full disk loses lines rather than stopping the container.
+ * by size. children.c has the processes that some containers need besides, and attach.c serves
+ * attached clients. Nothing here waits for a log server, and a full disk loses lines rather than
+ * stopping the container.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LOG_H
 #define SKEP_LOG_H
 
+#include <poll.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -73,5 +75,26 @@ void forwarder_start(struct forwarder* forwarder, const char* program, const str
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
 /* Gives it a short time to send the rest. It is killed when this process exits. */
 void forwarder_end(struct forwarder* forwarder);
+
+enum { clients_max = 64 }; /* skepd attaches fewer */
+
+struct clients {
+  int listener; /* -1: none */
+  int count;
+  int fd[clients_max];
+  int ending[clients_max];
+};
+
+enum clients_state { clients_ready, clients_ending, clients_full };
+
+/* Listens on DIRECTORY/output. After a failure there is no socket, which the driver reports. */
+void clients_listen(struct clients* clients, const char* directory);
+/* Fills 1 + count entries for poll(2). No output may be read while the result is clients_full. */
+enum clients_state clients_watch(const struct clients* clients, struct pollfd* polled);
+/* Accepts and drops clients, by what poll(2) has put into those entries. */
+void clients_update(struct clients* clients, const struct pollfd* polled);
+void clients_send(struct clients* clients, const char* packet, size_t length);
+void clients_close_ending(struct clients* clients);
+void clients_end(struct clients* clients);
 
 #endif

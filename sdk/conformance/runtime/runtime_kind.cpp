@@ -158,7 +158,8 @@ class RuntimeKind : public Kind {
     std::vector<Case> all;
     for (std::vector<Case> part :
          {runtime_run_cases(), runtime_stop_cases(), runtime_watch_cases(), runtime_exec_cases(),
-          runtime_image_cases(), runtime_restart_cases(), runtime_crash_cases()}) {
+          runtime_access_cases(), runtime_image_cases(), runtime_restart_cases(),
+          runtime_crash_cases()}) {
       std::ranges::move(part, std::back_inserter(all));
     }
     return all;

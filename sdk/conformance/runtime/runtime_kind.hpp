@@ -25,6 +25,7 @@ std::vector<Case> runtime_run_cases();
 std::vector<Case> runtime_stop_cases();
 std::vector<Case> runtime_watch_cases();
 std::vector<Case> runtime_exec_cases();
+std::vector<Case> runtime_access_cases();
 std::vector<Case> runtime_image_cases();
 std::vector<Case> runtime_restart_cases();
 std::vector<Case> runtime_crash_cases();

@@ -200,6 +200,46 @@ typedef struct skep_runtime_content_1 {
   skep_call space;
 } skep_runtime_content_1;
 
+/* The standard streams of a container's main process. They stay usable while the host or the driver
+ * is away. Object key: the container id. Each call gives SKEP_E_NOTFOUND for a missing container. */
+#define SKEP_RUNTIME_ATTACH_1 "skep.runtime.attach/1"
+typedef struct skep_runtime_attach_1 {
+  uint32_t struct_size;
+  uint32_t reserved;
+  /* {"id"} -> {"output": PATH, "stdin"?: FIFO (with "stdin_open")}. Works from create on, before start
+   * too. SKEP_E_PRECONDITION if the container has no process, or that has exited.
+   * PATH is a SOCK_SEQPACKET socket, and may be too long for sun_path. A client gets all output from its
+   * connect on. A packet is the byte 1 (stdout, or a terminal) or 2 (stderr), and then up to 64 KiB. While
+   * a client doesn't read, the process waits. The host shuts down its sending side when the process has
+   * exited. It then gets the rest, and the end. At least 32 clients may be connected. */
+  skep_call open;
+  /* {"id", "rows", "cols"} -> {}. Does nothing without a terminal. Errors as for open. */
+  skep_call resize;
+  /* {"id"} -> {}. The process's input ends once the host has closed the FIFO too. */
+  skep_call close_stdin;
+} skep_runtime_attach_1;
+
+/* A container's files. Each request has "id", "path", and "mounts"?: [as for create].
+ *
+ * If the container has a process, started or not, the files are those that it sees. Otherwise they are
+ * its root with "mounts" in place, where a tmpfs is empty and read-only; without that member, such a call is
+ * SKEP_E_BUSY. Nothing outside is ever read or written, whatever the container or an archive does, and no
+ * device is opened or made. Links are resolved in the container, the last one only if the path ends in
+ * "/" or "/.". A missing path is SKEP_E_NOTFOUND. FIFOs are as in skep.runtime.content/1. */
+#define SKEP_RUNTIME_FILES_1 "skep.runtime.files/1"
+typedef struct skep_runtime_files_1 {
+  uint32_t struct_size;
+  uint32_t reserved;
+  /* -> {"name", "size": BYTES, "mode": N (st_mode), "modified_at": TIME, "link_target"?: PATH}. */
+  skep_call stat;
+  /* {"fifo"} -> {}. Writes a tar archive whose names begin with the path's last part. */
+  skep_call read;
+  /* {"fifo", "as_user"?: BOOL, "keep_kinds"?: BOOL} -> {}. Extracts a tar archive, which may be
+   * compressed, into the folder at the path. SKEP_E_INVALID if it is truncated, or has a device or a
+   * name that leads out by "..". Earlier entries stay then, but no part of a file does. */
+  skep_call write;
+} skep_runtime_files_1;
+
 #ifdef __cplusplus
 }
 #endif

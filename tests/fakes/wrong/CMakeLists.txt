@@ -42,6 +42,9 @@ function(wrong_driver body mistake)
   set(interfaces_ebpf skep.lb/1)
   set(interfaces_vxlan skep.network/1)
   set(interfaces_containers "skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1")
+  if(mistake STREQUAL "attach-and-files-do-nothing")
+    string(APPEND interfaces_containers " skep.runtime.attach/1 skep.runtime.files/1")
+  endif()
   set(interfaces "skep.base/1 ${interfaces_${body}}")
   target_compile_definitions(${name} PRIVATE SKEP_WRONG="${mistake}" SKEP_WRONG_ID="wrong-${body}"
     SKEP_WRONG_INTERFACES="${interfaces}" ${ARG_DEFINE})
@@ -127,7 +130,7 @@ foreach(mistake
     stats-of-absent-ones-fail stop-of-an-ended-one-fails a-stop-keeps-signals-out
     a-signal-to-an-ended-one-is-done out-of-memory-is-a-plain-end
     # exec processes
-    exec-killed-by-a-signal-tells-its-number exec-errors-go-with-the-output
+    attach-and-files-do-nothing exec-killed-by-a-signal-tells-its-number exec-errors-go-with-the-output
     exec-of-a-missing-program-is-invalid executes-in-what-has-ended exec-create-is-not-idempotent
     exec-starts-a-second-after-a-crash exec-create-is-finished-by-the-next-call
     # images

@@ -15,8 +15,10 @@
 
 namespace wrong_driver {
 
-const char* const interfaces =
-    SKEP_BASE_1 " " SKEP_RUNTIME_1 " " SKEP_RUNTIME_EXEC_1 " " SKEP_RUNTIME_IMAGES_1;
+#define USUAL SKEP_BASE_1 " " SKEP_RUNTIME_1 " " SKEP_RUNTIME_EXEC_1 " " SKEP_RUNTIME_IMAGES_1
+const char* const interfaces = wrong("attach-and-files-do-nothing") ? USUAL
+                                   " " SKEP_RUNTIME_ATTACH_1 " " SKEP_RUNTIME_FILES_1
+                                                                    : USUAL;
 const char* const config_schema =
     R"({"type": "object", "properties": {"state": {"type": "string"}, "registry": {"type": "string"}}})";
 
@@ -538,6 +540,13 @@ const skep_runtime_exec_1& Containers::exec_table() {
                                             op<&Me::exec_close_stdin>,
                                             op<&Me::exec_signal>};
   return table;
+}
+
+// Both interfaces have three calls.
+const void* Containers::idle_table() {
+  const skep_call idle = skep::sdk::op<&Me::do_nothing>;
+  static const skep_runtime_files_1 table = {sizeof table, 0, idle, idle, idle};
+  return wrong("attach-and-files-do-nothing") ? &table : nullptr;
 }
 
 const skep_runtime_images_1& Containers::images_table() {

@@ -51,6 +51,7 @@ class Containers final : public skep::sdk::BaseDriver {
     if (id == SKEP_BASE_1) return base_table<D>();
     if (id == SKEP_RUNTIME_1) return &runtime_table();
     if (id == SKEP_RUNTIME_EXEC_1) return &exec_table();
+    if (id == SKEP_RUNTIME_ATTACH_1 || id == SKEP_RUNTIME_FILES_1) return idle_table();
     return id == SKEP_RUNTIME_IMAGES_1 ? &images_table() : nullptr;
   }
 
@@ -58,6 +59,8 @@ class Containers final : public skep::sdk::BaseDriver {
   using Me = Containers;
   static const skep_runtime_1& runtime_table();
   static const skep_runtime_exec_1& exec_table();
+  static const void* idle_table();  // null, unless that is the mistake
+  skep::sdk::json do_nothing(const skep::sdk::json&) { return skep::sdk::json::object(); }
   static const skep_runtime_images_1& images_table();
 
   json capabilities_document() override {

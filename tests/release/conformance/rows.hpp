@@ -496,8 +496,11 @@ inline Group end_group() {
 
 inline Group exec_group() {
   return {
-      "runtime.exec.[emno]*,runtime.exec.repeated",
+      "runtime.exec.[emno]*,runtime.exec.repeated,runtime.access.*",
       {
+          {"containers-attach-and-files-do-nothing",
+           {"runtime.access.attach", "runtime.access.files"},
+           {}},
           {"containers-exec-killed-by-a-signal-tells-its-number", {"runtime.exec.exit-code"}, {}},
           {"containers-exec-errors-go-with-the-output", {"runtime.exec.output"}, {}},
           {"containers-exec-of-a-missing-program-is-invalid", {"runtime.exec.missing-program"}, {}},

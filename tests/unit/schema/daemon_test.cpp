@@ -10,6 +10,7 @@
 
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/content_driver.hpp"
+#include "daemon/drivers/files_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 #include "daemon/drivers/runtime_documents.hpp"
@@ -198,6 +199,25 @@ TEST_CASE("the daemon's requests for the bytes of images match the schemas, and 
   driver.ok(content.space());
   expect_all_of(SKEP_RUNTIME_CONTENT_1, driver.check());
   CHECK(std::filesystem::is_empty(folder));
+}
+
+TEST_CASE("the requests for a container's streams and files match the schemas") {
+  Recording driver;
+  RuntimeDriver runtime(driver.plugin());
+  driver.ok(runtime.attach_open(id));
+  driver.ok(runtime.attach_resize(id, 24, 80));
+  driver.ok(runtime.attach_close_stdin(id));
+  skep::drivers::FilesDriver files(&driver.plugin(), std::filesystem::temp_directory_path());
+  const skep::drivers::ContainerPath where{id, "/etc", full_container().mounts};
+  driver.ok(files.stat(where));
+  driver.ok(files.read(where, [](std::string) -> boost::asio::awaitable<bool> { co_return true; }));
+  driver.ok(files.write(where, {},
+                        []() -> boost::asio::awaitable<skep::Result<std::optional<std::string>>> {
+                          co_return std::nullopt;
+                        }));
+  const std::set<std::string> seen = driver.check();
+  expect_all_of(SKEP_RUNTIME_ATTACH_1, seen);
+  expect_all_of(SKEP_RUNTIME_FILES_1, seen);
 }
 
 TEST_CASE("a runtime driver that would ignore a restriction isn't asked to create the container") {

@@ -90,6 +90,8 @@ const void* Recorder::interface(std::string_view asked) noexcept {
   TABLE(SKEP_RUNTIME_EXEC_1, skep_runtime_exec_1)
   TABLE(SKEP_RUNTIME_IMAGES_1, skep_runtime_images_1)
   TABLE(SKEP_RUNTIME_CONTENT_1, skep_runtime_content_1)
+  TABLE(SKEP_RUNTIME_ATTACH_1, skep_runtime_attach_1)
+  TABLE(SKEP_RUNTIME_FILES_1, skep_runtime_files_1)
   TABLE(SKEP_NETWORK_1, skep_network_1)
   TABLE(SKEP_LB_1, skep_lb_1)
   TABLE(SKEP_VOLUME_1, skep_volume_1)
@@ -100,7 +102,7 @@ const void* Recorder::interface(std::string_view asked) noexcept {
 
 #define INTERFACES                                                                     \
   "skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1 skep.network/1 skep.lb/1 " \
-  "skep.volume/1 skep.runtime.content/1"
+  "skep.volume/1 skep.runtime.content/1 skep.runtime.attach/1 skep.runtime.files/1"
 SKEP_DECLARE_NOTE("recorder", "1.0", INTERFACES);
 
 const skep_plugin* skep_plugin_query(void) {

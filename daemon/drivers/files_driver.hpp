@@ -1,0 +1,47 @@
+// Typed client for skep.runtime.files/1: a container's files, as tar archives.
+//
+// Bytes travel as in content_driver.hpp, and its rules and errors hold here too.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/drivers/content_driver.hpp"
+
+namespace skep::drivers {
+
+// A path in a container.
+struct ContainerPath {
+  std::string id;
+  std::string path;
+  // What a container without a process is to have mounted. Absent if it has one.
+  std::optional<std::vector<ContainerMount>> mounts{};
+};
+
+struct FileFacts {
+  std::string name;
+  int64_t size = 0;   // bytes
+  uint32_t mode = 0;  // as st_mode
+  std::string modified_at;
+  std::string link_target;  // empty unless it is a symbolic link
+};
+
+struct ExtractRules {
+  bool as_user = false;     // the container's user owns the files, whatever the archive says
+  bool keep_kinds = false;  // a folder and a file never replace each other
+};
+
+class FilesDriver {
+ public:
+  // As ContentDriver's.
+  FilesDriver(Plugin* plugin, std::string folder)
+      : plugin_(plugin), transfers_(plugin, std::move(folder)) {}
+
+  boost::asio::awaitable<Result<FileFacts>> stat(ContainerPath where);
+  boost::asio::awaitable<Status> read(ContainerPath where, Sink sink);
+  boost::asio::awaitable<Status> write(ContainerPath where, ExtractRules rules, Source source);
+
+ private:
+  Plugin* plugin_;
+  ContentDriver transfers_;
+};
+
+}  // namespace skep::drivers

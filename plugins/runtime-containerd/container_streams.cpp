@@ -1,0 +1,145 @@
+// The standard streams of a container's main process, and skep.runtime.attach/1.
+//
+// Output always goes to skep-log, which serves attached clients on a socket. Input is a FIFO that
+// the shim copies from, and keeps open. So both outlive the host and the driver.
+//
+// The shim usually starts skep-log itself. But it then gives no input to a process without a
+// terminal. For such a process all three streams are FIFOs, and the driver starts skep-log. That
+// ends with the last writer, so a create that fails or crashes leaves none behind.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <google/protobuf/empty.pb.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
+#include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
+#include "runtime-containerd/child.hpp"
+#include "runtime-containerd/containers.hpp"
+#include "runtime-containerd/text.hpp"
+
+namespace skep::containerd {
+
+namespace fs = std::filesystem;
+namespace tasks = ::containerd::services::tasks::v1;
+namespace types = ::containerd::v1::types;
+using google::protobuf::Empty;
+using sdk::Failure;
+using sdk::json;
+
+namespace {
+
+std::string new_fifo(const fs::path& path) {
+  if (mkfifo(path.c_str(), 0600) == 0) return path.string();
+  throw Failure(SKEP_E_INTERNAL, "can't make " + path.string() + ": " + std::strerror(errno));
+}
+
+// Starts skep-log on the two FIFOs, and returns a writer of each.
+std::vector<Descriptor> start_logger(std::vector<std::string> words,
+                                     const std::vector<std::string>& fifos) {
+  std::vector<Descriptor> readers;
+  std::vector<Descriptor> writers;
+  for (const std::string& path : fifos) {
+    writers.emplace_back(open(path.c_str(), O_RDWR | O_CLOEXEC));
+    if (writers.back()) readers.emplace_back(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  }
+  int ends[2];
+  if (readers.size() != 2 || pipe2(ends, O_CLOEXEC) != 0) {
+    throw Failure(SKEP_E_INTERNAL, std::string("can't start skep-log: ") + std::strerror(errno));
+  }
+  const Descriptor ready(ends[0]);
+  Descriptor told(ends[1]);
+  words.insert(words.end(), {"detach", "1"});
+  const pid_t child = spawn_program(words, {readers[0].get(), readers[1].get(), told.get()});
+  told.reset();
+  while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
+  }
+  char byte = 0;
+  while (read(ready.get(), &byte, 1) < 0 && errno == EINTR) {
+  }
+  return writers;
+}
+
+}  // namespace
+
+fs::path Containers::streams_folder(const std::string& id) const {
+  return config_.data_dir / "streams" / id;
+}
+
+Containers::Streams Containers::open_streams(const json& request) const {
+  const fs::path folder = streams_folder(id_of(request));
+  Streams streams;
+  streams.root_lock = lock_root(folder);
+  for (const char* name : {"stdin", "stdout", "stderr", "output"}) fs::remove(folder / name);
+  std::vector<std::string> words = log_arguments(request);
+  if (words.empty()) return streams;
+  words.insert(words.end(), {"streams", folder.string()});
+  const bool tty = request.value("tty", false);
+  if (request.value("stdin_open", false)) streams.in = new_fifo(folder / "stdin");
+  if (!streams.in.empty() && !tty) {
+    streams.out = new_fifo(folder / "stdout");
+    streams.err = new_fifo(folder / "stderr");
+    words.insert(words.begin(), config_.log_program.string());
+    streams.writers = start_logger(words, {streams.out, streams.err});
+    return streams;
+  }
+  streams.out = "binary://" + url_encoded(config_.log_program.string());
+  for (size_t i = 0; i < words.size(); i += 2) {
+    streams.out += (i == 0 ? "?" : "&") + words[i] + "=" + url_encoded(words[i + 1]);
+  }
+  if (!tty) streams.err = streams.out;
+  return streams;
+}
+
+uint32_t Containers::live_pid(const std::string& id) {
+  tasks::GetRequest get;
+  get.set_container_id(id);
+  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
+  const RpcStatus status = task.status();
+  if (status.code == RpcCode::not_found) return 0;
+  throw_if_failed(status);
+  return task.reply().process().status() == types::STOPPED ? 0 : task.reply().process().pid();
+}
+
+json Containers::attach(const json& request) {
+  const std::string id = id_of(request);
+  record(id);
+  if (live_pid(id) == 0) throw Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
+  const fs::path folder = streams_folder(id);
+  if (!fs::exists(folder / "output")) {
+    throw Failure(SKEP_E_UNIMPLEMENTED,
+                  "container " + id + " has no socket to attach to: it was created before 0.7");
+  }
+  json reply = {{"output", (folder / "output").string()}};
+  if (fs::exists(folder / "stdin")) reply["stdin"] = (folder / "stdin").string();
+  return reply;
+}
+
+json Containers::resize(const json& request) {
+  tasks::ResizePtyRequest message;
+  message.set_container_id(id_of(request));
+  message.set_width(request.at("cols").get<uint32_t>());
+  message.set_height(request.at("rows").get<uint32_t>());
+  record(message.container_id());
+  if (live_pid(message.container_id()) == 0) {
+    throw Failure(SKEP_E_PRECONDITION, "Container " + message.container_id() + " is not running");
+  }
+  rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/ResizePty", message);
+  return json::object();
+}
+
+json Containers::close_stdin(const json& request) {
+  tasks::CloseIORequest message;
+  message.set_container_id(id_of(request));
+  message.set_stdin(true);
+  record(message.container_id());
+  auto closed = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/CloseIO", message);
+  const RpcStatus status = closed.status();
+  if (status.code != RpcCode::not_found) throw_if_failed(status);  // it has already exited
+  return json::object();
+}
+
+}  // namespace skep::containerd
