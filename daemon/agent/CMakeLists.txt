@@ -10,7 +10,7 @@ skep_library(skep_agent
     task_container.cpp task_controller.cpp task_files.cpp
     lifecycle/container_controller.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/runtime_step.cpp
-    lifecycle/secrets_step.cpp
+    lifecycle/secrets_step.cpp lifecycle/node_access.cpp containers/attachments.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp

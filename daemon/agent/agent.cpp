@@ -19,6 +19,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
 #include "daemon/agent/images/node_images.hpp"
+#include "daemon/agent/lifecycle/node_access.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
 #include "daemon/agent/node_description.hpp"
@@ -88,7 +89,7 @@ class Agent::Core {
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
   NodeResources resources() {
-    return {*containers_, *images_, *volumes_, *networks_, events_, *plain_};
+    return {*containers_, *images_, *volumes_, *networks_, events_, *plain_, *access_};
   }
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
@@ -128,6 +129,7 @@ class Agent::Core {
   PathProbes paths_;
   NodeEvents events_;
   ContainerTable table_;
+  Attachments attachments_{runtime_, table_};
   async::Signal runtime_recovered_;
   async::Signal tasks_changed_;
   async::Signal swept_;
@@ -143,6 +145,7 @@ class Agent::Core {
   std::optional<TaskImages> task_images_;
   std::optional<ImageCollector> collector_;
   std::optional<NodePlainContainers> plain_;
+  std::optional<NodeAccess> access_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
@@ -182,8 +185,10 @@ asio::awaitable<Status> Agent::Core::start() {
   images_.emplace(runtime_, events_, group_, options_.run_dir + "/images");
   images_->try_first(options_.pull_from_managers);
   task_images_.emplace(loop_, *images_, options_);
-  const NodeContext node{loop_, options_, runtime_, *task_images_, *networks_, *volumes_,
-                         disk_, paths_,   table_,   owned_,        group_,     runtime_recovered_};
+  const NodeContext node{
+      loop_,  options_, runtime_, *task_images_, *networks_,         *volumes_,   disk_,
+      paths_, table_,   owned_,   group_,        runtime_recovered_, attachments_};
+  access_.emplace(node, options_.run_dir + "/images");  // one folder has all transfers' FIFOs
   context_.emplace(TaskContext{node, *db_, [this] { return runtime_status_.trouble; },
                                [this](TaskReport report) { collect(report); }});
   containers_ =
@@ -486,6 +491,7 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
     std::function<std::set<std::string>()> existing = [this] {
       std::set<std::string> ids = strays_.value();
       for (const auto& [id, container] : owned_) ids.insert(id);
+      ids.insert(access_->holders().begin(), access_->holders().end());
       return ids;
     };
     if (strays_) co_await volumes_->sweep(std::move(existing));

@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "daemon/agent/containers/container_access.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/networks/networks.hpp"
@@ -20,6 +21,7 @@ struct NodeResources {
   Networks& networks;
   NodeEvents& events;
   PlainContainers& plain;
+  ContainerAccess& access;
 };
 
 }  // namespace skep::agent

@@ -37,6 +37,7 @@ struct Context {
   ReadPool& reads;
   const Options& options;
   agent::PlainContainers& plain;
+  agent::ContainerAccess& access;
   ImageLookups image_lookups{};
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
@@ -81,6 +82,8 @@ std::span<const Route> node_log_routes();
 std::span<const Route> stats_routes();
 std::span<const Route> service_stats_routes();
 std::span<const Route> exec_routes();
+std::span<const Route> attach_routes();
+std::span<const Route> archive_routes();
 std::span<const Route> image_routes();
 std::span<const Route> image_transfer_routes();
 std::span<const Route> disk_usage_routes();

@@ -83,6 +83,11 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
                    [](const auto& a, const auto& b) { return a.target < b.target; });
 }
 
+model::NodePaths node_paths(const ContainerConfig& config, const AgentOptions& options) {
+  return {config.spec.reads_api_only ? options.read_api_socket : options.api_socket,
+          options.data_dir + "/logs", options.local_volumes};
+}
+
 Container container_record(const ContainerConfig& config, const ImageConfig& image) {
   Container container;
   container.id = config.id;

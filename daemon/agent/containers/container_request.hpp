@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/docker_paths.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "daemon/agent/options.hpp"
@@ -41,6 +42,9 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 // Adds the spec's mounts to the default ones. A nested mount goes after its parent, which would
 // otherwise hide it. For equal targets the spec's mount goes last and wins.
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
+
+// What the container gets for Docker's socket and folders.
+model::NodePaths node_paths(const ContainerConfig& config, const AgentOptions& options);
 
 // The initial row for the container table, before any state from the runtime.
 Container container_record(const ContainerConfig& config, const ImageConfig& image);

@@ -129,8 +129,8 @@ struct ExecState {
   int64_t pid = 0;
 };
 
-// The byte streams of a running exec, owned by the caller that started it. Destroying the object
-// detaches: the process keeps running and its output is discarded.
+// The byte streams of an exec or of a container's main process, owned by the caller. Destroying the
+// object leaves the process running. An exec's output is then discarded, and its input ends.
 class ExecStreams {
  public:
   virtual ~ExecStreams() = default;
@@ -143,6 +143,7 @@ class ExecStreams {
   virtual asio::awaitable<std::optional<Chunk>> read() = 0;
   virtual asio::awaitable<Status> write(std::string bytes) = 0;  // standard input
   virtual asio::awaitable<void> close_input() = 0;
+  virtual void leave_input_open() {}  // even when this object is destroyed
 };
 
 // not_running is met immediately if the container isn't running, even if it never ran.

@@ -73,6 +73,7 @@ class FifoExecStreams final : public ExecStreams {
   asio::awaitable<std::optional<Chunk>> read() override;
   asio::awaitable<Status> write(std::string bytes) override;
   asio::awaitable<void> close_input() override;
+  void leave_input_open() override { in_.close(); }
 
  private:
   using Stream = asio::posix::stream_descriptor;

@@ -104,6 +104,7 @@ asio::awaitable<Status> ContainerController::prepare_from(size_t step) {
 }
 
 asio::awaitable<Result<int64_t>> ContainerController::start() {
+  co_await node_.attachments.before_start(id_);
   const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
   if (!started) {
     const Error& error = started.error();
@@ -261,6 +262,7 @@ void ContainerController::note_exit(ProcessExit exit) {
   if (exit.vanished && config().keeps_files) exit = {.exit_code = kUnknownExitCode};
   if (!exit.finished_at) exit.finished_at = node_.options.clock();
   exit_ = exit;
+  node_.attachments.note_exit(id_);
   node_.table.change(id_, [&exit](Container& row) {
     row.state = exit.vanished ? ContainerState::dead : ContainerState::exited;
     row.pid = 0;

@@ -92,20 +92,15 @@ class MountsStep final : public ContainerStep {
 
   // `inspect` goes on showing Docker's paths, by which programs recognise these binds.
   std::vector<model::Mount> wanted() const {
-    return model::node_mounts(container_.config.spec, node_paths());
+    return model::node_mounts(container_.config.spec, paths());
   }
 
-  model::NodePaths node_paths() const {
-    const AgentOptions& options = container_.node.options;
-    const bool reads_only = container_.config.spec.reads_api_only;
-    return {reads_only ? options.read_api_socket : options.api_socket, options.data_dir + "/logs",
-            options.local_volumes};
-  }
+  model::NodePaths paths() const { return node_paths(container_.config, container_.node.options); }
 
   // Otherwise the runtime would make the socket's mount point in the node's /run, or fail to.
   asio::awaitable<Status> make_room_for_socket(std::vector<model::Mount>* mounts) {
     split_warning_.clear();
-    const model::Mount* folder = model::bind_around_socket(*mounts, node_paths());
+    const model::Mount* folder = model::bind_around_socket(*mounts, paths());
     if (!folder) co_return Status();
     const auto names = std::make_shared<std::vector<std::string>>();
     std::function<Status()> list = [names, path = folder->source] {

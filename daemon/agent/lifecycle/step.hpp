@@ -20,6 +20,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/containers/attachments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/secret_files.hpp"
@@ -54,6 +55,7 @@ struct NodeContext {
   OwnedContainers& owned;
   async::CoroutineGroup& background;
   async::Signal& runtime_recovered;  // notified when the runtime recovers
+  Attachments& attachments;
 };
 
 // Decides when a container is prepared, started and removed, and stores its state. That is a

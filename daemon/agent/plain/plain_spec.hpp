@@ -38,6 +38,7 @@ struct PlainRequest {
   std::string volume_driver{};  // of those and of the image's; empty: local
   std::vector<std::string> volumes_from{};  // "NAME[:ro|:rw]"; the API turns them into mounts
   bool publish_all = false;                 // each exposed port without a binding gets one
+  std::vector<uint16_t> console_size{};     // rows and columns, for its first start
 };
 
 // How far the owner has come. It is stored before the work, so the next skepd can finish that.

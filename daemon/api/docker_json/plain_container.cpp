@@ -54,8 +54,8 @@ using AskedRows = std::span<const Field<AskedContainer>>;
 
 // Values that ask for what skep does anyway. Without a value: any, because only the client uses it.
 constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
-    {"ConsoleSize", ""},      {"ContainerIDFile", ""}, {"IpcMode", "private"},
-    {"IpcMode", "shareable"}, {"UsernsMode", "host"},  {"Runtime", "runc"},
+    {"ContainerIDFile", ""}, {"IpcMode", "private"}, {"IpcMode", "shareable"},
+    {"UsernsMode", "host"},  {"Runtime", "runc"},
 };
 // `inspect` shows these as they were sent.
 constexpr const char* kGivenConfig[] = {"AttachStdin", "AttachStdout", "AttachStderr",
@@ -179,6 +179,7 @@ AskedRows asked_host_rows() {
       SKEP_ASKED("Binds", binds),
       SKEP_ASKED_SPEC("CapAdd", capability_add),
       SKEP_ASKED_SPEC("CapDrop", capability_drop),
+      SKEP_ASKED("ConsoleSize", console_size),
       SKEP_ASKED_SPEC("Devices", devices),
       SKEP_ASKED("Dns", dns.nameservers),
       SKEP_ASKED("DnsOptions", dns.options),

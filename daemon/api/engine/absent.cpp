@@ -30,13 +30,9 @@ Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
 std::span<const Route> absent_routes() {
   static const Route routes[] = {
       {"PUT", "/volumes/{name}", &no_cluster_volumes, Role::admin},
-      {"POST", "/containers/{id}/attach", &not_yet, Role::admin},
       {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/resize", &not_yet, Role::admin},
       {"GET", "/containers/{id}/changes", &not_yet, Role::admin},
       {"GET", "/containers/{id}/export", &not_yet, Role::admin},
-      {"GET", "/containers/{id}/archive", &not_yet, Role::admin},
-      {"PUT", "/containers/{id}/archive", &not_yet, Role::admin},
       {"POST", "/containers/{id}/checkpoints", &not_yet, Role::admin},
       {"GET", "/containers/{id}/checkpoints", &not_yet, Role::admin},
       {"POST", "/build", &no_builds, Role::admin, Fresh::no, kStreamedBody},

@@ -1,18 +1,17 @@
 // Exec endpoints, for running a command in a container: create, start with streams, resize,
 // inspect.
 //
-// Start hijacks the connection. Input and output run concurrently, and a client half-close only
-// means EOF on the process's input. The exit code is known before the connection closes, because
-// that is when clients ask for it.
+// Start hijacks the connection (process_streams.hpp). The exit code is known before the connection
+// closes, because that is when clients ask for it.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/http/framing.hpp"
+#include "daemon/api/process_streams.hpp"
 
 namespace skep::api {
 namespace {
@@ -24,6 +23,7 @@ Result<agent::ExecConfig> parse_config(const Request& request) {
   if (asked.command.empty() || asked.command.front().empty()) {
     return fail(ErrorKind::invalid, "No exec command specified");
   }
+  SKEP_TRY(DetachKeys::parse(asked.detach_keys));
   agent::ExecConfig config;
   config.argv = std::move(asked.command);
   config.env = std::move(asked.env);
@@ -40,18 +40,12 @@ Result<agent::ExecConfig> parse_config(const Request& request) {
   return config;
 }
 
-// Whoever runs a command in a container has all that the container has. Checked at the start too,
-// because events tell everybody the id of an administrator's exec.
+// Checked at the start too, because events tell everybody the id of an administrator's exec.
 Status may_exec(const Context& context, const Request& request, const agent::ExecConfig& config) {
   if (request.principal.role == Role::admin) return {};
   if (config.privileged) return model::admin_only(request.principal, "a privileged exec");
   SKEP_TRY_ASSIGN(const auto container, context.containers.find(config.container_id));
-  std::string_view access = model::host_access(container->spec);
-  for (const agent::ContainerNetwork& network : container->networks) {
-    if (network.name == model::kHostNetwork) access = "the host network";
-  }
-  if (access.empty()) return {};
-  return model::admin_only(request.principal, "an exec in a container with " + std::string(access));
+  return may_enter(request, *container, "an exec in");
 }
 
 asio::awaitable<Result<Response>> create_exec(Context& context, const Request& request, Exchange&) {
@@ -66,27 +60,6 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
   co_return Response::json(Json{{"Id", id}}.dump(), 201);
 }
 
-asio::awaitable<void> send_output(agent::ExecStreams& streams, bool raw, Exchange& exchange) {
-  while (auto chunk = co_await streams.read()) {
-    std::string bytes = raw ? std::move(chunk->bytes) : framed(chunk->is_stderr, chunk->bytes);
-    if (!co_await exchange.write_raw(std::move(bytes))) co_return;
-  }
-}
-
-asio::awaitable<void> take_input(agent::ExecStreams& streams, Exchange& exchange) {
-  while (auto bytes = co_await exchange.read_raw()) {
-    const Status written = co_await streams.write(std::move(*bytes));
-    if (!written) co_return;  // the process closed its input or exited
-  }
-  co_await streams.close_input();
-}
-
-// Discards unwanted input, so that the client never blocks sending it.
-asio::awaitable<void> discard_input(Exchange& exchange) {
-  while (co_await exchange.read_raw()) {
-  }
-}
-
 asio::awaitable<Result<Response>> start(Context& context, const Request& request,
                                         Exchange& exchange) {
   const std::string id = request.parameter("id");
@@ -95,6 +68,7 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
   SKEP_CO_TRY_ASSIGN(const agent::ExecState state, context.containers.exec_inspect(id));
   if (state.started) co_return fail(ErrorKind::conflict, "exec " + id + " has already run");
   SKEP_CO_TRY(may_exec(context, request, state.config));
+  SKEP_CO_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(state.config.detach_keys));
   audit(request, "runs in " + state.config.container_id + " " +
                      Json(state.config.argv).dump(-1, ' ', false, Json::error_handler_t::replace));
   const docker_json::ConsoleSize console = asked.console;
@@ -118,21 +92,17 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
     co_await exchange.write_raw(raw ? std::move(text) : framed(/*is_stderr=*/true, text));
     co_return Response::sent();
   }
-  agent::ExecStreams& streams = **started;
-  asio::awaitable<void> input =
-      state.config.attach_stdin ? take_input(streams, exchange) : discard_input(exchange);
-  co_await exchange.until_first_ends(send_output(streams, raw, exchange), std::move(input));
+  StreamRules rules{.raw = raw, .input = state.config.attach_stdin};
+  if (state.config.tty) rules.keys = keys;
+  const bool detached = co_await relay_streams(**started, rules, exchange);
+  if (detached) (*started)->leave_input_open();
   co_return Response::sent();
 }
 
 asio::awaitable<Result<Response>> resize(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> rows, request.query_number("h"));
-  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> columns, request.query_number("w"));
-  if (!rows || !columns || !std::in_range<uint16_t>(*rows) || !std::in_range<uint16_t>(*columns)) {
-    co_return fail(ErrorKind::invalid, "query h and w: the new height and width are needed");
-  }
-  SKEP_CO_TRY(co_await context.containers.exec_resize(
-      request.parameter("id"), static_cast<uint16_t>(*rows), static_cast<uint16_t>(*columns)));
+  SKEP_CO_TRY_ASSIGN(const auto size, terminal_size_query(request));
+  SKEP_CO_TRY(
+      co_await context.containers.exec_resize(request.parameter("id"), size.first, size.second));
   co_return Response::empty(200);
 }
 

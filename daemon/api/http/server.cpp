@@ -49,7 +49,7 @@ struct ApiServer::Impl {
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
         context{io,      control, node.containers, node.images, node.volumes, node.networks,
-                drivers, events,  reads,           options,     node.plain} {}
+                drivers, events,  reads,           options,     node.plain,   node.access} {}
 
   struct Listener {
     Protocol::acceptor acceptor;

@@ -24,6 +24,8 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/services/create POST:/services/{id}/update DELETE:/services/{id}
   POST:/containers/{id}/stop POST:/containers/{id}/kill DELETE:/containers/{id}
   POST:/containers/{id}/exec POST:/exec/{id}/start POST:/exec/{id}/resize GET:/exec/{id}/json
+  POST:/containers/{id}/attach POST:/containers/{id}/resize
+  GET:/containers/{id}/archive PUT:/containers/{id}/archive
   POST:/containers/create POST:/containers/prune POST:/containers/{id}/start POST:/containers/{id}/restart
   POST:/containers/{id}/pause POST:/containers/{id}/unpause POST:/containers/{id}/rename POST:/containers/{id}/update
   POST:/images/create DELETE:/images/{name...} GET:/distribution/{name...}/json POST:/auth

@@ -157,6 +157,20 @@ class FakeContainers final : public agent::Containers {
   const ApiWorld& world_;
 };
 
+class FakeAccess final : public agent::ContainerAccess {
+ public:
+  asio::awaitable<Result<std::unique_ptr<agent::ExecStreams>>> attach(std::string,
+                                                                      agent::WithInput) override {
+    co_return fail(not_here());
+  }
+  asio::awaitable<Status> resize(std::string, uint16_t, uint16_t) override {
+    co_return fail(not_here());
+  }
+  asio::awaitable<Status> copy(std::string, agent::FileCopy) override {
+    co_return fail(not_here());
+  }
+};
+
 class FakePlainContainers final : public agent::PlainContainers {
  public:
   asio::awaitable<Result<agent::CreatedPlain>> create(agent::PlainRequest) override {
@@ -332,12 +346,13 @@ struct ApiWorld::Node {
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
         context{loop,     control, containers, images,  world.volumes, networks,
-                *drivers, log,     reads,      options, plain} {}
+                *drivers, log,     reads,      options, plain,         access} {}
 
   Options options = options_of_test();
   FakeControl control;
   FakeContainers containers;
   FakePlainContainers plain;
+  FakeAccess access;
   FakeImages images;
   FakeNetworks networks;
   agent::NodeEvents events;

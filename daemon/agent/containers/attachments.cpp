@@ -1,0 +1,204 @@
+// A link is one client's socket and FIFO. skep/runtime.h has their protocol.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/containers/attachments.hpp"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+
+#include "daemon/base/log.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr size_t kAttachedMax = 32;  // per container; a stalled one costs a socket's buffer
+constexpr size_t kPacketBytes = 1 + (size_t{64} << 10);
+
+bool has_live_process(const Container& row) {
+  return row.state == ContainerState::running || row.state == ContainerState::paused;
+}
+
+bool says_no_process(const Error& error) {
+  return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
+}
+
+// Goes through a descriptor, because the path may be too long for an address.
+Result<Descriptor> dial_output(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_PATH | O_CLOEXEC));
+  Descriptor made(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  std::snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", file.get());
+  if (::connect(made.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0) {
+    return made;
+  }
+  const bool ended = errno == ECONNREFUSED || errno == ENOENT;
+  return fail(ended ? ErrorKind::precondition : ErrorKind::internal,
+              "can't connect to " + path + ": " + std::strerror(errno));
+}
+
+}  // namespace
+
+struct Attachments::Link {
+  Link(const asio::any_io_executor& loop, std::string container, WithInput wanted)
+      : id(std::move(container)), with_input(wanted), output(loop), input(loop) {}
+  void give_up(const Error& error) {
+    exited = true;
+    if (!says_no_process(error)) complaint = error.message + "\r\n";
+  }
+
+  const std::string id;
+  const WithInput with_input;
+  asio::posix::stream_descriptor output;  // open once it is connected
+  asio::posix::stream_descriptor input;
+  bool input_ends = false;
+  bool exited = false;  // its process has, or it will get none
+  std::string complaint;
+};
+
+class Attachments::Streams final : public ExecStreams {
+ public:
+  Streams(Attachments& owner, std::shared_ptr<Link> link) : owner_(owner), link_(std::move(link)) {}
+
+  asio::awaitable<std::optional<Chunk>> read() override {
+    co_await owner_.await_process(*link_);
+    std::optional<Chunk> chunk;
+    if (link_->output.is_open()) {
+      const auto [error, count] = co_await link_->output.async_read_some(
+          asio::buffer(packet_), asio::as_tuple(asio::use_awaitable));
+      if (!error) chunk = Chunk{packet_[0] == 2, packet_.substr(1, count - 1)};
+    } else if (!link_->complaint.empty()) {
+      chunk = Chunk{true, std::exchange(link_->complaint, std::string())};
+    }
+    co_return chunk;
+  }
+
+  asio::awaitable<Status> write(std::string bytes) override {
+    co_await owner_.await_process(*link_);
+    if (!link_->input.is_open()) co_return Status();
+    const auto [error, count] = co_await asio::async_write(link_->input, asio::buffer(bytes),
+                                                           asio::as_tuple(asio::use_awaitable));
+    if (error) co_return fail(ErrorKind::internal, "writing to the process: " + error.message());
+    co_return Status();
+  }
+
+  asio::awaitable<void> close_input() override {
+    link_->input_ends = true;
+    co_await owner_.end_input(*link_);
+  }
+
+ private:
+  Attachments& owner_;
+  const std::shared_ptr<Link> link_;
+  std::string packet_ = std::string(kPacketBytes, '\0');
+};
+
+std::vector<std::shared_ptr<Attachments::Link>> Attachments::links_of(const std::string& id) {
+  std::erase_if(links_, [](const std::weak_ptr<Link>& link) { return link.expired(); });
+  std::vector<std::shared_ptr<Link>> found;
+  for (const std::weak_ptr<Link>& link : links_) {
+    if (link.lock()->id == id) found.push_back(link.lock());
+  }
+  return found;
+}
+
+asio::awaitable<Result<std::unique_ptr<ExecStreams>>> Attachments::attach(std::string id,
+                                                                          WithInput input) {
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  if (links_of(id).size() >= kAttachedMax) {
+    co_return fail(ErrorKind::exhausted,
+                   std::to_string(kAttachedMax) + " clients are attached, which is the limit");
+  }
+  const auto link = std::make_shared<Link>(loop, id, input);
+  links_.push_back(link);
+  const Status connected = co_await connect(*link);
+  if (!connected && !says_no_process(connected.error())) co_return fail(connected.error());
+  co_return std::unique_ptr<ExecStreams>(std::make_unique<Streams>(*this, link));
+}
+
+asio::awaitable<Status> Attachments::connect(Link& link) {
+  const Result<drivers::AttachPoints> points = co_await runtime_.attach_open(link.id);
+  if (link.output.is_open()) co_return Status();  // another call was faster
+  if (!points) co_return fail(points.error());
+  SKEP_CO_TRY_ASSIGN(Descriptor output, dial_output(points->output));
+  if (link.with_input == WithInput::yes && !points->input.empty()) {
+    // For reading too, so that neither the open nor a write depends on the runtime's end.
+    const int input = ::open(points->input.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    if (input < 0) co_return fail(ErrorKind::internal, points->input + ": " + std::strerror(errno));
+    link.input.assign(input);
+  }
+  link.output.assign(output.release());
+  if (link.exited) ::shutdown(link.output.native_handle(), SHUT_WR);
+  if (link.input_ends) co_await end_input(link);
+  co_return Status();
+}
+
+asio::awaitable<void> Attachments::await_process(Link& link) {
+  while (!link.output.is_open() && !link.exited) {
+    const std::shared_ptr<const Container> row = table_.get(link.id);
+    if (!row) co_return;
+    if (!has_live_process(*row)) {
+      co_await table_.changed(link.id);
+      continue;
+    }
+    const Status connected = co_await connect(link);
+    if (!connected) link.give_up(connected.error());
+  }
+}
+
+asio::awaitable<void> Attachments::end_input(Link& link) {
+  if (!link.input.is_open()) co_return;
+  link.input.close();
+  if (link.exited) co_return;  // the call could reach the container's next process
+  const Status closed = co_await runtime_.attach_close_stdin(link.id);
+  if (!closed && !says_no_process(closed.error())) {
+    base::log_warning("agent",
+                      "the input of " + link.id + " stays open: " + closed.error().message);
+  }
+}
+
+asio::awaitable<Status> Attachments::resize(std::string id, uint16_t rows, uint16_t columns) {
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
+  if (!row->spec.tty) co_return Status();
+  if (has_live_process(*row)) {
+    const Status done = co_await runtime_.attach_resize(id, rows, columns);
+    if (done || !says_no_process(done.error())) co_return done;
+  }
+  std::erase_if(sizes_, [this](const auto& size) { return !table_.get(size.first); });
+  sizes_[id] = std::pair(rows, columns);
+  co_return Status();
+}
+
+asio::awaitable<void> Attachments::before_start(std::string id) {
+  const std::vector<std::shared_ptr<Link>> links = links_of(id);
+  for (const std::shared_ptr<Link>& link : links) {
+    if (link->output.is_open() || link->exited) continue;
+    const Status connected = co_await connect(*link);
+    if (!connected) link->give_up(connected.error());
+  }
+  const auto size = sizes_.extract(id);
+  if (size.empty()) co_return;
+  // A failure affects only the layout.
+  const Status sized =
+      co_await runtime_.attach_resize(id, size.mapped().first, size.mapped().second);
+  if (!sized) base::log_debug("agent", "container " + id + ": " + sized.error().message);
+}
+
+void Attachments::note_exit(const std::string& id) {
+  for (const std::shared_ptr<Link>& link : links_of(id)) {
+    link->exited = true;
+    if (link->output.is_open()) ::shutdown(link->output.native_handle(), SHUT_WR);
+  }
+}
+
+}  // namespace skep::agent

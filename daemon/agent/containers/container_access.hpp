@@ -1,0 +1,39 @@
+// The ways into a container of this node, other than exec: its main process's streams, and its files.
+//
+// They are the same for a task's container and a plain one. Ids are full ones. Runs on the loop.
+// Errors: those of containers.hpp; unimplemented if the runtime driver lacks the interface.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/drivers/files_driver.hpp"
+
+namespace skep::agent {
+
+// Either `source` is set, or `on_facts` and perhaps `sink`.
+struct FileCopy {
+  std::string path;
+  std::function<void(const drivers::FileFacts&)> on_facts{};  // called first
+  drivers::Sink sink{};                                       // gets the path as a tar archive
+  drivers::Source source{};  // gives an archive to extract into the folder at the path
+  drivers::ExtractRules rules{};
+};
+
+enum class WithInput : uint8_t { no, yes };
+
+class ContainerAccess {
+ public:
+  virtual ~ContainerAccess() = default;
+
+  // The streams of the process that runs now, or else of the next one, from its first byte. They end
+  // after its exit, or when the container is removed. While the caller doesn't read, the process
+  // waits. Errors: exhausted if the container has too many.
+  virtual asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
+                                                                       WithInput input) = 0;
+  // Sets the size of its terminal. If it doesn't run, that is kept for its next start.
+  virtual asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns) = 0;
+  // May be cancelled. Errors: the driver's; exhausted if the node has too many copies in progress.
+  virtual asio::awaitable<Status> copy(std::string id, FileCopy wanted) = 0;
+};
+
+}  // namespace skep::agent

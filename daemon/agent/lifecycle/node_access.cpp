@@ -1,0 +1,78 @@
+// One copy: borrow, stat, transfer, give back.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/lifecycle/node_access.hpp"
+
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/lifecycle/container_controller.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr size_t kCopiesMax = 32;  // each is a process
+
+}  // namespace
+
+asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
+  if (holders_->size() >= kCopiesMax) {
+    co_return fail(ErrorKind::exhausted,
+                   std::to_string(kCopiesMax) + " copies are in progress, which is the limit");
+  }
+  SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
+  holders_->insert(holder);
+  const auto on_cancel = [this, holder, all = std::weak_ptr(holders_)](void*) {
+    if (!all.expired() && holders_->erase(holder) > 0) node_.background.start(give_back(holder));
+  };
+  const std::shared_ptr<void> guard(nullptr, on_cancel);
+  const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
+  co_await give_back(holder);  // before the answer, because the client may remove the volumes next
+  co_return done;
+}
+
+asio::awaitable<Status> NodeAccess::copy_as(std::string holder, std::string id, FileCopy wanted) {
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
+  drivers::ContainerPath where{id, wanted.path};
+  if (row->state != ContainerState::running && row->state != ContainerState::paused) {
+    SKEP_CO_TRY_ASSIGN(where.mounts, co_await borrow_mounts(holder, id));
+  }
+  if (wanted.source) co_return co_await files_.write(where, wanted.rules, wanted.source);
+  SKEP_CO_TRY_ASSIGN(const drivers::FileFacts facts, co_await files_.stat(where));
+  wanted.on_facts(facts);
+  if (!wanted.sink) co_return Status();
+  co_return co_await files_.read(where, wanted.sink);
+}
+
+asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow_mounts(
+    std::string holder, std::string id) {
+  const auto owned = node_.owned.find(id);
+  if (owned == node_.owned.end()) co_return fail(ErrorKind::not_found, "No such container: " + id);
+  const ContainerConfig config = owned->second->config();
+  const std::vector<model::Mount> all =
+      with_image_volumes(model::node_mounts(config.spec, node_paths(config, node_.options)),
+                         parse_image_config(owned->second->stored().image_config));
+  std::vector<drivers::ContainerMount> mounts;
+  for (model::Mount mount : all) {
+    drivers::ContainerMount& made = mounts.emplace_back(runtime_mount(mount));
+    if (mount.type != model::MountType::volume) continue;
+    if (!config.keeps_files && node_.volumes.may_be_exclusive(mount)) {
+      made.type = drivers::ContainerMount::Type::tmpfs;
+      made.subpath.clear();
+      continue;
+    }
+    mount.source = NodeVolumes::name_of(id, mount);
+    SKEP_CO_TRY(node_.volumes.find(mount.source));  // or publishing would make it
+    SKEP_CO_TRY_ASSIGN(const PublishedVolume volume, co_await node_.volumes.publish(holder, mount));
+    made.source = volume.path;
+  }
+  drivers::ContainerRequest request = container_request(config, node_.options, "");
+  put_mounts(std::move(mounts), &request);
+  co_return request.mounts;
+}
+
+asio::awaitable<void> NodeAccess::give_back(std::string holder) {
+  const Status released = co_await node_.volumes.release(holder);
+  if (!released) base::log_warning("agent", "after a copy: " + released.error().message);
+  holders_->erase(holder);
+}
+
+}  // namespace skep::agent

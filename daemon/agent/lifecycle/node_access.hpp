@@ -1,0 +1,48 @@
+// Implements ContainerAccess.
+//
+// A running container's files are what its process sees. A stopped one has no mounts, so a copy
+// borrows its volumes, under a holder's id of its own: the container's hold is never touched. A task
+// that has ended may have handed a disk over to another node, so such a volume stays unmounted.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "daemon/agent/containers/container_access.hpp"
+#include "daemon/agent/lifecycle/step.hpp"
+
+namespace skep::agent {
+
+class NodeAccess final : public ContainerAccess {
+ public:
+  // `fifo_folder` exists.
+  NodeAccess(const NodeContext& node, std::string fifo_folder)
+      : node_(node), files_(node.runtime.plugin(), std::move(fifo_folder)) {}
+
+  asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
+                                                               WithInput input) override {
+    return node_.attachments.attach(std::move(id), input);
+  }
+  asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns) override {
+    return node_.attachments.resize(std::move(id), rows, columns);
+  }
+  asio::awaitable<Status> copy(std::string id, FileCopy wanted) override;
+
+  // The ids of the copies in progress. Volumes of any other copy are left to the sweep.
+  const std::set<std::string>& holders() const { return *holders_; }
+
+ private:
+  asio::awaitable<Status> copy_as(std::string holder, std::string id, FileCopy wanted);
+  asio::awaitable<Result<std::vector<drivers::ContainerMount>>> borrow_mounts(std::string holder,
+                                                                              std::string id);
+  asio::awaitable<void> give_back(std::string holder);
+
+  const NodeContext node_;
+  drivers::FilesDriver files_;
+  // Shared, because a cancelled copy may end after this object.
+  const std::shared_ptr<std::set<std::string>> holders_ = std::make_shared<std::set<std::string>>();
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,90 @@
+// Attaching to a container's main process, and resizing its terminal.
+//
+// The client is attached before it gets the header, so a start that follows loses no output. As in
+// Docker, the end of its input is the end of the process's only with StdinOnce and without a
+// terminal. Otherwise it ends the session.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/http/framing.hpp"
+#include "daemon/api/process_streams.hpp"
+
+namespace skep::api {
+namespace {
+
+Result<StreamRules> attach_rules(const Request& request, const agent::Container& container) {
+  StreamRules rules;
+  rules.raw = container.spec.tty;
+  rules.out = request.query_flag("stdout");
+  rules.err = request.query_flag("stderr");
+  rules.input = request.query_flag("stdin") && container.spec.stdin_open;
+  rules.closes_input = container.plain && container.plain->spec.stdin_once && !container.spec.tty;
+  SKEP_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(request.query_value("detachKeys")));
+  if (container.spec.tty) rules.keys = keys;
+  return rules;
+}
+
+asio::awaitable<bool> send_logged_line(bool raw, const agent::LogLine& line, Exchange& exchange) {
+  return exchange.write_raw(raw ? line.text : framed(line.is_stderr, line.text));
+}
+
+// The lines up to now. Later ones are in the stream.
+asio::awaitable<Status> send_past_output(Context& context, const std::string& id,
+                                         const StreamRules& rules, Exchange& exchange) {
+  agent::LogQuery query;
+  query.out = rules.out;
+  query.err = rules.err;
+  query.until = context.options.now();
+  return context.containers.logs(id, query,
+                                 [raw = rules.raw, &exchange](const agent::LogLine& line) {
+                                   return send_logged_line(raw, line, exchange);
+                                 });
+}
+
+asio::awaitable<Result<Response>> attach_container(Context& context, const Request& request,
+                                                   Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY(may_enter(request, *container, "attaching to"));
+  SKEP_CO_TRY_ASSIGN(const StreamRules rules, attach_rules(request, *container));
+  if (container->state == agent::ContainerState::paused) {
+    co_return fail(ErrorKind::conflict, "container " + container->name + " is paused: unpause it");
+  }
+  std::unique_ptr<agent::ExecStreams> streams;
+  if (request.query_flag("stream")) {
+    const agent::WithInput input = rules.input ? agent::WithInput::yes : agent::WithInput::no;
+    SKEP_CO_TRY_ASSIGN(streams, co_await context.access.attach(container->id, input));
+  }
+  if (rules.input) audit(request, "attaches to the input of " + container->id);
+  if (!co_await exchange.hijack(rules.raw ? kRawStream : kMultiplexed)) co_return Response::sent();
+  if (request.query_flag("logs")) {
+    const Status sent = co_await send_past_output(context, container->id, rules, exchange);
+    if (!sent) {
+      const std::string& why = sent.error().message;
+      std::string last = rules.raw ? why + "\r\n" : error_frame(why);
+      co_await exchange.write_raw(std::move(last));
+      co_return Response::sent();
+    }
+  }
+  if (!streams) co_return Response::sent();
+  co_await relay_streams(*streams, rules, exchange);
+  if (rules.closes_input) co_await streams->close_input();  // also if the client has vanished
+  co_return Response::sent();
+}
+
+asio::awaitable<Result<Response>> resize_container(Context& context, const Request& request,
+                                                   Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const auto size, terminal_size_query(request));
+  SKEP_CO_TRY(co_await context.access.resize(container->id, size.first, size.second));
+  co_return Response::empty(200);
+}
+
+}  // namespace
+
+std::span<const Route> attach_routes() {
+  static const Route routes[] = {
+      {"POST", "/containers/{id}/attach", &attach_container, Role::deploy},
+      {"POST", "/containers/{id}/resize", &resize_container, Role::deploy},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
