@@ -50,7 +50,8 @@ skep_library(skep_cli_plugin
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/hijacked_connection.cpp client/registry_login.cpp
     commands/container_options.cpp commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
-    commands/exec.cpp commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
+    commands/exec.cpp commands/process_options.cpp commands/run.cpp
+    commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp commands/plugin.cpp
     commands/plugin_inspect.cpp commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
     commands/service_edit.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp

@@ -38,15 +38,17 @@ int main(int argc, char** argv) {
   add_container_commands(root, session);
   add_log_command(root, session);
   add_exec_command(root, session);
+  add_run_command(root, session);
   const Command containers = root.group("container", "Manage containers");
   add_container_list(containers, "ls", session);
   add_container_commands(containers, session);
   add_log_command(containers, session);
   add_exec_command(containers, session);
+  add_run_command(containers, session);
   add_inspect_of(containers, "container", session);
 
   const std::string of_containers =
-      "attach commit cp create diff export pause port rename restart run start top unpause "
+      "attach commit cp create diff export pause port rename restart start top unpause "
       "update";
   containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +

@@ -214,6 +214,7 @@ Status HijackedConnection::run(const Pump& pump) {
     if (files[3].revents != 0) return {};
     if (files[2].revents != 0) pump.on_alarm();
     if (files[1].revents != 0) take_input(pump.input_file);
+    if (files[1].revents != 0 && pump.on_input) pump.on_input(unsent_);
     if ((files[0].revents & POLLOUT) != 0) send_input();
     if ((files[0].revents & ~POLLOUT) == 0) continue;
     std::string output;

@@ -32,6 +32,7 @@ class HijackedConnection {
     int input_file = -1;  // copied to the daemon; -1: nothing to send
     int alarm_file = -1;  // `on_alarm` is called when it is readable; -1: none
     std::function<void()> on_alarm;
+    std::function<void(std::string_view)> on_input;  // sees each piece of input; may be empty
     std::function<Status(std::string_view)> on_output;
     int output_file = -1;  // run() ends when the reader of this pipe has gone; -1: none
   };

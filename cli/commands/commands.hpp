@@ -34,6 +34,9 @@ void add_log_command(Command parent, const Session& session);
 void add_service_logs(const Command& group, const Session& session);  // service logs
 void add_stats_command(Command root, const Session& session);
 void add_exec_command(Command parent, const Session& session);
+void add_run_command(Command parent, const Session& session);
+// Pulls the image, and says so on standard error.
+Status pull_missing_image(const Daemon& daemon, const std::string& text);
 void add_image_commands(Command root, const Session& session);  // images, pull, rmi, image ...
 
 }  // namespace skep::cli

@@ -144,7 +144,7 @@ struct PullOptions {
   std::optional<std::string> platform;
 };
 
-Result<int> pull(const PullOptions& options, const std::string& text, const Session& session) {
+Status pull_image(const Daemon& daemon, const PullOptions& options, const std::string& text) {
   Reference name = split_reference(text);
   if (name.tag.empty() && name.repository != text) {
     return fail(ErrorKind::invalid, "invalid reference format");
@@ -153,7 +153,6 @@ Result<int> pull(const PullOptions& options, const std::string& text, const Sess
     name.tag = "latest";
     if (!options.quiet) std::printf("Using default tag: latest\n");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   const std::vector<Header> login = login_header(text);
   std::string path =
       "/images/create?fromImage=" + url_escape(name.repository) + "&tag=" + url_escape(name.tag);
@@ -170,6 +169,12 @@ Result<int> pull(const PullOptions& options, const std::string& text, const Sess
   };
   SKEP_TRY(daemon.stream_lines(Method::post, path, show, login));
   if (!failure.empty()) return fail(ErrorKind::unavailable, failure);
+  return {};
+}
+
+Result<int> pull(const PullOptions& options, const std::string& text, const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY(pull_image(daemon, options, text));
   std::printf("%s\n", model::full_image_name(text).c_str());
   return 0;
 }
@@ -243,6 +248,13 @@ void add_remove(const Command& parent, std::string_view name, const Session& ses
 }
 
 }  // namespace
+
+Status pull_missing_image(const Daemon& daemon, const std::string& text) {
+  std::fprintf(stderr, "Unable to find image '%s' locally, so it is pulled\n", text.c_str());
+  PullOptions options;
+  options.quiet = true;
+  return pull_image(daemon, options, text);
+}
 
 void add_image_commands(Command root, const Session& session) {
   add_list(root, "images", session);

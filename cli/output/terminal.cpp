@@ -3,7 +3,6 @@
 #include "cli/output/terminal.hpp"
 
 #include <sys/ioctl.h>
-#include <sys/signalfd.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -102,19 +101,6 @@ RawMode::~RawMode() {
   tcsetattr(saved_file, TCSADRAIN, &saved_settings);
   for (const int signal : kEndingSignals) std::signal(signal, SIG_DFL);
   saved_file = -1;
-}
-
-Result<int> window_change_file() {
-  sigset_t signals;
-  sigemptyset(&signals);
-  sigaddset(&signals, SIGWINCH);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  const int file = ::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
-  if (file < 0) {
-    return fail(ErrorKind::internal,
-                std::string("cannot watch the terminal's size: ") + std::strerror(errno));
-  }
-  return file;
 }
 
 bool confirmed(const char* warning) {

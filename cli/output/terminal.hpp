@@ -1,4 +1,4 @@
-// The user's terminal: raw and silent modes that are always undone, its size, and resize events.
+// The user's terminal: raw and silent modes that are always undone, and its size.
 //
 // RawMode restores the terminal on destruction, and also when SIGINT, SIGTERM, SIGHUP or SIGQUIT
 // kills the process: the handlers restore the saved settings, then let the signal take effect. Only
@@ -48,10 +48,6 @@ class RawMode {
   static Result<RawMode> change(int file, void (*settings)(termios*));
   bool active_ = false;
 };
-
-// Returns a file that becomes readable after each SIGWINCH (resize). Blocks the signal for the
-// process. The caller closes the file.
-Result<int> window_change_file();
 
 // Prints the warning, asks whether to continue, and reads the answer from standard input.
 bool confirmed(const char* warning);

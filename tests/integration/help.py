@@ -65,7 +65,7 @@ def try_options(command, text):
 
 
 def try_docker_commands():
-    for typed, named in (("run -v a:b busybox", "run"), ("stack ps web", "stack"), ("stack --help", "stack"),
+    for typed, named in (("cp -a web:/a b", "cp"), ("stack ps web", "stack"), ("stack --help", "stack"),
                          ("-H unix:///x container restart web", "container restart"), ("image tag a b", "image tag")):
         said = skep(*typed.split())
         if f"`docker {named}`" not in said or said.count("\n") != 1:

@@ -1,0 +1,40 @@
+// What `skep exec` and `skep run` share: the options of a process, and the copying between it and our
+// own input and output.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "cli/client/daemon.hpp"
+#include "cli/client/hijacked_connection.hpp"
+#include "cli/grammar/grammar.hpp"
+
+namespace skep::cli {
+
+struct ProcessOptions {
+  void declare(const Command& command);
+  Result<Words> variables() const;  // those of the files, then the others
+  Status check_terminal() const;    // invalid if it needs one on our input, and that is none
+
+  bool interactive = false;
+  bool tty = false;
+  bool detach = false;
+  bool privileged = false;
+  Words env;
+  Words env_files;
+  std::optional<std::string> user;
+  std::optional<std::string> workdir;
+};
+
+// Sends a POST, and returns once the daemon has accepted it.
+Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
+                                  const std::string& body);
+
+// Copies until the daemon closes the connection, and returns whether the user has pressed the detach
+// keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a container
+// without a terminal gets our signals. Our terminal is restored on return.
+Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
+                          const std::string& object, HijackedConnection& connection);
+
+}  // namespace skep::cli

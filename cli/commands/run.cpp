@@ -1,0 +1,189 @@
+// `skep run`: creates a plain container and starts it. Only the everyday options are here.
+//
+// Without --detach, it attaches and asks for the exit before the start. So no output is lost, and the
+// exit code is known even if --rm removes the container at once.
+// SPDX-License-Identifier: Apache-2.0
+#include <unistd.h>
+
+#include <cstdio>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/commands.hpp"
+#include "cli/commands/mount_option.hpp"
+#include "cli/commands/process_options.hpp"
+#include "cli/output/terminal.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr int kRunFailed = 125;  // as in docker: no exit code of the program
+
+struct RunOptions {
+  ProcessOptions process;
+  bool remove = false;
+  std::optional<std::string> name;
+  std::optional<std::string> network;
+  std::optional<std::string> entrypoint;
+  std::optional<std::string> restart;
+  Words labels;
+  Words volumes;
+  Words mounts;
+  Words ports;
+};
+
+// "[[ADDRESS:]NODE_PORT:]PORT[/PROTOCOL]". The daemon checks the parts.
+void add_run_port(std::string text, Json& body) {
+  const auto take_last = [&text] {
+    const size_t colon = text.rfind(':');
+    const std::string last = text.substr(colon + 1);
+    text.resize(colon == std::string::npos ? 0 : colon);
+    return last;
+  };
+  std::string port = take_last();
+  if (port.find('/') == std::string::npos) port += "/tcp";
+  const std::string published = take_last();
+  body["ExposedPorts"][port] = Json::object();
+  body["HostConfig"]["PortBindings"][port].push_back({{"HostIp", text}, {"HostPort", published}});
+}
+
+Result<Json> run_body(const RunOptions& options, const Words& words) {
+  const ProcessOptions& process = options.process;
+  SKEP_TRY_ASSIGN(const Words variables, process.variables());
+  const bool has_input = process.interactive && !process.detach;
+  Json body = {{"Image", words[0]},
+               {"Cmd", Words(words.begin() + 1, words.end())},
+               {"Env", variables},
+               {"User", process.user.value_or("")},
+               {"WorkingDir", process.workdir.value_or("")},
+               {"Tty", process.tty},
+               {"OpenStdin", process.interactive},
+               {"StdinOnce", has_input},
+               {"AttachStdin", has_input},
+               {"AttachStdout", !process.detach},
+               {"AttachStderr", !process.detach}};
+  if (options.entrypoint) body["Entrypoint"] = Words(1, *options.entrypoint);
+  for (const std::string& label : options.labels) {
+    const size_t equal = label.find('=');
+    body["Labels"][label.substr(0, equal)] = equal == label.npos ? "" : label.substr(equal + 1);
+  }
+  Json host = {{"AutoRemove", options.remove},
+               {"Privileged", process.privileged},
+               {"NetworkMode", options.network.value_or("default")}};
+  if (options.restart) host["RestartPolicy"]["Name"] = *options.restart;
+  const auto size = process.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
+  if (size) host["ConsoleSize"] = {size->rows, size->columns};
+  for (const std::string& text : options.volumes) {
+    const size_t colon = text.find(':');
+    std::error_code unknown;  // the daemon then refuses the empty source
+    if (colon == std::string::npos) {
+      body["Volumes"][text] = Json::object();
+    } else if (text.starts_with('.')) {
+      const auto source = std::filesystem::absolute(text.substr(0, colon), unknown);
+      host["Binds"].push_back(source.lexically_normal().string() + text.substr(colon));
+    } else {
+      host["Binds"].push_back(text);
+    }
+  }
+  for (const std::string& text : options.mounts) {
+    SKEP_TRY_ASSIGN(const Json mount, parse_mount(text));
+    host["Mounts"].push_back(mount);
+  }
+  body["HostConfig"] = host;
+  for (const std::string& text : options.ports) add_run_port(text, body);
+  return body;
+}
+
+// Returns the container's id. A volume may take long to fill, so there is no timeout.
+Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& options,
+                                  const Words& words) {
+  SKEP_TRY_ASSIGN(const Json body, run_body(options, words));
+  const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
+  std::string answer;
+  const ChunkSink keep = [&answer](std::string_view bytes) {
+    answer += bytes;
+    return true;
+  };
+  Status created = daemon.download(path, body, keep);
+  if (!created && created.error().message.find("No such image") != std::string::npos) {
+    SKEP_TRY(pull_missing_image(daemon, words[0]));
+    created = daemon.download(path, body, keep);
+  }
+  SKEP_TRY(created);
+  const Json made = Json::parse(answer, nullptr, false);
+  for (const Json& warning : array_at(made, "/Warnings")) {
+    std::fprintf(stderr, "WARNING: %s\n", text_at(warning, "").c_str());
+  }
+  return text_at(made, "/Id");
+}
+
+// Reads the answer to a wait. It is one small object, with the lines of HTTP's chunks around it.
+Result<int> awaited_exit(HijackedConnection& wait) {
+  std::string text;
+  HijackedConnection::Pump pump;
+  pump.on_output = [&text](std::string_view bytes) {
+    text += bytes;
+    return Status();
+  };
+  SKEP_TRY(wait.run(pump));
+  text.erase(0, text.find('{'));
+  const Json end = Json::parse(text.substr(0, text.rfind('}') + 1), nullptr, false);
+  if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
+  return fail(ErrorKind::unavailable, "the connection ended before the container did");
+}
+
+Result<int> run_container(const RunOptions& options, const Words& words, const Session& session) {
+  const ProcessOptions& process = options.process;
+  SKEP_TRY(process.check_terminal());
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, words));
+  const std::string object = "/containers/" + url_escape(id);
+  if (process.detach) {
+    std::printf("%s\n", id.c_str());
+    SKEP_TRY(daemon.post_without_timeout(object + "/start"));
+    return 0;
+  }
+  const std::string attach =
+      object + "/attach?stream=1&stdout=1&stderr=1&stdin=" + (process.interactive ? "1" : "0");
+  SKEP_TRY_ASSIGN(HijackedConnection streams, hijack(daemon, attach, ""));
+  const std::string condition = options.remove ? "removed" : "next-exit";
+  SKEP_TRY_ASSIGN(HijackedConnection wait,
+                  hijack(daemon, object + "/wait?condition=" + condition, ""));
+  SKEP_TRY(daemon.post_without_timeout(object + "/start"));
+  SKEP_TRY_ASSIGN(const bool detached, copy_streams(daemon, process, object, streams));
+  if (detached) return 0;
+  return awaited_exit(wait);
+}
+
+}  // namespace
+
+void add_run_command(Command parent, const Session& session) {
+  const Command command = parent.command("run", "Create and run a new container from an image",
+                                         {.usage = "IMAGE [COMMAND] [ARG...]",
+                                          .min = 1,
+                                          .max = Positionals::kAnyNumber,
+                                          .options_end_at_first = true});
+  RunOptions& options = command.own<RunOptions>();
+  options.process.declare(command);
+  command.flag("--rm", options.remove,
+               "Remove the container and its anonymous volumes when it exits");
+  command.text("--name", options.name, "string", "Assign a name to the container");
+  command.text("--network", options.network, "network", "Connect the container to a network");
+  command.text("--entrypoint", options.entrypoint, "string", "Replace the image's entrypoint");
+  command.text("--restart", options.restart, "string",
+               "When to restart it: no, on-failure, unless-stopped or always");
+  command.list("-l,--label", options.labels, "list", "Set a label on the container");
+  command.list("-v,--volume", options.volumes, "list", "Mount a volume or a path of the node");
+  command.list("--mount", options.mounts, "mount", "Attach a filesystem mount to the container");
+  command.list("-p,--publish", options.ports, "list",
+               "Publish a port of the container on the node");
+  command.run([&](const Words& words) -> Result<int> {
+    const Result<int> code = run_container(options, words, session);
+    if (code) return code;
+    std::fprintf(stderr, "%s\n", code.error().message.c_str());
+    return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
+                                                                                       : 127;
+  });
+}
+
+}  // namespace skep::cli
