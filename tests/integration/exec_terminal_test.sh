@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests `exec -it` in a real terminal, with skep and docker: size, resize, Ctrl-C, exit status.
+# Tests `exec -it` and `run -it` in a real terminal, with skep and docker: size, resize, Ctrl-C, exit status, detach keys.
 #
 # tmux is the terminal, for all input and output. No check depends on the prompt.
 # SPDX-License-Identifier: Apache-2.0
@@ -39,6 +39,14 @@ for program in "$SKEP" docker; do
   shows '^status=130'
   keys 'exit 9' Enter
   shows '^left=9'
+  keys "clear; $program run -it --name in-${program##*/} busybox:1.28.3 sh -c 'stty size; exec sh'; echo detached=\$?" Enter
+  shows '^22 77'
+  keys 'echo ty""ped' Enter
+  shows '^typed'
+  keys C-p C-q
+  shows 'detached=0'
+  expect "in-${program##*/}" at 1 kill "in-${program##*/}"
+  at 1 rm -f "in-${program##*/}" >/dev/null
   # The terminal is restored: echo, line editing and signal keys work.
   keys 'stty -a | tr " " "\n" | grep -cx -e echo -e icanon -e isig' Enter
   shows '^3$'

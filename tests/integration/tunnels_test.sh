@@ -32,6 +32,10 @@ expect_match "^/dev/" docker exec -t db.1 tty
 data=$SKEP_PLAYGROUND_DIR/random
 head -c 20000000 /dev/urandom >"$data"
 docker exec -i db.1 cat <"$data" | cmp - "$data" || fail "the bytes changed on their way"
+docker cp "$data" db.1:/copy
+docker cp db.1:/copy "$data.back"
+cmp "$data" "$data.back" || fail "a copied file changed on its way"
+expect_match 'Could not find' docker cp db.1:/none "$data.none"
 
 # A reader that stalls costs the manager little. When it vanishes, the worker drops the output and the program ends.
 resident_kb() { awk '/^RssAnon/ {print $2}' "/proc/$(playground pids 2 | awk '$1 == "skepd" {print $NF}')/status"; }
