@@ -9,6 +9,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
+#include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::membership {
 namespace {
@@ -16,6 +17,7 @@ namespace {
 // How long a gracefully stopped node is considered alive. Long enough to upgrade skepd, and short
 // enough to notice a machine that was shut down.
 constexpr uint32_t kAwayMs = 30'000;
+constexpr std::chrono::seconds kWantedImagesDeadline{5};
 
 }  // namespace
 
@@ -85,8 +87,14 @@ asio::awaitable<Result<std::string>> NodeSession::call(transport::Method method,
 
 asio::awaitable<Result<std::set<std::string>>> NodeSession::wanted_images(
     std::vector<std::string> keys) {
-  if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
-  co_return co_await session_->wanted_images(std::move(keys));
+  rpc::ImageKeys message;
+  for (std::string& key : keys) message.add_keys(std::move(key));
+  std::string payload = message.SerializeAsString();
+  SKEP_CO_TRY_ASSIGN(
+      const std::string answer,
+      co_await call(transport::Method::wanted_images, std::move(payload), kWantedImagesDeadline));
+  if (!message.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of images");
+  co_return std::set<std::string>(message.keys().begin(), message.keys().end());
 }
 
 asio::awaitable<Result<std::vector<model::OverlayGuest>>> NodeSession::set_guests(

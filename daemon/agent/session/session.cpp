@@ -666,17 +666,6 @@ asio::awaitable<Result<std::string>> AgentSession::call(Method method, std::stri
   co_return co_await link->client->call(method, std::move(payload), deadline);
 }
 
-asio::awaitable<Result<std::set<std::string>>> AgentSession::wanted_images(
-    std::vector<std::string> keys) {
-  rpc::ImageKeys message;
-  for (std::string& key : keys) message.add_keys(std::move(key));
-  std::string payload = message.SerializeAsString();
-  SKEP_CO_TRY_ASSIGN(const std::string answer,
-                     co_await call(Method::wanted_images, std::move(payload), kCallDeadline));
-  if (!message.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of images");
-  co_return std::set<std::string>(message.keys().begin(), message.keys().end());
-}
-
 asio::awaitable<Result<std::vector<model::OverlayGuest>>> AgentSession::set_guests(
     std::vector<model::OverlayGuest> guests) {
   rpc::GuestsRequest request;

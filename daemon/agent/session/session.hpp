@@ -31,7 +31,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -114,8 +113,6 @@ class AgentSession {
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Those of `keys` (core/images/removal.hpp) that the services' specs have.
-  asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
   // Replaces this node's plain containers on overlays, and returns them as the leader has stored
   // them. Errors: those of call(), and of planner::set_guests().
   asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
