@@ -189,8 +189,8 @@ asio::awaitable<Status> ContentDriver::tag(std::string image, std::string name, 
                                      without_deadline());
 }
 
-asio::awaitable<Result<std::vector<LoadedImage>>> ContentDriver::load(Source source) {
-  const json request = json::object();
+asio::awaitable<Result<std::vector<LoadedImage>>> ContentDriver::load(Source source, Keep keep) {
+  const json request = {{"unnamed", keep == Keep::no}};
   SKEP_CO_TRY_ASSIGN(const std::string reply,
                      co_await feed(CONTENT_CALL(load), request, std::move(source)));
   std::vector<LoadedImage> images;

@@ -64,8 +64,9 @@ class ContentDriver {
   // fully qualified, with a tag or a digest.
   Reply<void> tag(std::string image, std::string name, Keep keep);
 
-  // The images are kept. After an error the node has none of them.
-  Reply<std::vector<LoadedImage>> load(Source source);
+  // With Keep::no the images get only their ids, and their names are merely reported. After an error
+  // the node has none of them.
+  Reply<std::vector<LoadedImage>> load(Source source, Keep keep);
   // A missing image is not_found, before `sink` gets anything.
   Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);
   // Returns the manifest that the registry now has. `on_progress` may be empty.

@@ -196,12 +196,13 @@ json Transfers::load(const Held& held) {
                   failure.what());
   }
   if (unwanted()) throw Failure(SKEP_E_CANCELLED, "cancelled by the host");
+  const bool unnamed = held.request().value("unnamed", false);
   json loaded = json::array();
   for (const auto& [name, image] : found) {
-    put_name(image->id, image->manifest, Naming::replace_and_keep);
+    put_name(image->id, image->manifest, unnamed ? Naming::if_absent : Naming::replace_and_keep);
     loaded.push_back(json{{"id", image->id}});
     if (name.empty()) continue;
-    put_name(name, image->manifest, Naming::replace_and_keep);
+    if (!unnamed) put_name(name, image->manifest, Naming::replace_and_keep);
     loaded.back()["name"] = name;
   }
   return {{"images", loaded}};

@@ -46,7 +46,7 @@ asio::awaitable<Result<Response>> load_images(Context& context, const Request& r
     co_return piece;
   };
   const Result<std::vector<drivers::LoadedImage>> loaded =
-      co_await context.images.content().load(body);
+      co_await context.images.content().load(body, drivers::Keep::yes);
   if (!loaded) {
     // Clients read no answer before they have sent everything.
     while (sending) {

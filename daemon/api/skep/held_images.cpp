@@ -52,12 +52,13 @@ Status may_push_image(const store::View& store, const Request& request, const st
   return allowed;
 }
 
-// Returns the id of the archive's image: the one of this name, or else its only one.
+// Returns the id of the archive's image: the one of this name, or else its only one. The archive's
+// own names are not applied: they could be those of a privileged service's image.
 asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchange& exchange,
                                                        std::string name) {
   const drivers::Source body = [&exchange] { return exchange.read_body(); };
   SKEP_CO_TRY_ASSIGN(const std::vector<drivers::LoadedImage> loaded,
-                     co_await context.images.content().load(body));
+                     co_await context.images.content().load(body, drivers::Keep::no));
   const auto named = std::ranges::find(loaded, name, &drivers::LoadedImage::name);
   if (named != loaded.end()) co_return named->id;
   const auto differs = [&](const drivers::LoadedImage& one) { return one.id != loaded[0].id; };
@@ -84,6 +85,11 @@ asio::awaitable<Result<Response>> push_held_image(Context& context, const Reques
   std::string image = request.parameter("name");
   if (request.query_flag("load")) {
     SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
+    // A name with a digest lets the node remove this copy when its disk fills.
+    drivers::ContentDriver& content = context.images.content();
+    SKEP_CO_TRY_ASSIGN(const drivers::ImageManifest parts, co_await content.manifest(image));
+    const std::string& digest = parts.manifest.digest;
+    SKEP_CO_TRY(co_await content.tag(digest, name + "@" + digest, drivers::Keep::no));
   }
   Result<model::HeldImage> pushed;
   const bool ended = co_await exchange.until_gone(push_into(context, name, image, pushed));

@@ -77,7 +77,12 @@ asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageRefer
   SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(reply.image()));
   SKEP_CO_TRY(co_await download(image, std::move(progress)));
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  const Status named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
+  // As after any pull, it is also named by its digest. Only then is it removed when the disk fills.
+  Status named = co_await content.tag(
+      image.digest, name.registry + "/" + name.repository + "@" + image.digest, drivers::Keep::no);
+  if (named && name.digest.empty()) {
+    named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
+  }
   // A blob that was here may have gone with another image meanwhile. The next attempt copies it.
   if (!named && named.error().kind == ErrorKind::not_found) {
     co_return fail(ErrorKind::unavailable, named.error().message);

@@ -185,8 +185,9 @@ typedef struct skep_runtime_content_1 {
    * SKEP_E_NOTFOUND if a blob is missing, SKEP_E_INVALID if it is damaged or for another platform.
    * With "keep", IMAGE has "kept": true while it has this name. */
   skep_call tag;
-  /* {"fifo"} -> {"images": [{"id", "name"?: REF}..]}. The FIFO holds a tar archive, which may be
+  /* {"fifo", "unnamed"?: BOOL} -> {"images": [{"id", "name"?: REF}..]}. The FIFO holds a tar archive, which may be
    * compressed: what `docker save` writes, or an OCI layout. The images can run, and are "kept".
+   * With "unnamed" they aren't, the names are only reported, and an image that the node has stays as it is.
    * SKEP_E_INVALID if the archive is truncated, damaged or for another platform. That leaves nothing behind. */
   skep_call load;
   /* {"images": [REF or ID..], "fifo"} -> {}. Writes an archive that is both an OCI layout and Docker's.

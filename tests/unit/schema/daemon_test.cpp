@@ -193,7 +193,7 @@ TEST_CASE("the daemon's requests for the bytes of images match the schemas, and 
   driver.ok(content.read(digest, 1, sink));
   driver.ok(content.write(digest, source));
   driver.ok(content.tag(digest, name, skep::drivers::Keep::yes));
-  driver.ok(content.load(source));
+  driver.ok(content.load(source, skep::drivers::Keep::no));
   driver.ok(content.save({name, digest}, sink));
   driver.ok(content.push(name, skep::drivers::RegistryAuth{"me", "secret", "", ""}, {}));
   driver.ok(content.space());
