@@ -88,9 +88,11 @@ bool can_limit_swap() {
   if (!is_unified()) return fs::exists(kMountPoint / "memory/memory.memsw.limit_in_bytes", error);
   // The root cgroup has no limits, so look at its children.
   for (const fs::directory_entry& entry : fs::directory_iterator(kMountPoint, error)) {
-    if (fs::exists(entry.path() / "memory.swap.max", error)) return true;
+    if (fs::exists(entry.path() / "memory.max", error))
+      return fs::exists(entry.path() / "memory.swap.max", error);
   }
-  return false;
+  // Without systemd, the memory controller is off until runc makes the first container.
+  return fs::exists("/proc/swaps", error);
 }
 
 std::optional<CgroupUsage> read_usage(const std::string& path) {
