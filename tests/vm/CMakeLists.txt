@@ -2,8 +2,7 @@
 
 # Whole nodes. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's own.
 # On a busy host one processor is faster than two, which wait for each other.
-# remote_volumes_test.sh has not passed yet. Add its name here once it has.
-foreach(name walkthrough swap apparmor)
+foreach(name walkthrough swap apparmor host_ports remote_volumes)
   add_test(NAME vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
     --timeout 1100 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
   set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
