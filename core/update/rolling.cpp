@@ -123,6 +123,7 @@ class UpdatePass {
 
   std::map<model::Slot, SlotTasks> slots_;
   size_t slots_down_ = 0;  // slots whose old task was stopped and whose next isn't running yet
+  bool stopping_ = false;  // a task of the service is being stopped, and will free its room
   Watch watch_;
   // These describe the tasks that this update created:
   size_t busy_ = 0;                     // have not yet run for the delay
@@ -136,6 +137,7 @@ void UpdatePass::collect_slots() {
   std::vector<TaskRow> tasks;
   draft_.each_task_of_service(service_->id, [&](const TaskRow& task) {
     if (task->desired != TaskState::remove) tasks.push_back(task);
+    stopping_ = stopping_ || (!task->wanted() && !orchestrator::presumed_stopped(draft_, *task));
   });
   for (const TaskRow& task : tasks) add(task);
   // A node that gets no new tasks is updated when it does again. A swap that has begun is finished.
@@ -294,9 +296,10 @@ bool UpdatePass::is_slot_down(const SlotTasks& slot, bool adopting) {
   if (!slot.next || serves(*slot.next)) return false;
   const Task& next = *slot.next;
   const bool adopted = adopting && is_unfinished(slot);
-  // A newer update may have replaced the task for which the old one was stopped.
+  // A newer update may have replaced the task for which the old one was stopped. If another slot
+  // took the room of this one, that slot's old task is about to free its own.
   const bool prepares = is_active(status_) && (next.by_update || adopted) &&
-                        !waits_for_a_node(slot, next) && !is_overdue(slot, next);
+                        (stopping_ || !waits_for_a_node(slot, next)) && !is_overdue(slot, next);
   if (next.status.state < TaskState::ready && !prepares) return false;
   const bool starts = next.start_at <= now_ || adopted;
   const auto is_old = [this](const TaskRow& task) { return match_.outdated(*task); };
