@@ -62,6 +62,9 @@ void Faults::start_at(size_t host, Time time) {
     machines_.note(What::fault, host, "skepd starts");
     nodes_[host]->start();
     hit_[host] = false;
+    // A single manager grants new leases, which the rest of its cut may not outlast.
+    if (host != 0 || managers_ > 1 || isolated_until_ <= machines_.now()) return;
+    for (size_t other = 0; other < nodes_.size(); ++other) checks_.excuse(other, isolated_until_);
   });
 }
 
@@ -112,6 +115,7 @@ void Faults::isolate(size_t host, Time until) {
   for (size_t other = 0; other < nodes_.size(); ++other) {
     if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
   }
+  if (host == 0) isolated_until_ = std::max(isolated_until_, until);
   cut_off(host, until);
 }
 

@@ -54,6 +54,7 @@ class Faults {
   Time pause_max_;
   Time end_{};
   std::vector<bool> hit_;  // by host: its process is stalled, stopping or gone
+  Time isolated_until_{};  // the end of host 0's latest cut
 };
 
 }  // namespace skep::sim::cluster
