@@ -295,7 +295,8 @@ asio::awaitable<Status> TaskNetworks::reshape(model::TaskId id,
       SKEP_CO_TRY(co_await drop_endpoint(id, number));
   }
   for (const std::string& network : model::user_networks_of(*wanted)) {
-    if (!model::joins(*task.spec, network)) task.endpoints.push_back(planned_on(network, id));
+    if (std::ranges::count(task.endpoints, network, &StoredEndpoint::network) == 0)
+      task.endpoints.push_back(planned_on(network, id));
   }
   task.spec = wanted;
   describe_plain(id, task);

@@ -101,7 +101,8 @@ class TaskNetworks final : public Networks {
   bool empty() const { return tasks_.empty(); }
   // Repairs drift by recreating the bridge and rejoining all tasks. Errors: the last driver error.
   boost::asio::awaitable<Status> repair_bridge();
-  // Repairs drift by reattaching the tasks of these overlays and user-defined bridges (ids). Errors: the last driver error.
+  // Repairs drift by reattaching the tasks of these overlays and user-defined bridges (ids).
+  // Errors: the last driver error.
   boost::asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
   // Whether the task listens on the targets of all its published TCP ports. One is enough if there
