@@ -113,7 +113,10 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
 using NodeStep = asio::awaitable<void> (*)(ClusterCheck&, NodeCheck&);
 
 asio::awaitable<void> step_through(ClusterCheck& check, NodeStep step, size_t& next) {
-  while (next < check.nodes.size()) co_await step(check, check.nodes[next++]);
+  while (next < check.nodes.size()) {
+    NodeCheck& node = check.nodes[next++];
+    co_await step(check, node);
+  }
 }
 
 // Runs `step` for all nodes, many at a time, until the time is up.
