@@ -40,7 +40,7 @@ class Transfers {
   enum class Naming : uint8_t { if_absent, replace, replace_and_keep };
   void put_name(const std::string& name, const Blob& target, Naming naming);
 
-  static constexpr size_t kThreadsMax = 256;  // a manager serves layers to many nodes at once
+  static constexpr size_t kThreadsMax = 64;
 
   Rpc& rpc_;
   const Config& config_;

@@ -26,7 +26,7 @@ expect_match "not a swarm manager" at 3 image push -i "$archive" team/app:1
 expect_failure at 2 image push -i <(head -c 20000 "$archive") team/app:1
 pinned=$(at 2 image push -i - team/app:1 <"$archive")
 digest=${pinned#*@sha256:}
-# The archive's own name would let the role deploy replace any image of this manager.
+# The archive's own name replaces no image of this manager.
 expect_failure at 2 image inspect busybox:1.28.3
 expect 700 stat -c %a "$(held 1)"
 docker service create -d --name app --mode global --stop-grace-period 0s team/app:1 sleep 10000 >/dev/null

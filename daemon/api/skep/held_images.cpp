@@ -6,12 +6,12 @@
 //   DELETE /skep/v1/images/NAME?force=
 //
 // POST takes this node's image NAME. With `load`, the body is an archive that is loaded first.
+// Changes need the role admin: they decide what a name means, also for a privileged container.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "core/model/image_reference.hpp"
-#include "core/model/roles.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 
@@ -37,23 +37,8 @@ asio::awaitable<Result<Response>> list_held_images(Context& context, const Reque
   co_return Response::json(list.dump());
 }
 
-// A push decides what a name means, so it must not get code into a service that only an
-// administrator may change.
-Status may_push_image(const store::View& store, const Request& request, const std::string& name) {
-  SKEP_TRY(planner::held_images_are_readable(store));
-  Status allowed;
-  store.each_service([&](const store::Row<model::Service>& service) {
-    const auto spec = store.spec_of(*service);
-    if (!spec || model::host_access(*spec).empty()) return;
-    const std::string& image = spec->task.container.image;
-    if (model::full_image_name(image.substr(0, image.find('@'))) != name) return;
-    allowed = model::admin_only(request.principal, "the image of service " + service->name);
-  });
-  return allowed;
-}
-
 // Returns the id of the archive's image: the one of this name, or else its only one. The archive's
-// own names are not applied: they could be those of a privileged service's image.
+// own names are not applied: the user has asked for only one.
 asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchange& exchange,
                                                        std::string name) {
   const drivers::Source body = [&exchange] { return exchange.read_body(); };
@@ -81,7 +66,7 @@ asio::awaitable<Result<Response>> push_held_image(Context& context, const Reques
     co_return fail(ErrorKind::invalid, "an image is pushed under a name and a tag");
   }
   const std::string name = reference.full();
-  SKEP_CO_TRY(may_push_image(*store, request, name));
+  SKEP_CO_TRY(planner::held_images_are_readable(*store));
   std::string image = request.parameter("name");
   if (request.query_flag("load")) {
     SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
@@ -115,9 +100,9 @@ asio::awaitable<Result<Response>> remove_held_image(Context& context, const Requ
 std::span<const Route> held_image_routes() {
   static const Route routes[] = {
       {"GET", "/skep/v1/images", &list_held_images, Role::read, Fresh::required},
-      {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::deploy, Fresh::required,
+      {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::admin, Fresh::required,
        kStreamedBody},
-      {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::deploy},
+      {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::admin},
   };
   return routes;
 }

@@ -35,7 +35,6 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
-  POST:/skep/v1/images/{name...} DELETE:/skep/v1/images/{name...}
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
 )";
 
