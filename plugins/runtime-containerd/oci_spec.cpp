@@ -6,6 +6,7 @@
 
 #include <glob.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -32,6 +33,7 @@ constexpr uint64_t kOpenFilesMax = 1'048'576;
 constexpr const char* kDefaultPath =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+// In the order of their numbers.
 constexpr const char* kAllCapabilities[] = {"CHOWN",
                                             "DAC_OVERRIDE",
                                             "DAC_READ_SEARCH",
@@ -91,9 +93,19 @@ std::set<std::string> known_capabilities() {
   return known;
 }
 
+// What "all" means: runc can't give what the node itself lacks, as when that is a container too.
+std::set<std::string> available_capabilities() {
+  std::set<std::string> names;
+  for (size_t number = 0; number < std::size(kAllCapabilities); ++number) {
+    if (prctl(PR_CAPBSET_READ, number) == 1)
+      names.insert(capability_name(kAllCapabilities[number]));
+  }
+  return names;
+}
+
 std::set<std::string> capabilities(const json& request) {
   const std::set<std::string> known = known_capabilities();
-  if (request.value("privileged", false)) return known;
+  if (request.value("privileged", false)) return available_capabilities();
   std::set<std::string> chosen;
   for (const char* name : kDefaultCapabilities) chosen.insert(capability_name(name));
   const auto check = [&](const std::string& name) {
@@ -109,7 +121,8 @@ std::set<std::string> capabilities(const json& request) {
     dropped.push_back(check(capability_name(text)));
   }
   // ALL first, on both sides, so that "drop ALL, add X" leaves X and "add ALL, drop X" all but X.
-  if (std::find(added.begin(), added.end(), "ALL") != added.end()) chosen = known;
+  if (std::find(added.begin(), added.end(), "ALL") != added.end())
+    chosen = available_capabilities();
   if (std::find(dropped.begin(), dropped.end(), "ALL") != dropped.end()) chosen.clear();
   for (const std::string& name : added) {
     if (name != "ALL") chosen.insert(name);
@@ -531,7 +544,7 @@ json exec_process(const json& request, const json& spec, const User& user) {
   process["user"] = user_member(user);
   std::set<std::string> names =
       process.at("capabilities").at("bounding").get<std::set<std::string>>();
-  if (request.value("privileged", false)) names = known_capabilities();
+  if (request.value("privileged", false)) names = available_capabilities();
   process["capabilities"] = capability_sets(names, user.uid);
   if (tty && request.value("rows", 0) > 0 && request.value("cols", 0) > 0) {
     process["consoleSize"] = {{"height", request.at("rows")}, {"width", request.at("cols")}};
