@@ -140,6 +140,7 @@ class FakeContainers final : public agent::Containers {
   Result<agent::ExecState> exec_inspect(std::string_view) const override {
     agent::ExecState state;
     state.config.container_id = "c1";
+    state.config.argv = {"sh"};
     state.config.attach_stdin = state.config.tty = true;
     return state;
   }
