@@ -19,6 +19,7 @@ import sys
 import tarfile
 import threading
 import time
+from urllib.parse import unquote
 
 from conformance.registry import MANIFEST, Server, Store, architecture, digest_of
 
@@ -112,7 +113,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.headers["Expect"]:
             self.wfile.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         digest = store.put(self.rfile.read(int(self.headers["Content-Length"])))["digest"]
-        return self.answer(201 if name != "1" or self.path.endswith("?state=a&digest=sha256%3A" + digest[7:]) else 400)
+        return self.answer(201 if "/manifests/" in self.path or unquote(self.path).endswith("?state=a&digest=" + digest) else 400)
 
     def do_POST(self):
         if self.path.startswith("/v2/pushed/"):

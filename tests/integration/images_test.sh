@@ -143,7 +143,7 @@ scene_archives() {
   while read -r name sentence; do
     expect_match "$sentence" docker load -i "$scratch/$name.tar"
   done <<'END'
-empty holds no image
+empty no tar archive
 text no tar archive
 truncated is truncated
 truncated-gzip is truncated
