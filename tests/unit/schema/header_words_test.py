@@ -20,7 +20,9 @@ IN_HEADER_ALONE = {
     "skep.lb/1": {"broken": "a state of skep.base/1 probe"},
     "skep.network/1": {"eth0": "an example"},
     "skep.runtime/1": {"1": "an example", "SIGHUP": "an example", "SIGTERM": "an example",
-                       "containerd": "an example"},
+                       "containerd": "an example", "dormant": "left to the schema", "keep_files": "likewise"},
+    "skep.runtime.attach/1": {"stdin_open": "a member of skep.runtime/1 create"},
+    "skep.runtime.content/1": {"kept": "a member of skep.runtime.images/1's IMAGE"},
     "skep.volume/1": {"id": "a member of skep.base/1 restore"},
 }
 
@@ -59,10 +61,11 @@ def words_of_headers():
             struct = re.search(r"typedef struct \w+ \{.*?\n\} \w+;", parts[index + 1], re.S)[0]
             told = struct
             if name != "abi.h":  # it continues with the host side
+                told += re.search(r"(/\*((?!/\*).)*\*/\n)?\Z", parts[index - 1], re.S)[0]  # its own introduction
                 told += parts[index + 1] if index + 2 >= len(parts) else ""
                 told += parts[0] if index == 1 else ""
             comments = "".join(re.findall(r"/\*.*?\*/", told, re.S))
-            found[parts[index]] = set(re.findall(r'"([a-zA-Z0-9_ ]+)"', comments))
+            found[parts[index]] = set(re.findall(r'"(\w[\w ]*)"', comments))
     return found
 
 
