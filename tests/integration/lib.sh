@@ -105,7 +105,7 @@ keep_logs() {
 # playground_up OPTIONS...: creates a fresh playground that is removed on any exit.
 playground_up() {
   ((EUID == 0)) || skip "the playground needs root"
-  trap 'keep_logs $?; playground down >&2' EXIT
+  trap 'keep_logs $?; rm -f "$SKEP_PLAYGROUND_DIR"/scratch.*; playground down >&2' EXIT  # scratch.* are the test's own
   playground down >/dev/null
   playground up --hostname-prefix "$SKEP_PLAYGROUND_PREFIX" "$@"
 }

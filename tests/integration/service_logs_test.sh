@@ -7,7 +7,7 @@ type -P docker >/dev/null || skip "there is no docker client"
 playground_up --nodes 2 >/dev/null
 eval "$(playground env 1)"
 p=$SKEP_PLAYGROUND_PREFIX
-followed=$SKEP_PLAYGROUND_DIR/followed
+followed=$SKEP_PLAYGROUND_DIR/scratch.followed
 
 # create NAME NODE SCRIPT OPTIONS...
 create() {

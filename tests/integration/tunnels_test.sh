@@ -29,7 +29,7 @@ expect 7 echo "${code:-0}"
 expect_match "^/dev/" docker exec -t db.1 tty
 
 # Far more than a window in each direction, and the output ends only after the input has.
-data=$SKEP_PLAYGROUND_DIR/random
+data=$SKEP_PLAYGROUND_DIR/scratch.random
 head -c 20000000 /dev/urandom >"$data"
 docker exec -i db.1 cat <"$data" | cmp - "$data" || fail "the bytes changed on their way"
 docker cp "$data" db.1:/copy
