@@ -6,7 +6,7 @@ type -P docker >/dev/null || skip "docker is not installed"
 playground_up --nodes 1 >/dev/null
 eval "$(playground env 1)"
 image=busybox:1.28.3
-scratch=$(mktemp -d -p "$SKEP_PLAYGROUND_DIR")
+scratch=$(mktemp -d)
 quiet() { docker "$@" >/dev/null; }
 
 for program in docker "$SKEP"; do
@@ -19,7 +19,7 @@ expect $'a /tmp 1\r' "$SKEP" run --rm -t -e A=a -w /tmp -v /data --entrypoint sh
 
 # The input outlives skepd.
 quiet run -d -i --name reader $image sh -c 'read a; echo $a; read b; echo $b'
-quiet attach reader <<<one 2>&1 & # the client waits for the container's exit
+quiet attach reader <<<one 2>/dev/null & # the client waits for the container's exit
 wait_until 10 expect one docker logs reader
 playground kill 1
 playground start 1 >/dev/null
@@ -47,6 +47,7 @@ expect_match 'Could not find the file /none' docker cp box:/none "$scratch"
 python3 "$tree/tests/integration/attach.py" "${DOCKER_HOST#unix://}" $image
 quiet rm -f box reader
 quiet volume rm kept
+rm -r "${scratch:?}"
 no_helpers() { ! on 1 pgrep 'skep-(log|copy)'; }
 wait_until 10 no_helpers
 echo "attach and cp: ok"

@@ -161,7 +161,8 @@ asio::awaitable<void> Attachments::end_input(Link& link) {
   link.input.close();
   if (link.exited) co_return;  // the call could reach the container's next process
   const Status closed = co_await runtime_.attach_close_stdin(link.id);
-  if (!closed && !says_no_process(closed.error())) {
+  // The call is cancelled if the output ends first.
+  if (!closed && closed.error().kind != ErrorKind::cancelled && !says_no_process(closed.error())) {
     base::log_warning("agent",
                       "the input of " + link.id + " stays open: " + closed.error().message);
   }

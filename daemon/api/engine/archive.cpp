@@ -80,9 +80,10 @@ asio::awaitable<Result<Response>> get_archive(Context& context, const Request& r
   const Status done = co_await run_copy(context, request, exchange, std::move(wanted));
   if (!begun && !done) co_return fail(done.error());
   if (!begun) co_return Response::empty(200);
-  if (!done) {
+  if (!done) exchange.abort();
+  // Clients leave as soon as they have seen the archive's end.
+  if (!done && done.error().kind != ErrorKind::cancelled) {
     base::log_warning("api", "a copy from a container broke off: " + done.error().message);
-    exchange.abort();
   }
   co_return Response::sent();
 }

@@ -211,7 +211,7 @@ void Root::check_unchanged() const {
 }
 
 Found::Found(const Root& root, const std::string& text)
-    : path(fs::path("/" + text).lexically_normal()) {
+    : path(("/" / fs::path(text).relative_path()).lexically_normal()) {
   name = (path.has_filename() ? path : path.parent_path()).filename().string();
   if (text == "." || text.ends_with("/.")) name = ".";
   file = root.find(path, path.has_filename() ? O_NOFOLLOW : 0);
