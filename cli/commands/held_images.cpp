@@ -68,8 +68,12 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
   if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
   if (options.input) {
     const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
-    if (file) return daemon.upload_file(with_archive, file.get());
-    return fail(ErrorKind::invalid, "can't open " + *options.input + ": " + std::strerror(errno));
+    // Reading nothing fails for a folder.
+    char none = 0;
+    if (file && ::read(file.get(), &none, 0) == 0) {
+      return daemon.upload_file(with_archive, file.get());
+    }
+    return fail(ErrorKind::invalid, "can't read " + *options.input + ": " + std::strerror(errno));
   }
   const bool has_docker = ::access(kLocalDockerSocket, F_OK) == 0;
   const std::string from = options.from.value_or(has_docker ? kLocalDockerSocket : "manager");

@@ -15,7 +15,7 @@ playground_up --nodes 4 >/dev/null
 eval "$(playground env 1)"
 at 4 swarm leave >/dev/null
 docker node promote "$(name 2)" >/dev/null
-archive=$SKEP_PLAYGROUND_DIR/app.tar
+archive=$SKEP_PLAYGROUND_DIR/$(name 1)/app.tar
 for image in busybox:1.28.3 httpd:2.4.34; do docker pull -q $image >/dev/null; done
 docker save -o "$archive" busybox:1.28.3
 docker rmi busybox:1.28.3 >/dev/null
@@ -23,6 +23,7 @@ stop_registry
 
 wait_until 30 at 2 image ls --cluster
 expect_match "not a swarm manager" at 3 image push -i "$archive" team/app:1
+expect_match "Is a directory" at 2 image push -i / team/app:1
 expect_failure at 2 image push -i <(head -c 20000 "$archive") team/app:1
 pinned=$(at 2 image push -i - team/app:1 <"$archive")
 digest=${pinned#*@sha256:}
