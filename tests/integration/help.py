@@ -21,7 +21,7 @@ VALUES = {
 }
 # What a command needs besides. All others get the name of something that doesn't exist.
 ARGUMENTS = {
-    "service create": "-d --replicas 0 httpd", "service update": "-d web",
+    "service create": "-d --replicas 0 httpd", "service update": "-d web", "service logs": "missing",
     "network create": "x", "swarm join": "127.0.0.1:1", "exec": "x true", "container exec": "x true",
     "snapshot save": "/no/such/file",
 }
