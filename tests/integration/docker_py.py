@@ -160,6 +160,8 @@ def move_images(here, there):
         expect(400, error.status_code)
     row, = [row for row in here.df()["Images"] if row["Id"] == image.id]
     expect((0, 0), (row["Containers"], row["SharedSize"]))
+    usage = here.df()
+    expect(usage["LayersSize"], sum(row["Size"] for row in usage["Images"]))
     pruned = here.images.prune(filters={"dangling": False, "label": "made=here"})
     assert {"Deleted": image.id} in pruned["ImagesDeleted"] and pruned["SpaceReclaimed"] > len(image_archives.BASE)
     expect(0, here.api.prune_builds()["SpaceReclaimed"])

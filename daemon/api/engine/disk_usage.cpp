@@ -31,8 +31,8 @@ class BlobUse {
     int64_t rest = image.size;
     if (found) {
       for (const drivers::Blob& blob : found->blobs) {
-        sizes[blob.digest] = blob.size;
-        rest -= blob.size;
+        // The image's size counts a repeated layer each time, and clients subtract it from the total.
+        if (sizes.emplace(blob.digest, blob.size).second) rest -= blob.size;
       }
     }
     sizes["rest of " + image.id] = std::max<int64_t>(rest, 0);
