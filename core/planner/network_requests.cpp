@@ -177,8 +177,8 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
     if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
       continue;
     const auto known = std::ranges::find_if(node->guests, is_same);
-    const bool stays = known != node->guests.end() && known->address &&
-                       (!guest.asked || guest.asked == known->address.address);
+    const bool stays = known != node->guests.end() &&
+                       (!known->address || !guest.asked || guest.asked == known->address.address);
     guest.id = stays ? known->id : model::TaskId{ids.next()};
     guest.address = stays ? known->address : model::Cidr();
     updated.guests.push_back(guest);

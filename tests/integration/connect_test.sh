@@ -18,13 +18,13 @@ local_port() { on 3 curl -sS --max-time 2 "http://127.0.0.1:$1"; }
 eval "$(playground env 3)"
 outside=$(docker info -f '{{.Swarm.NodeAddr}}')
 quiet swarm leave
-quiet network create --label team=a --subnet 10.77.0.0/24 front
+quiet network create --label team=a --subnet 10.88.0.0/24 front
 quiet network create --internal back
 expect_match 'already exists' docker network create front
-expect_match 'overlaps' docker network create --subnet 10.77.0.0/16 wide
+expect_match 'overlaps' docker network create --subnet 10.88.0.0/16 wide
 expect front docker network ls -f label=team=a -f type=custom -f driver=bridge --format '{{.Name}}'
 
-serve web --restart always --network front --network-alias www --ip 10.77.0.9 -p 8080:80 -p 127.0.0.1:8081:80
+serve web --restart always --network front --network-alias www --ip 10.88.0.9 -p 8080:80 -p 127.0.0.1:8081:80
 serve db --network back
 serve lone --expose 80 -P
 answers web web "$outside:8080"
@@ -35,7 +35,8 @@ answers lone local_port "$(docker port lone 80 | cut -d: -f2)"
 expect_match 'already allocated to container web' docker run --rm -p 8080:80 $image true
 expect_match 'not an address of this node' docker run --rm -p 203.0.113.1:1:80 $image true
 
-unreachable lone 10.77.0.9 &
+quiet exec web ping -c1 -W1 "$outside"
+unreachable lone 10.88.0.9 &
 first=$!
 unreachable lone "$(address web gw0)" &
 second=$!
@@ -78,15 +79,24 @@ eval "$(playground env 2)"
 wait_until 10 docker network inspect mesh
 expect_match 'not manually attachable' docker run --rm --network closed $image true
 serve far --network mesh --network-alias away --ip 10.78.0.99
+serve drifter --network mesh
+before=$(address drifter eth0)
 answers site get far site
 answers near get far near
 eval "$(playground env 1)"
 answers far get near away
 expect_match 'not free' docker run --rm --network mesh --ip 10.78.0.99 $image true
-playground crash 2
+# A node that was down finds its addresses taken. The container that didn't choose its own gets another.
+playground pause 2
 wait_until 30 docker run --rm --network mesh --ip 10.78.0.99 $image true
+quiet network disconnect mesh near
+quiet network connect --ip "$before" mesh near
+playground resume 2
+answers drifter get near drifter
+answers far get near away
+playground crash 2
 quiet service rm site
 expect_match 'in use by a container' docker network rm mesh
 quiet stop near
-wait_until 10 docker network rm mesh
+wait_until 20 docker network rm mesh
 echo "connect: ok"

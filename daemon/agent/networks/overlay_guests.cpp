@@ -90,9 +90,10 @@ asio::awaitable<Status> OverlayGuests::send() {
   if (stored_.size() == wanted_.size() && all_granted()) co_return Status();
   std::vector<model::OverlayGuest> all;
   for (const auto& [key, guest] : wanted_) all.push_back(guest);
-  const uint64_t wakes = wakes_;
+  const size_t asked = all.size();
   SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_guests(std::move(all)));
-  if (wakes == wakes_ && !all_granted()) lost_();
+  const auto is_refused = [](const model::OverlayGuest& guest) { return !guest.address; };
+  if (stored_.size() < asked || std::ranges::any_of(stored_, is_refused)) lost_();
   co_return Status();
 }
 

@@ -346,7 +346,7 @@ std::vector<ContainerNetwork> TaskNetworks::shown_plain(const PlainName& plain,
     const auto own = std::ranges::find(locals, network.target, &Local::name);
     if (own != locals.end()) {
       one.network_id = own->id;
-    } else {
+    } else if (network.target != model::kNoNetwork) {
       one.aliases = network.aliases;
       one.dns_names = names_of_plain(plain, spec, network.target);
     }

@@ -97,7 +97,8 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                {"Comment", ""},
                {"Created", model::time_text(image.created_at)},
                {"Author", ""},
-               {"Config", std::move(config)},
+               {"Config", config},
+               {"ContainerConfig", config},  // Compose 1.29 can't recreate a container without it
                {"Architecture", image.architecture},
                {"Os", image.os},
                {"Size", image.size},

@@ -43,6 +43,10 @@ TEST_CASE(
   world.forget_and_replan();
   REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
   CHECK(world.addresses(1) == "c=none d=none ");
+  // A node hears of each change of its row, and would ask again without end.
+  const uint64_t entries = world.entries();
+  REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
+  CHECK(world.entries() == entries);
   REQUIRE(world.set(0, {world.guest("a")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
   CHECK(outcome(world.remove(world.open)).starts_with("409 network open is in use by a container"));
