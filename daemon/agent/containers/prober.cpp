@@ -28,6 +28,10 @@ constexpr std::chrono::seconds kKillWaitMax{3};
 
 }  // namespace
 
+std::string probe_fifo_path(const AgentOptions& options, const std::string& container) {
+  return container_files_folder(options, container) + "/health";
+}
+
 Prober::Prober(const asio::any_io_executor& loop, drivers::RuntimeDriver& runtime,
                const AgentOptions& options, const std::string& container,
                std::vector<std::string> argv)
@@ -37,7 +41,7 @@ Prober::Prober(const asio::any_io_executor& loop, drivers::RuntimeDriver& runtim
                .exec_id = sha256_hex("health check of " + container),
                .argv = std::move(argv)},
       fifo_(loop) {
-  const std::string path = container_files_folder(options, container) + "/health";
+  const std::string path = probe_fifo_path(options, container);
   const bool exists = mkfifo(path.c_str(), 0600) == 0 || errno == EEXIST;
   const int fd = exists ? open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC) : -1;
   if (fd < 0) {

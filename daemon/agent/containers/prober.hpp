@@ -19,6 +19,9 @@
 
 namespace skep::agent {
 
+// Where the probes of a container write. It exists once the container was probed.
+std::string probe_fifo_path(const AgentOptions& options, const std::string& container);
+
 class Prober {
  public:
   // The references must outlive this object. If the FIFO can't be made, probes have no output.

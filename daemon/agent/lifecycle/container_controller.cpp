@@ -2,15 +2,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/lifecycle/container_controller.hpp"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
+#include "daemon/agent/containers/prober.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
 
@@ -236,6 +240,10 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   const auto after = [&vanished](const Error& error) {
     return error.kind == ErrorKind::not_found ? std::optional(vanished) : std::nullopt;
   };
+  // If skepd died while a probe started, the runtime waits for a reader of its output, and tells
+  // nothing about the container meanwhile.
+  const Descriptor probe_output(
+      open(probe_fifo_path(node_.options, id_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   const Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
   if (!state) co_return after(state.error());
   // It was running before, so a reboot must have ended its process.
