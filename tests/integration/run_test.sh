@@ -42,17 +42,17 @@ expect_match 'executable file not found' docker start missing
 shows missing '{{.State.Status}} {{.State.ExitCode}}' 'created 127'
 expect_match 'not implemented yet: HostConfig.IpcMode' docker create --ipc host $image
 
-pid=$(docker inspect -f '{{.State.Pid}}' kept)
-playground kill 1
-playground start 1 >/dev/null
-comes_to kept '{{.State.Pid}}' "$pid"
 playground crash 1
-sed -i '1i services_may_use = ["devices", "host-pid"]' "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1/skepd.toml"
 playground start 1 >/dev/null
 comes_to kept '{{.State.Status}} {{.RestartCount}}' 'running 1'
 expect file inside kept 'cat /file'
 shows stopped '{{.State.Status}} {{.State.ExitCode}}' 'exited 137'
 comes_to wide '{{.State.Status}} {{.State.ExitCode}}' 'exited 255'
+pid=$(docker inspect -f '{{.State.Pid}}' kept)
+playground kill 1
+sed -i '1i services_may_use = ["devices", "host-pid"]' "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}1/skepd.toml"
+playground start 1 >/dev/null
+comes_to kept '{{.State.Pid}}' "$pid"
 
 quiet container prune -f
 quiet rename kept last
