@@ -525,7 +525,10 @@ const skep_runtime_1& Containers::runtime_table() {
                                        plain<&Me::inspect>,
                                        plain<&Me::list>,
                                        stream<&Me::events>,
-                                       plain<&Me::stats>};
+                                       plain<&Me::stats>,
+                                       nullptr,
+                                       nullptr,
+                                       nullptr};
   return table;
 }
 
