@@ -144,8 +144,8 @@ def syslog_has_three_formats_and_a_closed_udp_port_is_reported():
         got = server.recv(1000).decode()
         assert re.fullmatch(f'<30>{start} "\u00e9"\t\n', got), got
         server.close()
-        logger.say("more\n")
-        until(lambda: logger.problem().endswith("Connection refused"))
+        # More than once: a child of another thread holds the socket between its fork and its exec.
+        until(lambda: logger.say("more\n") or logger.problem().endswith("Connection refused"))
         logger.end()
 
 
