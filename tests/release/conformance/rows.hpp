@@ -500,7 +500,7 @@ inline Group exec_group() {
       {
           {"containers-attach-and-files-do-nothing",
            {"runtime.access.attach", "runtime.access.files"},
-           {}},
+           {"generic.watch.replies"}},
           {"containers-exec-killed-by-a-signal-tells-its-number", {"runtime.exec.exit-code"}, {}},
           {"containers-exec-errors-go-with-the-output", {"runtime.exec.output"}, {}},
           {"containers-exec-of-a-missing-program-is-invalid", {"runtime.exec.missing-program"}, {}},
