@@ -89,7 +89,7 @@ create lacking --init
 expect 'a,b 1' inside gpus 'echo $DOCKER_RESOURCE_GPU $DOCKER_RESOURCE_LICENCE'
 wait_until 30 says gpus 'insufficient resources on 1 node'
 expect 4 docker node inspect -f '{{len .Description.Resources.GenericResources}}' self
-expect ab docker inspect -f '{{range .GenericResources}}{{with .NamedResourceSpec}}{{.Value}}{{end}}{{end}}' \
+expect ab docker inspect --type task -f '{{range .GenericResources}}{{with .NamedResourceSpec}}{{.Value}}{{end}}{{end}}' \
   "$(docker inspect -f '{{index .Config.Labels "com.docker.swarm.task.id"}}' "$(container gpus)")"
 wait_until 30 says lacking 'install the package tini'
 docker exec "$reader" sh -c 'echo still reading >/proc/1/fd/0'

@@ -62,6 +62,7 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
   nlohmann::ordered_json members = nlohmann::ordered_json::parse(
       docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
   members.erase("ID");
+  members["Status"].emplace("Err", "");  // in this answer, a template fails on a missing member
   NodeRequest inspect;
   inspect.target = std::move(path);
   const Result<std::unique_ptr<NodeReply>> asked =
