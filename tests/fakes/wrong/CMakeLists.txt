@@ -128,7 +128,7 @@ foreach(mistake
     takes-any-image takes-other-arguments create-is-not-idempotent create-runs-it starts-again-after-the-end
     stop-ignores-the-grace stop-sends-its-own-signal removes-what-runs remove-leaves-its-processes
     stats-of-absent-ones-fail stop-of-an-ended-one-fails a-stop-keeps-signals-out
-    a-signal-to-an-ended-one-is-done out-of-memory-is-a-plain-end
+    a-signal-to-an-ended-one-is-done out-of-memory-is-a-plain-end release-and-pause-do-nothing
     # exec processes
     attach-and-files-do-nothing exec-killed-by-a-signal-tells-its-number exec-errors-go-with-the-output
     exec-of-a-missing-program-is-invalid executes-in-what-has-ended exec-create-is-not-idempotent

@@ -513,6 +513,8 @@ skep_status Containers::plain(void* self, skep_op* operation, skep_str request) 
 }
 
 const skep_runtime_1& Containers::runtime_table() {
+  const skep_call idle =
+      wrong("release-and-pause-do-nothing") ? skep::sdk::op<&Me::do_nothing> : nullptr;
   static const skep_runtime_1 table = {sizeof table,
                                        0,
                                        stream<&Me::fingerprint>,
@@ -526,8 +528,8 @@ const skep_runtime_1& Containers::runtime_table() {
                                        plain<&Me::list>,
                                        stream<&Me::events>,
                                        plain<&Me::stats>,
-                                       nullptr,
-                                       nullptr,
+                                       idle,
+                                       idle,
                                        nullptr};
   return table;
 }

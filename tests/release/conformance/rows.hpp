@@ -483,8 +483,11 @@ inline Group call_group() {
 }
 
 inline Group end_group() {
-  return {"runtime.stop.ended,runtime.signal.*,runtime.run.[eo]*",
+  return {"runtime.stop.ended,runtime.signal.*,runtime.run.[eo]*,runtime.release.*,runtime.pause.*",
           {
+              {"containers-release-and-pause-do-nothing",
+               {"runtime.pause.stop", "runtime.release.again"},
+               {}},
               {"containers-stop-of-an-ended-one-fails", {"runtime.stop.ended"}, {}},
               // The stop is still in progress when the case ends.
               alone("containers-a-stop-keeps-signals-out", {"runtime.signal.beside-stop"},
