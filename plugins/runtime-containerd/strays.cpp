@@ -140,9 +140,11 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
   const auto deadline = std::chrono::steady_clock::now() + kPatience;
   if (ids.empty()) return;
+  auto pause = 2ms;  // usually a shim is just exiting
   while (look_once(config, ids, has_task, std::chrono::steady_clock::now() > deadline)) {
     if (std::chrono::steady_clock::now() > deadline) break;
-    std::this_thread::sleep_for(kStrayPollInterval);
+    std::this_thread::sleep_for(pause);
+    pause = std::min(pause * 2, kStrayPollInterval);
   }
   // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
   const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;

@@ -22,8 +22,8 @@ class ImageStep final : public ContainerStep {
 asio::awaitable<Status> ensure_image(StepContext& container) {
   if (container.image) co_return Status();
   ImageNeed need = container.owner.image_need();
-  if (container.config.keeps_files && !container.stored.handle.empty()) {
-    // Its files exist, so it does without the image.
+  if (container.config.keeps_files && !container.stored.image_config.empty()) {
+    // Its owner has chosen the build, and once its files exist it does without the image.
     container.image = TaskImage{
         .reference = need.image, .config_json = container.stored.image_config, .id = need.image};
     co_return Status();

@@ -99,6 +99,8 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   if (task.container.hostname.empty() && model::joins(task, model::kHostNetwork))
     task.container.hostname = options.hostname;
   const ImageConfig config = parse_image_config(image ? image->config_json : "");
+  SKEP_CO_TRY(validate_image_config(config, task.container));
+  if (image) stored.container.image_config = image->config_json;
   name_anonymous_volumes(request, config, &record);
   if (request.publish_all) SKEP_CO_TRY(publish_exposed_ports(config, &record.spec));
   if (task.host_ports.size() > model::kHostPortsMax)
