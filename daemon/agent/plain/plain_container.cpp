@@ -101,9 +101,8 @@ void PlainContainer::adopt() {
     own.stopped_by_user = false;
     own.stage = PlainStage::restarting;
   }
-  // A stop or a restart was interrupted.
-  if (own.stage == PlainStage::idle && own.spec.auto_remove && own.finished_at)
-    own.stage = PlainStage::removing;
+  // A run, a stop or a restart was interrupted, and its client won't come back.
+  if (own.stage == PlainStage::idle && own.spec.auto_remove) own.stage = PlainStage::removing;
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
 }

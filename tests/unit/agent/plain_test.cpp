@@ -123,6 +123,16 @@ TEST_CASE("auto-remove survives a restart, and then takes the anonymous volumes 
   CHECK(world.network.endpoints.empty());
 }
 
+TEST_CASE("a new agent removes a container with auto-remove that was never started") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.spec.auto_remove = true;
+  const std::string id = world.create(asked).value().id;
+  world.restart_agent();
+  REQUIRE(world.until([&] { return !world.row(id); }));
+  CHECK(world.runtime.containers.empty());
+}
+
 TEST_CASE("a plain container's anonymous volume is removed only on request") {
   PlainWorld world;
   world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
