@@ -235,7 +235,7 @@ json ContainerdDriver::configure(const json& request) {
   }
   session_ = std::make_unique<Session>(std::move(config),
                                        [this](int level, std::string text) { log(level, text); });
-  session_->monitor.begin();
+  session_->monitor.begin([&sweep = session_->sweep] { sweep.repeat(); });
   session_->check_held();
   return json::object();
 }

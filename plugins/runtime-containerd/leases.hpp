@@ -4,7 +4,7 @@
 // later.
 //
 // Each lease carries the node's label and ends with its operation. A lease left by a crash is found
-// by its label after the next restore, and expires in any case.
+// by its label after the next restore or outage, and expires in any case.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -47,7 +47,8 @@ Monitor::Monitor(Rpc& rpc, const Config& config, std::function<void(int, std::st
   health_.reason = "not yet connected to containerd at " + config_.address;
 }
 
-void Monitor::begin() {
+void Monitor::begin(std::function<void()> on_return) {
+  on_return_ = std::move(on_return);
   rpc_.after(0, [this] { connect(); });
 }
 
@@ -138,7 +139,7 @@ void Monitor::on_standing() {
       [this, generation, found](RpcStatus status) {
         if (rpc_.closing() || generation != generation_) return;
         if (!status.ok()) return subscription_->cancel();
-        failures_ = 0;
+        if (std::exchange(failures_, 0) > 0) on_return_();
         {
           const std::lock_guard lock(mutex_);
           own_.insert(found->begin(), found->end());

@@ -29,8 +29,8 @@ class Monitor {
   // `log` gets a line on each change of health.
   Monitor(Rpc& rpc, const Config& config, std::function<void(int, std::string)> log);
 
-  // Starts connecting. Call it once.
-  void begin();
+  // Starts connecting. Call it once. `on_return` runs on the callback thread after each outage.
+  void begin(std::function<void()> on_return);
   // Adds a stream. Its first item is sent immediately (fingerprint) or once the subscription is
   // established (events). [any-thread]
   void add_fingerprint(HeldPtr held);
@@ -78,6 +78,7 @@ class Monitor {
 
   // Used only on the callback thread.
   std::minstd_rand random_;
+  std::function<void()> on_return_;
   int failures_ = 0;
   uint64_t generation_ = 0;
   bool subscribed_ = false;

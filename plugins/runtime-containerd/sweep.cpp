@@ -32,12 +32,21 @@ void Sweep::stop() {
 }
 
 void Sweep::run() {
+  has_run_ = true;
   try {
     return clean_up_(/*may_wait=*/false);
   } catch (const Failure& failure) {
     if (failure.code() != SKEP_E_UNAVAILABLE) throw;
     log_(SKEP_LOG_WARNING, std::string("orphans will be removed later: ") + failure.what());
   }
+  defer();
+}
+
+void Sweep::repeat() {
+  if (has_run_) defer();
+}
+
+void Sweep::defer() {
   const std::lock_guard lock(mutex_);
   if (stopping_ || owed_) return;
   if (thread_.joinable()) thread_.join();  // an earlier sweep's thread, already done

@@ -1,11 +1,13 @@
 // Removes orphaned resources for restore_done(). The node's start waits for that call, so the sweep
-// moves to the background if containerd is down or is still undoing an interrupted create.
+// moves to the background if containerd is down or is still undoing an interrupted create. It
+// is repeated after each outage of containerd, because what failed then couldn't undo its work.
 //
 // Uses at most one thread, and only while a sweep is pending. It polls once a second: containerd
 // takes longer than that to start, and no caller is waiting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
@@ -29,10 +31,13 @@ class Sweep {
   // Blocks for the sweep if it can be done now; otherwise defers it and returns. Throws
   // Failure for any other error. [any-thread]
   void run();
+  // Sweeps again in the background. Does nothing before the first run(). [any-thread]
+  void repeat();
   // Prevents further attempts. One in progress continues. [any-thread]
   void stop();
 
  private:
+  void defer();
   void keep_trying();
   // Returns true on success or permanent failure.
   bool try_once();
@@ -42,6 +47,7 @@ class Sweep {
   const std::function<void(int, std::string)> log_;
   std::mutex mutex_;
   std::condition_variable changed_;
+  std::atomic<bool> has_run_ = false;
   bool stopping_ = false;  // guarded by mutex_
   bool owed_ = false;      // guarded by mutex_; the thread runs
   std::thread thread_;     // guarded by mutex_
