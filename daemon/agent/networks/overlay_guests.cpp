@@ -6,6 +6,8 @@
 #include <boost/asio/this_coro.hpp>
 
 #include "core/model/networks.hpp"
+#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::agent {
 
@@ -15,6 +17,8 @@ namespace {
 
 // The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.
 constexpr std::chrono::milliseconds kSecondClaimDelay{200};
+// A session also ends when nothing is wrong, as when the node's description changes.
+constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
 }  // namespace
 
@@ -74,6 +78,9 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
     wake();
     const uint64_t wakes = wakes_;
     while (wakes_served_ < wakes) co_await served_.changed();
+    const auto deadline = base::mono_time() + kNextSessionWaitMax;
+    while (!outcome_ && is_temporary(outcome_.error().kind) && base::mono_time() < deadline)
+      co_await served_.changed_within(deadline - base::mono_time());
     const model::OverlayGuest* stored = stored_as(wanted_.at(key));  // it may be renamed
     if (stored && stored->address) {
       wanted_.at(key).asked = stored->address.address;
