@@ -15,6 +15,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -23,6 +25,9 @@ namespace {
 
 constexpr size_t kAttachedMax = 32;  // per container; a stalled one costs a socket's buffer
 constexpr size_t kPacketBytes = 1 + (size_t{64} << 10);
+// A process that reads to the end of its input would wait for ever if an outage swallowed that end.
+constexpr int kEndOfInputTriesMax = 120;
+constexpr std::chrono::milliseconds kEndOfInputPause{500};
 
 bool has_live_process(const Container& row) {
   return row.state == ContainerState::running || row.state == ContainerState::paused;
@@ -159,12 +164,19 @@ asio::awaitable<void> Attachments::await_process(Link& link) {
 asio::awaitable<void> Attachments::end_input(Link& link) {
   if (!link.input.is_open()) co_return;
   link.input.close();
-  if (link.exited) co_return;  // the call could reach the container's next process
-  const Status closed = co_await runtime_.attach_close_stdin(link.id);
-  // The call is cancelled if the output ends first.
-  if (!closed && closed.error().kind != ErrorKind::cancelled && !says_no_process(closed.error())) {
-    base::log_warning("agent",
-                      "the input of " + link.id + " stays open: " + closed.error().message);
+  async::Signal never(link.input.get_executor());
+  // After an exit, the call could reach the container's next process.
+  for (int tries = 1; !link.exited; ++tries) {
+    const Status closed = co_await runtime_.attach_close_stdin(link.id);
+    // The call is cancelled if the output ends first.
+    if (closed || closed.error().kind == ErrorKind::cancelled || says_no_process(closed.error()))
+      co_return;
+    if (!is_temporary(closed.error().kind) || tries == kEndOfInputTriesMax) {
+      base::log_warning("agent",
+                        "the input of " + link.id + " stays open: " + closed.error().message);
+      co_return;
+    }
+    co_await never.changed_within(kEndOfInputPause);
   }
 }
 
