@@ -84,7 +84,10 @@ std::vector<Change> Draft::changes() const {
   each_noun([&]<class T>() {
     for (const auto& [id, row] : this->own<T>()) {
       if (row) {
-        if constexpr (std::is_same_v<T, model::Service>) bring({id, row->spec_version});
+        if constexpr (std::is_same_v<T, model::Service>) {
+          bring({id, row->previous_spec_version});
+          bring({id, row->spec_version});
+        }
         if constexpr (std::is_same_v<T, model::Task>) bring({row->service, row->spec_version});
         out.emplace_back(Upsert<T>{row});
       } else if (base_.get(id)) {
