@@ -78,7 +78,7 @@ KINDS = {
     "loopback's switch off": ("echo 0 >/proc/sys/net/ipv4/conf/lo/route_localnet", "route_localnet is 0"),
     "frontends flushed": ("flush $(mesh_map frontends)", "map skep_frontends has missing"),
     "frontend stray": ("map=$(mesh_map frontends); set -- $(keys $map); "
-                       "bpftool map update $map key $1 $2 $3 $4 10 9 9 9 0 80 6 0 value $(zeros 24)", "10.9.9.9:80"),
+                       "bpftool map update $map key $1 $2 $3 $4 10 9 9 9 0 80 6 0 value $(zeros 32)", "10.9.9.9:80"),
     "pages flushed": ("flush $(mesh_map pages)", "map skep_pages"),
     "backend altered": ("map=$(mesh_map backends); "
                         "bpftool map update $map key $(keys $map | sed -n 1p) value $(zeros 32)", "map skep_backends"),
