@@ -15,7 +15,7 @@ namespace skep::cli {
 struct ProcessOptions {
   void declare(const Command& command);
   Result<Words> variables() const;  // those of the files, then the others
-  Status check_terminal() const;    // invalid if it needs one on our input, and that is none
+  Status check_terminal() const;    // invalid if it needs a terminal and our input isn't one
 
   bool interactive = false;
   bool tty = false;

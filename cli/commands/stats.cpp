@@ -1,6 +1,6 @@
 // `skep stats`: what each service uses, added up over the nodes. `docker stats` shows containers.
 //
-// The manager measures anew for each request, so the live view just asks again.
+// Each request takes a new measurement, so the live view repeats it every second.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 

@@ -15,7 +15,7 @@
 namespace skep::agent {
 namespace {
 
-// Docker's pauses before a restart. They double, and begin anew after a run of kSteadyRun.
+// Docker's pauses before a restart. They double each time. A run of kSteadyRun resets them.
 constexpr std::chrono::milliseconds kRestartDelayFirst{100};
 constexpr std::chrono::milliseconds kRestartDelayMax{60'000};
 constexpr std::chrono::seconds kSteadyRun{10};

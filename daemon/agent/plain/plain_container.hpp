@@ -7,7 +7,7 @@
 // its error is the answer. Work that no user waits for is retried by run().
 //
 // Changes take turns: each holds the container's lock, and first does what is due after an exit.
-// So whoever has seen the container exit can start or remove it at once.
+// So a client that has seen the container exit can start or remove it at once.
 //
 // Errors of all requests: not_found once it is being removed; conflict if its state forbids them; the
 // steps' and the runtime's. Runs on the loop.

@@ -37,7 +37,7 @@ class ApiServer {
   ApiServer& operator=(const ApiServer&) = delete;
 
   // Starts accepting on a listening Unix socket (socket/api_socket.hpp), which stays the caller's.
-  // Whoever can connect to it has `role`.
+  // Every client of that socket has `role`.
   Status serve(int listener, model::Role role);
   // Serves one stream until it ends or stop() is called. The caller has authenticated `principal`,
   // and limits the number of such streams.

@@ -29,7 +29,7 @@ struct TaskLine {
   model::TaskId task;
   std::string text;
   std::string details;  // from log_details()
-  model::NodeId node;   // not sent: the manager knows whom it asked
+  model::NodeId node;   // not sent: the manager fills it in
   bool operator==(const TaskLine&) const = default;
 };
 
