@@ -14,6 +14,7 @@ stop_skepd() {
 }
 start_skepd() { playground start 1 >/dev/null; }
 configure() { sed -i "s|^$1 = .*|$1 = \"$2\"|" "$node/skepd.toml"; }
+task_count() { curl -sS --max-time 60 --unix-socket "$node/skep.sock" http://skep/tasks | jq length; }
 
 proxy_pid() { docker inspect -f '{{.State.Pid}}' "$(docker ps -q -f name=proxy)"; }
 # Asks through a path in the proxy's container.
@@ -67,7 +68,8 @@ nothing_is_left_without_a_mount() {
   [[ ! -e $node/skep.sock ]] || fail "the socket outlived its last mount"
   start_skepd
   docker service rm proxy >/dev/null
-  wait_until 30 expect '' docker ps -aq
+  # `ps` isn't enough: it doesn't list the replacement's container while that is being created.
+  wait_until 30 expect 0 task_count
   stop_skepd TERM
   [[ ! -e $node/skep.sock ]] || fail "a stopped skepd left its socket"
   start_skepd
@@ -76,7 +78,6 @@ nothing_is_left_without_a_mount() {
 # Listing 20 000 tasks once held the event loop for so long that the leader was deposed. Processor time is compared,
 # since a busy machine doesn't distort it. The loop is the main thread.
 ticks() { sed 's/.*) //' "$1/stat" | awk '{ print $12 + $13 }'; }
-task_count() { curl -sS --max-time 60 --unix-socket "$node/skep.sock" http://skep/tasks | jq length; }
 lists_leave_the_loop_free() {
   local process loop all
   docker service create -qd --no-resolve-image --name many --replicas 20000 --constraint node.hostname==none \
