@@ -331,6 +331,18 @@ Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescri
   return {};
 }
 
+Status node_describes(store::Draft& draft, model::NodeId id,
+                      const model::NodeDescription& description) {
+  const store::Row<model::Node> node = draft.node(id);
+  if (!node) return no_node(id);
+  model::Node updated = *node;
+  updated.description = description;
+  if (updated.status.state == NodeState::ready) updated.status.message = description.trouble;
+  SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
+  draft.put(updated);
+  return {};
+}
+
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);

@@ -83,6 +83,9 @@ void admit_node(store::Draft& draft, model::NodeId id, model::NodeRole role,
 // counts as not reported and leaves the stored one unchanged. not_found for a removed node.
 Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescription& description,
                   std::string address, const model::NodeTrust& trust = {});
+// Records a change in the description during a session. The node's state stays as it is.
+Status node_describes(store::Draft& draft, model::NodeId id,
+                      const model::NodeDescription& description);
 // Records a change in the node's trusted roots or certificate issuer.
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust);
 // Records a new certificate's expiry, which determines how long the node is blocked if it is

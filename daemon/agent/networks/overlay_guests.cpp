@@ -17,7 +17,7 @@ namespace {
 
 // The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.
 constexpr std::chrono::milliseconds kSecondClaimDelay{200};
-// A session also ends when nothing is wrong, as when the node's description changes.
+// A session also ends when nothing is wrong, as when the node's role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
 }  // namespace

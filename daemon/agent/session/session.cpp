@@ -92,9 +92,10 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     async::Signal reopen;
     async::Signal renewal_wake;
     base::MonoTime began = base::mono_time();
-    model::NodeTrust told;        // the trust last reported to this manager
-    std::optional<Error> reason;  // why this side closed it
-    bool redial = false;          // it was closed to open a new session at the same manager
+    model::NodeTrust told;             // the trust last reported to this manager
+    model::NodeDescription described;  // the last one that this manager was sent
+    std::optional<Error> reason;       // why this side closed it
+    bool redial = false;               // it was closed to open a new session at the same manager
 
     bool open() const { return client->open(); }
     void close(const Error& why) {
@@ -136,6 +137,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> assignments(LinkPtr link);
   asio::awaitable<void> beats(LinkPtr link);
   asio::awaitable<void> statuses(LinkPtr link);
+  asio::awaitable<void> send_description(LinkPtr link);
   asio::awaitable<void> renewals(LinkPtr link);
   asio::awaitable<Status> renew(LinkPtr link);
   transport::ClientOptions client_options() const;
@@ -299,7 +301,8 @@ asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
 
 asio::awaitable<void> AgentSession::State::session_stream(LinkPtr link) {
   rpc::SessionRequest request;
-  codec::encode(options.description, request.mutable_description());
+  link->described = options.description;
+  codec::encode(link->described, request.mutable_description());
   link->told = trust();
   codec::encode(link->told, request.mutable_trust());
   std::string payload = request.SerializeAsString();
@@ -556,6 +559,10 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
 
 asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
   while (link->open()) {
+    if (link->described != options.description) {
+      co_await send_description(link);
+      continue;
+    }
     if (!queue.ready()) {
       co_await link->status_wake.changed_within(std::chrono::hours(1));
       continue;
@@ -585,6 +592,24 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     queue.failed();
     link->close(answer.error());
     if (current) current->status_wake.notify();  // a newer link may have waited for this one
+  }
+}
+
+// A new session would fail the requests that managers send to this node meanwhile. So it is only
+// opened if the leader doesn't take the description here. That session then gets the reason.
+asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
+  rpc::StatusRequest request;
+  request.set_session(link->session);
+  link->described = options.description;
+  codec::encode(link->described, request.mutable_description());
+  std::string payload = request.SerializeAsString();
+  const Result<std::string> answer =
+      co_await link->client->call(Method::status, std::move(payload), kStatusDeadline);
+  rpc::StatusReply reply;
+  if (!answer) {
+    link->close(answer.error());
+  } else if (link->open() && !(reply.ParseFromString(*answer) && reply.described())) {
+    reconnect("this node's description has changed");
   }
 }
 
@@ -648,7 +673,7 @@ void AgentSession::report(std::vector<TaskReport> reports) {
 void AgentSession::describe(model::NodeDescription description) {
   if (description == state_->options.description) return;
   state_->options.description = std::move(description);
-  state_->reconnect("this node's description has changed");
+  if (state_->current) state_->current->status_wake.notify();
 }
 
 void AgentSession::reconnect(const std::string& why) {

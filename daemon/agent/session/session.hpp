@@ -103,7 +103,7 @@ class AgentSession {
 
   // Queues the reports without waiting. The latest report for a task wins.
   void report(std::vector<TaskReport> reports);
-  // A changed description is sent by opening a new session on a new connection.
+  // Sends a changed description, without waiting. For a leader before 0.7 that takes a new session.
   void describe(model::NodeDescription description);
   // Opens a new session, which begins with the full state.
   void reconnect(const std::string& why);

@@ -247,15 +247,23 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(co_await pace(node, payload.size()));
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
+  std::optional<model::NodeDescription> description;
+  if (request.has_description()) {
+    SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));  // it writes as much
+    SKEP_CO_TRY_ASSIGN(description, read_description(request.description()));
+  }
   SKEP_CO_TRY(session_of(caller, request.session()));
   SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
                      read_reports(request, node, warnings_));
-  Queue::Request report = [this, node, reports = std::move(reports)](store::Draft& draft) {
+  Queue::Request report = [this, node, description,
+                           reports = std::move(reports)](store::Draft& draft) {
     planner::report_status(draft, node, reports, queue_.now());
-    return Status{};
+    return description ? planner::node_describes(draft, node, *description) : Status();
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(report)));
-  co_return rpc::StatusReply().SerializeAsString();
+  rpc::StatusReply reply;
+  reply.set_described(description.has_value());
+  co_return reply.SerializeAsString();
 }
 
 asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,

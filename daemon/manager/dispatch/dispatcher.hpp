@@ -43,7 +43,7 @@ class Dispatcher {
                                       transport::ItemSink& sink);
   // Renews the node's lease.
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
-  // Commits task status.
+  // Commits task status, and a changed description.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
   // Commits the node's list of plain containers on overlays, and answers with their addresses.
   asio::awaitable<Result<std::string>> guests(transport::Caller caller, std::string payload);
