@@ -129,7 +129,7 @@ class Agent::Core {
   PathProbes paths_;
   NodeEvents events_;
   ContainerTable table_;
-  Attachments attachments_{runtime_, table_};
+  Attachments attachments_{runtime_, table_, options_};
   async::Signal runtime_recovered_;
   async::Signal tasks_changed_;
   async::Signal swept_;

@@ -5,7 +5,9 @@
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/this_coro.hpp>
@@ -15,6 +17,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/plain/plain_spec.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
@@ -137,6 +141,7 @@ asio::awaitable<Status> Attachments::connect(Link& link) {
   if (!points) co_return fail(points.error());
   SKEP_CO_TRY_ASSIGN(Descriptor output, dial_output(points->output));
   if (link.with_input == WithInput::yes && !points->input.empty()) {
+    SKEP_CO_TRY(mark_input_taken(link.id));
     // For reading too, so that neither the open nor a write depends on the runtime's end.
     const int input = ::open(points->input.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
     if (input < 0) co_return fail(ErrorKind::internal, points->input + ": " + std::strerror(errno));
@@ -161,10 +166,35 @@ asio::awaitable<void> Attachments::await_process(Link& link) {
   }
 }
 
+std::string Attachments::input_mark(const std::string& id) const {
+  return container_files_folder(options_, id) + "/input-taken";
+}
+
+Status Attachments::mark_input_taken(const std::string& id) const {
+  const std::shared_ptr<const Container> row = table_.get(id);
+  if (!row || !row->plain || !row->plain->spec.stdin_once || row->spec.tty) return {};
+  const std::string path = input_mark(id);
+  const Descriptor mark(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+  if (mark.get() < 0) return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
+  return {};
+}
+
+asio::awaitable<void> Attachments::end_abandoned_input(std::string id) {
+  if (::access(input_mark(id).c_str(), F_OK) != 0) co_return;
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  const auto link = std::make_shared<Link>(loop, std::move(id), WithInput::yes);
+  links_.push_back(link);  // so that it learns of the exit
+  co_await send_end_of_input(*link);
+}
+
 asio::awaitable<void> Attachments::end_input(Link& link) {
   if (!link.input.is_open()) co_return;
   link.input.close();
-  async::Signal never(link.input.get_executor());
+  co_await send_end_of_input(link);
+}
+
+asio::awaitable<void> Attachments::send_end_of_input(const Link& link) {
+  async::Signal never(co_await asio::this_coro::executor);
   // After an exit, the call could reach the container's next process.
   for (int tries = 1; !link.exited; ++tries) {
     const Status closed = co_await runtime_.attach_close_stdin(link.id);
@@ -194,6 +224,8 @@ asio::awaitable<Status> Attachments::resize(std::string id, uint16_t rows, uint1
 
 asio::awaitable<void> Attachments::before_start(std::string id) {
   const std::vector<std::shared_ptr<Link>> links = links_of(id);
+  const auto has_input = [](const auto& link) { return link->input.is_open() && !link->exited; };
+  if (std::ranges::none_of(links, has_input)) ::unlink(input_mark(id).c_str());  // an earlier run's
   for (const std::shared_ptr<Link>& link : links) {
     if (link->output.is_open() || link->exited) continue;
     const Status connected = co_await connect(*link);

@@ -4,6 +4,9 @@
 // waits here, and the controller has it connected after the runtime has created the process and
 // before it starts. Each client has its own socket to the runtime, and nothing is buffered here.
 //
+// With StdinOnce a process's input ends with its client, and no client outlives skepd. So a file in
+// the container's folder tells the next skepd that a client had the input.
+//
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -16,14 +19,15 @@
 
 #include "daemon/agent/containers/container_access.hpp"
 #include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
 
 class Attachments {
  public:
-  Attachments(drivers::RuntimeDriver& runtime, ContainerTable& table)
-      : runtime_(runtime), table_(table) {}
+  Attachments(drivers::RuntimeDriver& runtime, ContainerTable& table, const AgentOptions& options)
+      : runtime_(runtime), table_(table), options_(options) {}
 
   // As in ContainerAccess. The streams may be destroyed after this object, but not used.
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id, WithInput input);
@@ -33,6 +37,8 @@ class Attachments {
   asio::awaitable<void> before_start(std::string id);
   // Has the runtime send each client the rest of the output, and then its end.
   void note_exit(const std::string& id);
+  // For an adopted process: ends its input, if that had to end with a client of the last skepd.
+  asio::awaitable<void> end_abandoned_input(std::string id);
 
  private:
   struct Link;
@@ -41,10 +47,14 @@ class Attachments {
   asio::awaitable<Status> connect(Link& link);
   asio::awaitable<void> await_process(Link& link);  // until it is connected, or never will be
   asio::awaitable<void> end_input(Link& link);
+  asio::awaitable<void> send_end_of_input(const Link& link);
+  Status mark_input_taken(const std::string& id) const;
+  std::string input_mark(const std::string& id) const;
   std::vector<std::shared_ptr<Link>> links_of(const std::string& id);
 
   drivers::RuntimeDriver& runtime_;
   ContainerTable& table_;
+  const AgentOptions& options_;
   std::vector<std::weak_ptr<Link>> links_;
   std::map<std::string, std::pair<uint16_t, uint16_t>> sizes_;  // rows and columns, for a start
 };

@@ -105,6 +105,7 @@ void PlainContainer::adopt() {
   if (own.stage == PlainStage::idle && own.spec.auto_remove) own.stage = PlainStage::removing;
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
+  if (has_process()) node_.background.start(node_.attachments.end_abandoned_input(own.id));
 }
 
 asio::awaitable<void> PlainContainer::run() {
