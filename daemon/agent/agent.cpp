@@ -494,8 +494,9 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
       ids.insert(access_->holders().begin(), access_->holders().end());
       return ids;
     };
-    if (strays_) co_await volumes_->sweep(std::move(existing));
-    co_await swept_.changed_within(options_.sweep_period);
+    bool complete = true;
+    if (strays_) complete = co_await volumes_->sweep(std::move(existing));
+    co_await swept_.changed_within(complete ? options_.sweep_period : options_.retry_max);
   }
 }
 

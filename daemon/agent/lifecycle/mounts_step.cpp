@@ -84,10 +84,20 @@ class MountsStep final : public ContainerStep {
     SKEP_CO_TRY(co_await volumes.release(container_.config.id));
     for (const std::string& name : container_.config.own_volumes) {
       const Status gone = co_await volumes.remove(name, /*force=*/false);
-      const ErrorKind kind = gone ? ErrorKind::not_found : gone.error().kind;
-      if (kind != ErrorKind::not_found && kind != ErrorKind::conflict) co_return gone;
+      if (gone || gone.error().kind == ErrorKind::not_found) continue;
+      if (gone.error().kind != ErrorKind::conflict || !is_used_for_long(name)) co_return gone;
     }
     co_return Status();
+  }
+
+  // As in Docker, a volume stays if another container or its driver needs it. Any other holder soon
+  // lets go: it is a copy in progress, or what a crash left of one.
+  bool is_used_for_long(const std::string& name) const {
+    const Result<Volume> volume = container_.node.volumes.find(name);
+    return !volume || volume->holders.empty() ||
+           std::ranges::any_of(volume->holders, [this](const std::string& id) {
+             return id != container_.config.id && container_.node.owned.contains(id);
+           });
   }
 
   // `inspect` goes on showing Docker's paths, by which programs recognise these binds.

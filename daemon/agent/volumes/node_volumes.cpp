@@ -406,6 +406,9 @@ asio::awaitable<Status> NodeVolumes::unmount(std::string container) {
 }
 
 asio::awaitable<Status> NodeVolumes::release(std::string container) {
+  // Otherwise the restore would make it a holder again, and nobody would release that hold.
+  if (!restore_begun_) released_early_.insert(container);
+  for (auto& [name, holders] : found_) holders.erase(container);
   return release_holds(std::move(container), Hold::release);
 }
 

@@ -72,7 +72,7 @@ class NodeVolumes final : public Volumes {
   Status load();
   // Restores every driver's volumes in the background, retrying until that succeeds, and again
   // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
-  // Call once, after load().
+  // One that was released since load() doesn't count. Call once, after load().
   void begin_restore(VolumeHolders found);
   // Adds a driver and restores it like the others. Call after load().
   void add_driver(NamedVolumeDriver driver);
@@ -104,8 +104,9 @@ class NodeVolumes final : public Volumes {
 
   // Completes unfinished operations.
   boost::asio::awaitable<void> settle();
-  // Releases volumes held by containers that `existing` doesn't return.
-  boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> existing);
+  // Releases volumes held by containers that `existing` doesn't return. Returns false if it skipped
+  // a volume that was busy.
+  boost::asio::awaitable<bool> sweep(std::function<std::set<std::string>()> existing);
 
   // The name of a mount's volume: its source, or else a name derived from the container and the
   // target.
@@ -195,7 +196,8 @@ class NodeVolumes final : public Volumes {
   // (volume, container) pairs of holders that haven't received the volume yet, so no event has been
   // published.
   std::set<std::pair<std::string, std::string>> arriving_;
-  VolumeHolders found_;  // of volumes not yet adopted
+  VolumeHolders found_;                   // of volumes not yet adopted
+  std::set<std::string> released_early_;  // containers, before begin_restore()
   bool restore_begun_ = false;
 };
 

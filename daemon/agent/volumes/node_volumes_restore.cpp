@@ -28,7 +28,8 @@ constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endl
 void NodeVolumes::begin_restore(VolumeHolders found) {
   restore_begun_ = true;
   found_ = std::move(found);
-  for (const auto& [name, holders] : found_) {
+  for (auto& [name, holders] : found_) {
+    for (const std::string& container : released_early_) holders.erase(container);
     const auto at = rows_.find(name);
     if (at == rows_.end()) continue;
     StoredVolume row = at->second;
@@ -227,7 +228,7 @@ asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
   co_return co_await destroy(name, *owner, /*force=*/false);
 }
 
-asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
+asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
   const auto gone_from = [](const StoredVolume& row, const std::set<std::string>& kept) {
     std::set<std::string> gone = users(row);
     if (!row.owner.empty()) gone.insert(row.owner);
@@ -239,9 +240,13 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
   for (const auto& [name, row] : rows_) {
     if (!gone_from(row, kept).empty()) names.push_back(name);
   }
+  bool complete = true;
   for (const std::string& name : names) {
     // As in settle(). The row still lists the stale holder, so the next sweep checks it again.
-    if (locks_.is_held(name)) continue;
+    if (locks_.is_held(name)) {
+      complete = false;
+      continue;
+    }
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     const auto at = rows_.find(name);
     if (at == rows_.end()) continue;
@@ -254,6 +259,7 @@ asio::awaitable<void> NodeVolumes::sweep(std::function<std::set<std::string>()> 
       if (!left) base::log_warning("agent", left.error().message);
     }
   }
+  co_return complete;
 }
 
 }  // namespace skep::agent
