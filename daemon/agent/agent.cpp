@@ -135,6 +135,7 @@ class Agent::Core {
   async::Signal swept_;
   async::Signal flush_asked_;
   bool flush_due_ = false;
+  bool sweep_due_ = false;  // the runtime has recovered since the last sweep began
   std::optional<TaskNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
@@ -423,7 +424,9 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   }
   runtime_status_.trouble = trouble;
   if (!health.version.empty()) runtime_status_.version = name + " " + health.version;
-  if (health.healthy) runtime_recovered_.notify();
+  if (!health.healthy) return;
+  sweep_due_ = true;
+  runtime_recovered_.notify();
 }
 
 asio::awaitable<void> Agent::Core::follow_health() {
@@ -440,11 +443,12 @@ asio::awaitable<void> Agent::Core::follow_health() {
 
 asio::awaitable<void> Agent::Core::sweep_forever() {
   while (true) {
+    sweep_due_ = false;
     co_await sweep();
     co_await images_->recount();
     co_await checkpoint_database();
     // Also wake when the runtime recovers, to check what it could not list before.
-    co_await runtime_recovered_.changed_within(options_.sweep_period);
+    if (!sweep_due_) co_await runtime_recovered_.changed_within(options_.sweep_period);
   }
 }
 

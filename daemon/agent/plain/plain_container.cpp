@@ -258,6 +258,8 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
 }
 
 void PlainContainer::note_endpoints() {
+  // Its network is being released. If it is being removed too, a write would bring its files back.
+  if (!has_process()) return;
   const model::TaskSpec& spec = record().spec.task;
   const std::string address = own_address(spec, stored_.container.endpoints);
   stored_.container.endpoints = node_.networks.endpoints_of(sandbox_of(record().id));
