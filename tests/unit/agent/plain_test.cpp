@@ -1,8 +1,14 @@
 // Tests the life of plain containers: restart rules, removal, names, and restarts of the agent.
 // SPDX-License-Identifier: Apache-2.0
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+
 #include <catch2/catch.hpp>
 
+#include "daemon/agent/networks/overlay_guests.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
+#include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {
@@ -50,6 +56,40 @@ struct PlainWorld : World {
     start_agent();
     agent->assign_nothing();
   }
+  // Its owners run before the runtime has listed the containers, and so before the volumes' restore.
+  void start_agent_with_late_list() {
+    runtime.list_hangs = true;
+    start_agent();
+    loop.restart();
+    loop.poll();
+    runtime.list_hangs = false;
+    runtime.changed.notify();
+  }
+};
+
+// Its containers have an input, as with `docker run -i`.
+struct PipedWorld : PlainWorld {
+  PipedWorld() {
+    runtime.attach_points.output = folder + "/output";
+    runtime.attach_points.input = folder + "/input";
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    runtime.attach_points.output.copy(address.sun_path, sizeof address.sun_path - 1);
+    REQUIRE(bind(output.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0);
+    REQUIRE(listen(output.get(), 8) == 0);
+    REQUIRE(mkfifo(runtime.attach_points.input.c_str(), 0600) == 0);
+  }
+  std::string piped(bool stdin_once) {
+    PlainRequest asked = request();
+    asked.spec.task.container.stdin_open = true;
+    asked.spec.stdin_once = stdin_once;
+    return started(asked);
+  }
+  std::unique_ptr<ExecStreams> attach(const std::string& which) {
+    return run(agent->resources().access.attach(which, WithInput::yes)).value();
+  }
+
+  const Descriptor output{socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0)};
 };
 
 TEST_CASE("a plain container has a network only while it runs, and starts again") {
@@ -131,6 +171,104 @@ TEST_CASE("a new agent removes a container with auto-remove that was never start
   world.restart_agent();
   REQUIRE(world.until([&] { return !world.row(id); }));
   CHECK(world.runtime.containers.empty());
+}
+
+// The restore once made the container a holder again, so that its volume counted as in use.
+TEST_CASE("a new agent removes the anonymous volume that a container had just released") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.spec.auto_remove = true;
+  asked.volumes = {"/data"};
+  model::Mount& later = asked.spec.task.container.mounts.emplace_back();
+  later.type = model::MountType::volume;
+  later.source = "released-later";
+  later.target = "/named";
+  later.volume = model::VolumeOptions();
+  later.volume->driver = model::VolumeDriverConfig{"nfs", {}};
+  const std::string id = world.started(asked);
+  world.nfs.hangs_before = {"unpublish"};
+  world.runtime.end(id, 0);
+  REQUIRE(world.until([&] { return world.nfs.calls.back().starts_with("unpublish"); }));
+  world.stop_agent();
+  world.nfs.hangs_before.clear();
+  world.start_agent_with_late_list();
+  REQUIRE(world.until([&] { return !world.row(id); }));
+  CHECK(world.local.volumes.empty());
+  CHECK(world.agent->resources().volumes.find("released-later").value().holders.empty());
+}
+
+TEST_CASE("a copy that a crash interrupted doesn't keep an anonymous volume") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.spec.auto_remove = true;
+  asked.volumes = {"/data"};
+  const std::string id = world.create(asked).value().id;
+  world.stop_agent();
+  {
+    const auto db = AgentDb::open(world.folder + "/data/agent.db").value();
+    StoredVolume volume = db->volumes().value().at(0);
+    volume.holders.insert("copy");
+    REQUIRE(db->put(volume));
+  }
+  world.start_agent_with_late_list();
+  REQUIRE(world.until([&] { return !world.row(id); }));
+  CHECK(world.local.volumes.empty());
+}
+
+TEST_CASE("an anonymous volume that another container uses outlives its own") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.volumes = {"/data"};
+  const std::string id = world.create(asked).value().id;
+  asked.spec.task.container.mounts = world.row(id)->plain->spec.task.container.mounts;
+  REQUIRE(world.create(asked));
+  CHECK(world.remove(id, {.volumes = true}));
+  CHECK(world.local.volumes.size() == 1);
+}
+
+TEST_CASE("a new agent ends an input that had to end with its client, and no other") {
+  PipedWorld world;
+  const std::string attached = world.piped(/*stdin_once=*/true);
+  const std::string started_again = world.piped(/*stdin_once=*/true);
+  const std::string for_many = world.piped(/*stdin_once=*/false);
+  world.piped(/*stdin_once=*/true);
+  for (const std::string& id : {attached, started_again, for_many}) world.attach(id);
+  REQUIRE(world.run(world.owner(started_again).restart({})));
+  world.restart_agent();
+  REQUIRE(world.until([&] { return !world.runtime.closed_inputs.empty(); }));
+  CHECK(world.runtime.closed_inputs == std::set<std::string>{attached});
+}
+
+TEST_CASE("the end of a client's input reaches a runtime that couldn't take it at first") {
+  PipedWorld world;
+  const std::string id = world.piped(/*stdin_once=*/true);
+  const std::unique_ptr<ExecStreams> client = world.attach(id);
+  world.runtime.busy["close_stdin"] = 1;
+  world.run(client->close_input());
+  CHECK(world.runtime.closed_inputs.contains(id));
+}
+
+TEST_CASE("a request for an overlay address waits for the next session") {
+  World world;
+  const model::Cidr granted = model::Cidr::parse("10.0.1.7/24").value();
+  int sessions_missing = 3;
+  AgentOptions options;
+  options.retry_max = std::chrono::milliseconds(5);
+  options.set_guests =
+      [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
+    if (sessions_missing-- > 0) co_return fail(ErrorKind::unavailable, "no session");
+    wanted.at(0).address = granted;
+    co_return wanted;
+  };
+  OverlayGuests guests(world.loop.get_executor(), options, [] {});
+  async::CoroutineGroup background(world.loop.get_executor());
+  background.start(guests.run());
+  model::OverlayGuest guest;
+  guest.container = "one";
+  guest.names = {"one"};
+  CHECK(world.run(guests.claim(guest)).value_or(model::Cidr()).str() == granted.str());
+  background.cancel();
+  world.run(background.done());
 }
 
 TEST_CASE("a plain container's anonymous volume is removed only on request") {

@@ -137,7 +137,18 @@ Reply<drivers::ContainerState> FakeRuntime::inspect(std::string id) {
   co_return state_of(id);
 }
 
+Reply<drivers::AttachPoints> FakeRuntime::attach_open(std::string) {
+  co_return attach_points;
+}
+
+Reply<void> FakeRuntime::attach_close_stdin(std::string id) {
+  SKEP_CO_TRY(hindered("close_stdin"));
+  closed_inputs.insert(id);
+  co_return Status();
+}
+
 Reply<std::vector<drivers::ContainerState>> FakeRuntime::list() {
+  while (list_hangs) co_await changed.changed();
   if (away) co_return fail(away_error());
   std::vector<drivers::ContainerState> all;
   for (const auto& [id, made] : containers) all.push_back(state_of(id));

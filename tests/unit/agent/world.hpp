@@ -53,6 +53,8 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Reply<int64_t> exec_start(std::string id, std::string exec_id) override;
   Reply<int64_t> exec_wait(std::string id, std::string exec_id) override;
   Reply<void> exec_kill(std::string id, std::string exec_id) override;
+  Reply<drivers::AttachPoints> attach_open(std::string id) override;
+  Reply<void> attach_close_stdin(std::string id) override;
   Reply<void> restore_from(drivers::RestoreSource from) override;
   void forget_source() override { source = nullptr; }
   Reply<void> restore_done(std::vector<std::string> ids) override;
@@ -77,8 +79,11 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   int exec_starts = 0;
   std::set<std::string> hung_execs;
   bool stop_hangs = false;
-  int exec_waits_lost = 0;        // waits lost with the driver before one succeeds
-  drivers::RestoreSource source;  // as registered; empty once unregistered
+  bool list_hangs = false;
+  drivers::AttachPoints attach_points;  // of every container; the test makes them
+  std::set<std::string> closed_inputs;  // container ids
+  int exec_waits_lost = 0;              // waits lost with the driver before one succeeds
+  drivers::RestoreSource source;        // as registered; empty once unregistered
   int starts = 0;
   int pulls = 0;
   int restores_done = 0;

@@ -1,7 +1,8 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and volume population.
 # Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp user_test.cpp
+add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp
+  sweep_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_common.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
@@ -11,6 +12,7 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp_default.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/strays.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/sweep.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
