@@ -204,6 +204,8 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   keep_template(before->task, after);
+  // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
+  SKEP_CO_TRY(model::apply_host_labels(after.labels, after.task.container));
   settle_spec(after, before.get(), cluster->spec, warnings);
   manager::UpdateService update{service->id, version, std::move(after)};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
