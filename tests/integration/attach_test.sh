@@ -34,6 +34,7 @@ ln -s sub/ü "$scratch/in/link"
 quiet create --name box --stop-timeout 0 -v kept:/data -v kept:/frozen:ro $image sleep 600
 for place in /data /tmp; do quiet cp "$scratch/in" box:$place; done
 expect_match 'Read-only file system' docker cp "$scratch/in" box:/frozen
+expect_match 'it is a mount point' docker cp "$scratch/in/sub/ü" box:/etc/hosts
 quiet start box
 expect $'text\ntext' docker exec box cat /data/in/link /tmp/in/link
 for step in stop start; do

@@ -24,6 +24,7 @@ namespace skep::copy {
 namespace {
 
 constexpr int kResolveAttempts = 1000;  // a rename or mount anywhere on the node can spoil one
+constexpr int kMessageQueueMagic = 0x19800202;  // of /dev/mqueue; no header has it
 
 Descriptor open_within(int folder, const fs::path& path, int flags, uint64_t rule) {
   open_how how{};
@@ -79,7 +80,7 @@ Failure failed(const std::string& what) {
   skep_status code = SKEP_E_INTERNAL;
   if (errno == ENOSPC || errno == EDQUOT) code = SKEP_E_EXHAUSTED;
   for (const int users :
-       {ENOENT, EROFS, EBUSY, ENOTDIR, EISDIR, ENOTEMPTY, ELOOP, ENAMETOOLONG, EXDEV}) {
+       {ENOENT, EROFS, EBUSY, ENOTDIR, EISDIR, ENOTEMPTY, ELOOP, ENAMETOOLONG, EXDEV, EFBIG}) {
     if (errno == users) code = SKEP_E_INVALID;
   }
   return Failure(code, what + ": " + std::strerror(errno));
@@ -187,8 +188,8 @@ bool Root::stores(const Descriptor& file) const {
   struct stat about {};
   must(fstatfs(file.get(), &system), "statfs");
   must(fstat(file.get(), &about), "stat");
-  for (const long kernels :
-       {PROC_SUPER_MAGIC, SYSFS_MAGIC, CGROUP_SUPER_MAGIC, CGROUP2_SUPER_MAGIC}) {
+  for (const long kernels : {PROC_SUPER_MAGIC, SYSFS_MAGIC, CGROUP_SUPER_MAGIC, CGROUP2_SUPER_MAGIC,
+                             DEVPTS_SUPER_MAGIC, kMessageQueueMagic}) {
     if (system.f_type == kernels) return false;
   }
   return std::ranges::count(placeholders_, about.st_dev) == 0;

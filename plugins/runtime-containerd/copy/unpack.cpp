@@ -11,7 +11,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <cstdio>
+#include <cstring>
 #include <memory>
 
 #include "runtime-containerd/copy/copy.hpp"
@@ -71,6 +73,9 @@ class Unpacker {
 
   // Where a name of the archive belongs.
   fs::path place_of(const char* name) const {
+    if (name && std::strlen(name) >= PATH_MAX) {
+      throw Failure(SKEP_E_INVALID, "bad archive: a name has more than 4095 bytes");
+    }
     fs::path place = folder_;
     for (const fs::path& part : fs::path(name ? name : "").relative_path().lexically_normal()) {
       if (part == "..") {
@@ -90,9 +95,15 @@ class Unpacker {
     const Descriptor parent = root_.make_folders(path.parent_path());
     if (!root_.stores(parent)) throw Failure(SKEP_E_INVALID, path.string() + " can't be written");
     const std::string name = path.filename().string();
-    struct stat old {};
-    if (fstatat(parent.get(), name.c_str(), &old, AT_SYMLINK_NOFOLLOW) == 0 &&
-        S_ISDIR(old.st_mode) != is_folder) {
+    struct statx old {};
+    const bool exists =
+        statx(parent.get(), name.c_str(), AT_SYMLINK_NOFOLLOW, STATX_TYPE, &old) == 0;
+    const bool differs = exists && S_ISDIR(old.stx_mode) != is_folder;
+    // The kernel protects only the mount points of our own namespace. It would unmount this one.
+    if (exists && (old.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 && (differs || !is_folder)) {
+      throw Failure(SKEP_E_INVALID, "cannot overwrite " + path.string() + ": it is a mount point");
+    }
+    if (differs) {
       if (job_.value("keep_kinds", false)) {
         throw Failure(SKEP_E_INVALID,
                       "cannot overwrite " + path.string() + ": only one of the two is a directory");
@@ -112,6 +123,7 @@ class Unpacker {
     const Descriptor folder(must(
         openat(parent, path.filename().c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
         path));
+    if (!root_.stores(folder)) return;  // the owner and mode of /sys are the whole node's
     set_owner_and_mode(entry, folder, path);
     folder_times_.emplace_back(path, time_of(entry));  // its entries would change it
   }
