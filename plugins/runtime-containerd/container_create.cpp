@@ -380,7 +380,8 @@ void Containers::create_task(Draft& draft) {
     throw_if_failed(status);
   }
   const std::string text = useful_part(status.message);
-  if (says_missing_program(text) || says_not_executable(text)) throw Failure(SKEP_E_INVALID, text);
+  if (says_missing_program(text) || says_not_executable(text) || says_bad_setting(text))
+    throw Failure(SKEP_E_INVALID, text);
   throw Failure(SKEP_E_INTERNAL, text);
 }
 

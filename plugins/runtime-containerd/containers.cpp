@@ -357,7 +357,10 @@ json Containers::update(const json& request) {
   change.mutable_resources()->set_type_url(
       "types.containerd.io/opencontainers/runtime-spec/1/LinuxResources");
   change.mutable_resources()->set_value(limits.dump());
-  rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/Update", change);
+  const RpcStatus status =
+      rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Update", change).status();
+  if (says_bad_setting(status.message)) throw Failure(SKEP_E_INVALID, useful_part(status.message));
+  throw_if_failed(status);
   return json::object();
 }
 

@@ -172,7 +172,7 @@ json Execs::start(const json& request) {
                                       [](RpcStatus, tasks::DeleteResponse&) {});
     const std::string text = useful_part(status.message);
     if (says_missing_program(text)) throw Failure(SKEP_E_NOTFOUND, text);
-    if (says_not_executable(text)) throw Failure(SKEP_E_INVALID, text);
+    if (says_not_executable(text) || says_bad_setting(text)) throw Failure(SKEP_E_INVALID, text);
     throw_if_failed({status.code, text});
   }
   {

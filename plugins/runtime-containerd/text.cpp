@@ -162,6 +162,17 @@ bool says_not_executable(std::string_view text) {
          contains(text, "chdir to cwd");
 }
 
+bool says_bad_setting(std::string_view text) {
+  for (const char* words :
+       {"is not in a separate kernel namespace", "open /proc/sys/", "write /proc/sys/",
+        "wrong rlimit value", "error setting rlimit", "uids and gids must be in range",
+        "cannot be mounted because it is", "not a directory"}) {
+    if (contains(text, words)) return true;
+  }
+  return contains(text, "failed to write \"") &&  // to a cgroup's file
+         (contains(text, "invalid argument") || contains(text, "numerical result out of range"));
+}
+
 bool mentions_leftovers(std::string_view text) {
   return (contains(text, "mkdir ") && text.ends_with("file exists")) ||
          contains(text, "container with given ID already exists");

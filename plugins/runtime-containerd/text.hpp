@@ -34,6 +34,8 @@ std::string useful_part(std::string_view runtime_error);
 // True when the text says that a program does not exist, or can't be executed.
 bool says_missing_program(std::string_view runtime_error);
 bool says_not_executable(std::string_view runtime_error);
+// True when the text says that runc or the kernel refuses one of the container's settings.
+bool says_bad_setting(std::string_view runtime_error);
 // True when the text says that an earlier task's folder or container of the same id is in the way.
 bool mentions_leftovers(std::string_view runtime_error);
 

@@ -48,7 +48,18 @@ def hostile_archives():
     put(400, "bad archive", b"no archive" * 200)
     put(200, "", archive(("door", tarfile.SYMTYPE, "../../../.."), ("door/inside", tarfile.REGTYPE, "here")))
     put(400, "bad archive", archive(("door/inside", tarfile.REGTYPE, "x" * 5000))[:3000])
+    put(400, "4095 bytes", archive(("a/" * 200000, tarfile.REGTYPE, "x")))
+    put(400, "can't be written", archive(("door/dev/pts/file", tarfile.REGTYPE, "x")))
+    for name in ("etc/hosts", "frozen", "sys"):  # these were unmounted
+        put(400, "mount point", archive(("door/" + name, tarfile.REGTYPE, "x")))
     assert docker("exec", "box", "sh", "-c", "cat /inside; ls -A / | grep skep-copy || true") == "here"
+
+
+def refused_settings():
+    """What only runc or the kernel refuses is the client's error too."""
+    assert send("POST", "box/update", '{"CpusetCpus": "99999"}').status == 400
+    name = docker("create", "--rm", "--sysctl", "net.no_such=1", sys.argv[2], "true")
+    assert send("POST", name + "/start").status == 400
 
 
 def hostile_container():
@@ -81,5 +92,6 @@ def stalled_reader():
 
 
 hostile_archives()
+refused_settings()
 stalled_reader()
 hostile_container()
