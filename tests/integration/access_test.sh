@@ -48,8 +48,14 @@ wait_until 30 container web
 web=$(container web)
 # The end of the input is not the end of the connection.
 expect 'hush in' as bob exec -i "$web" sh -c 'read -r line; cat; sleep 0.5; echo "$PASSWORD $line"' <<<in
-expect_match "\[audit\] user:bob POST 201 /services/create $(at 1 service inspect -f '{{.ID}}' web)" cat "$work/../skepd.log"
+expect_match "[0-9]\] \[info\] \[audit\] user:bob POST 201 /services/create $(at 1 service inspect -f '{{.ID}}' web)" cat "$work/../skepd.log"
 expect_match "\[audit\] user:bob runs in $web.*\"sh\"" cat "$work/../skepd.log"
+# No value of the query hides another, or poses as a field.
+curl_as_bob=(ip netns exec skep-net curl -sSk --cert "$work/b/cert.pem" --key "$work/b/key.pem")
+mkdir "$work/b" && tar -C "$work/b" --strip-components 2 -xf "$work/bob" tls/docker
+"${curl_as_bob[@]}" -X PUT "https://$first:2376/containers/$web/archive?path=/tmp&force=+tag=$(printf %040000d 0)"
+expect_match "user:bob PUT 200 /containers/$web/archive force=%20tag=0+ path=/tmp$" cat "$work/../skepd.log"
+expect_match "user:bob copies to $web.* /tmp$" cat "$work/../skepd.log"
 
 echo "== ssh"
 cat >"$work/ssh" <<SSH

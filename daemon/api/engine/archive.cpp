@@ -52,7 +52,11 @@ asio::awaitable<Status> run_copy(Context& context, const Request& request, Excha
   if (wanted.path.empty() || wanted.path.size() > kCopiedPathMax) {
     co_return fail(ErrorKind::invalid, "query path: a path of 1 to 4095 bytes is needed");
   }
-  if (wanted.sink) audit(request, "copies from " + container->id + " " + wanted.path);
+  // The request's own line comes at its end, which the client can put off.
+  if (wanted.sink || wanted.source) {
+    audit(request,
+          (wanted.sink ? "copies from " : "copies to ") + container->id + " " + wanted.path);
+  }
   Status outcome = fail(ErrorKind::cancelled, "the client has left");
   co_await exchange.until_gone(copy_into(outcome, context, container->id, std::move(wanted)));
   co_return outcome;

@@ -15,11 +15,13 @@
 namespace skep::api {
 namespace {
 
-constexpr size_t kAuditBytesMax = 4096;
+constexpr size_t kAuditBytesMax = 32 * 1024;  // journald splits a line at 48 KiB
+// Of a query's value, so that no value pushes another off the line. Only a path can be longer.
+constexpr size_t kAuditedValueMax = 256;
 constexpr const char* kAuditedQueries[] = {
     "force",
     "fromImage",
-    "path",
+    "name",
     "role",
     "rollback",
     "signal",
@@ -27,6 +29,7 @@ constexpr const char* kAuditedQueries[] = {
     "rotateWorkerToken",
     "rotateManagerToken",
     "rotateManagerUnlockKey",
+    "path",
 };
 
 struct Version {
@@ -169,24 +172,36 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
   }
 }
 
-// "POST 200 /services/web/update rollback=previous", and for a new object its id. Bodies can hold
-// secrets, and so can the query, into which dockerode copies the body.
+// " NAME=VALUE", or nothing. With its spaces escaped, a value can't pose as further fields.
+std::string audit_field(std::string_view name, std::string_view value) {
+  if (value.empty()) return "";
+  std::string text = fmt::format(" {}=", name);
+  for (const char c : name == "path" ? value : value.substr(0, kAuditedValueMax)) {
+    text += c == ' ' ? "%20" : c == '%' ? "%25" : std::string(1, c);
+  }
+  return text;
+}
+
+// " ID" of the object that a request has created, or nothing.
+std::string created_id(const Response& response) {
+  if (response.status != 201) return "";
+  const nlohmann::json made = nlohmann::json::parse(response.body, nullptr, false);
+  for (const char* key : {"ID", "Id", "Name"}) {
+    const auto found = made.find(key);
+    if (found != made.end() && found->is_string()) return " " + found->get<std::string>();
+  }
+  return "";
+}
+
+// "POST 200 /services/web/update rollback=previous". Bodies can hold secrets, and so can the query,
+// into which dockerode copies the body.
 std::string audit_text(const Request& request, const Response& response) {
   std::string text = request.method + " " +
                      (response.already_sent ? "stream" : std::to_string(response.status)) + " ";
   // Without repeated slashes, which could push the object's name beyond the end of the line.
   for (const std::string_view segment : split(request.path)) text += "/" + std::string(segment);
-  if (!request.node.empty()) text += " node=" + request.node;
-  for (const char* name : kAuditedQueries) {
-    const std::string_view value = request.query_value(name);
-    if (!value.empty()) text += fmt::format(" {}={}", name, value);
-  }
-  if (response.status != 201) return text;
-  const nlohmann::json made = nlohmann::json::parse(response.body, nullptr, false);
-  for (const char* key : {"ID", "Id", "Name"}) {
-    const auto found = made.find(key);
-    if (found != made.end() && found->is_string()) return text + " " + found->get<std::string>();
-  }
+  text += created_id(response) + audit_field("node", request.node);
+  for (const char* name : kAuditedQueries) text += audit_field(name, request.query_value(name));
   return text;
 }
 
