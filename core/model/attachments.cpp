@@ -12,6 +12,7 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kInterfaceNameBytesMax = 15;  // the kernel's limit
+constexpr size_t kLinksBytesMax = 16 << 10;    // the resolver gets them in one message
 constexpr std::string_view kPlainCharacters =
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
 
@@ -123,11 +124,25 @@ bool is_confined(const TaskSpec& task) {
   return !task.networks.empty() && std::ranges::all_of(task.networks, &NetworkAttachment::internal);
 }
 
+std::vector<std::string> links_of(const NetworkAttachment& network) {
+  const auto list = network.options.find(kLinksOption);
+  if (list == network.options.end()) return {};
+  return parts_between(list->second, ',');
+}
+
 Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
   TaskSpec next;
   next.networks = networks;
   if (joins(next, kHostNetwork) || added.target == kHostNetwork)
     return fail(ErrorKind::invalid, "the network host can't be combined with another, or changed");
+  if (const auto links = added.options.find(kLinksOption); links != added.options.end()) {
+    if (added.target == kBridgeNetwork) {
+      return fail(ErrorKind::unimplemented,
+                  "not implemented yet: Links on the network bridge; use a network of your own");
+    }
+    if (links->second.size() > kLinksBytesMax)
+      return fail(ErrorKind::invalid, "Links: more than 16 KiB on one network");
+  }
   if (next.networks.empty()) next.networks.push_back({kBridgeNetwork});
   std::erase_if(next.networks, [&](const NetworkAttachment& one) {
     return one.target == kNoNetwork || one.target == added.target;
@@ -143,7 +158,9 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
     added.options[kInterfaceNameOption] = "eth" + std::to_string(number);
   }
   next.networks.push_back(std::move(added));
-  if (const Status valid = validate_attachments(next.networks); !valid) {
+  std::vector<NetworkAttachment> as_service = next.networks;
+  for (NetworkAttachment& one : as_service) one.options.erase(kLinksOption);
+  if (const Status valid = validate_attachments(as_service); !valid) {
     const std::string& text = valid.error().message;  // without the field of a service
     return fail(valid.error().kind, text.substr(text.find(": ") + 2));
   }

@@ -43,7 +43,13 @@ bool is_confined(const TaskSpec& task);
 // The interface on the node's bridge while that isn't among the container's networks, or eth0 is taken.
 inline constexpr const char* kGatewayInterface = "gw0";
 
-// Adds a network, or replaces the settings for it. Errors: invalid; then `networks` is unchanged.
+// The option that holds `--link`: "NAME:ALIAS,NAME:ALIAS". Only this container knows these aliases.
+inline constexpr const char* kLinksOption = "skep.links";
+// Each is "NAME:ALIAS".
+std::vector<std::string> links_of(const NetworkAttachment& network);
+
+// Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
+// node's bridge. Then `networks` is unchanged.
 Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
 // Returns whether the container was on it.
 bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target);

@@ -8,6 +8,7 @@
 #include <cctype>
 #include <string>
 
+#include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/generic_resources.hpp"
@@ -370,7 +371,9 @@ Status validate_container_spec(const ContainerSpec& container) {
 Status validate_plain_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
   Status valid = validate_container(container);
-  if (valid) valid = validate_task(task);
+  TaskSpec as_service = task;  // which has no links; add_plain_network() has checked those
+  for (NetworkAttachment& network : as_service.networks) network.options.erase(kLinksOption);
+  if (valid) valid = validate_task(as_service);
   if (!valid) {
     // The request for a plain container has no such objects.
     std::string_view text = valid.error().message;

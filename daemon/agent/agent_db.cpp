@@ -104,6 +104,8 @@ void each_plain_member(Record& record, const Visit& visit) {
   visit("stdin_once", record.spec.stdin_once);
   visit("exposed_ports", record.spec.exposed_ports);
   visit("as_given", record.spec.as_given);
+  visit("network_of", record.spec.network_of);
+  visit("port_ranges", record.spec.port_ranges);
   visit("image_id", record.image_id);
   visit("anonymous_volumes", record.anonymous_volumes);
   visit("port_numbers", record.port_numbers);

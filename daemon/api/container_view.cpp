@@ -78,7 +78,7 @@ Json networks_json(const Container& container) {
     Json fixed;
     if (network.fixed_address) fixed["IPv4Address"] = network.fixed_address.str();
     networks[network.name] = Json{{"IPAMConfig", std::move(fixed)},
-                                  {"Links", nullptr},
+                                  {"Links", list_or_null(network.links)},
                                   {"Aliases", list_or_null(network.aliases)},
                                   {"MacAddress", network.mac},
                                   {"NetworkID", network.network_id},
@@ -95,6 +95,8 @@ Json networks_json(const Container& container) {
 }
 
 std::string network_mode(const Container& container) {
+  if (container.plain && !container.plain->spec.network_of.empty())
+    return "container:" + container.plain->spec.network_of;
   return container.networks.empty() ? "none" : container.networks.front().name;
 }
 

@@ -89,6 +89,15 @@ uint64_t NameTable::digest() const {
 
 std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
                                                         const std::string& name) const {
+  for (const auto& [alias, meant] : client.links) {
+    if (alias.size() != name.size() || lower_case(alias) != lower_case(name)) continue;
+    if (auto found = look_up_in_zones(client, meant)) return found;
+  }
+  return look_up_in_zones(client, name);
+}
+
+std::optional<std::set<model::Ipv4>> NameTable::look_up_in_zones(const Client& client,
+                                                                 const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::set<model::Ipv4>> found;
   // The lowest wins: of another stack, only reserved, idle, a host name, the zone's place.

@@ -5,6 +5,7 @@
 //      proxy's network would otherwise reach each other's (moby 40129);
 //   2. of these, the ones that serve, if there are any;
 //   3. of these, the ones in its first network, so that one answer never mixes two networks.
+// An alias of its own (`--link`) comes before all that, while the name that it means exists.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -57,6 +58,8 @@ class NameTable {
 
   // nullopt: the client sees no such name.
   std::optional<std::set<model::Ipv4>> look_up(const Client& client, const std::string& name) const;
+  std::optional<std::set<model::Ipv4>> look_up_in_zones(const Client& client,
+                                                        const std::string& name) const;
 
   std::map<std::string, Zone> zones_;
 };

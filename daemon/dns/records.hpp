@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,7 @@ struct Client {
   std::string stack;                   // on a name clash, this stack's records win
   std::vector<std::string> upstreams;  // IPs for all other queries; empty: the machine's
   bool confined = false;               // the machine's servers are never asked for it
+  std::map<std::string, std::string> links = {};  // its own aliases, each with the name it means
 };
 
 }  // namespace skep::dns

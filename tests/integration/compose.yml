@@ -1,4 +1,4 @@
-# The project of compose_body.sh: two services on two networks, with a port and a volume.
+# The project of compose_body.sh: services on two networks, with a port, a volume, a link and a sidecar.
 # SPDX-License-Identifier: Apache-2.0
 services:
   web:
@@ -7,9 +7,14 @@ services:
     environment: [WORD]
     ports: ["127.0.0.1::80"]
     networks: [default, back]
-    depends_on: [db]
+    links: ["db:linked"]
     stop_grace_period: 0s
     init: true
+  sidecar:
+    image: busybox:1.28.3
+    command: sleep 600
+    network_mode: service:web
+    stop_grace_period: 0s
   db:
     image: busybox:1.28.3
     command: sh -c 'echo db >/data/index.html; exec httpd -f -h /data'

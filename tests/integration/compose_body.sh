@@ -8,6 +8,7 @@ left() { docker "$@" -q -f "label=com.docker.compose.project=shop$$"; }
 shop up -d
 wait_until 10 expect db shop exec -T web wget -qO- http://store
 wait_until 10 expect web on 1 curl -sS --max-time 2 "http://$(shop port web 80)"
+expect db shop exec -T sidecar wget -qO- http://linked
 db=$(shop ps -q db)
 WORD=again shop up -d
 expect "$db" shop ps -q db

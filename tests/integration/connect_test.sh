@@ -53,14 +53,32 @@ quiet network disconnect back web
 expect_failure get db store
 expect_match 'active endpoints' docker network rm front
 
+serve linked --network front --link web:site -p 8080-8082:80
+expect 0.0.0.0:8082 docker port linked 80
+expect_match 'all ports from 8080 to 8082/tcp' docker run --rm -p 8080-8082:80 $image true
+expect_failure get guest site
+quiet run -d --stop-timeout 0 --name beside --network container:linked $image sleep 600
+expect linked get beside localhost
+expect web get beside site
+expect_match "another container's network" docker network connect back beside
+quiet run -d --stop-timeout 0 --name apart --network "$(docker network ls -qf name=none)" $image sleep 600
+expect 'null apart' docker network inspect -f '{{.Driver}} {{range .Containers}}{{.Name}}{{end}}' none
+expect_match 'pre-defined' docker network rm none
+
 playground kill 3
 expect web web "$outside:8080"
 playground start 3 >/dev/null
 answers web get guest www
+answers web get beside site
 wait_until 10 at 3 net check
 playground crash 3
 playground start 3 >/dev/null
 answers web web "$outside:8080"
+expect_match "linked: it isn't running" docker start beside
+quiet start linked beside
+expect linked local_port 8082
+answers web get beside site
+quiet rm -f linked beside apart
 quiet network disconnect front guest
 quiet network connect back guest
 quiet start guest db

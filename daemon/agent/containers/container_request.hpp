@@ -24,6 +24,7 @@ struct ContainerConfig {
   model::TaskSpec spec;      // final: the steps take every value as it is
   bool keeps_files = false;  // it can be prepared and started again after it has ended
   std::vector<std::string> own_volumes{};  // named ones that are removed with it, unless in use
+  std::string network_of{};  // the id of the container whose namespace it uses; it has none then
 };
 
 // The container's hostname: the spec's, or else the first 12 digits of the id.

@@ -41,6 +41,7 @@ struct ContainerNetwork {
   std::vector<std::string> aliases{};
   std::vector<std::string> dns_names{};
   model::Ipv4 fixed_address{};
+  std::vector<std::string> links{};  // "NAME:ALIAS"
 };
 
 // One of a container's mounts.

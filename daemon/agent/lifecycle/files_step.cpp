@@ -24,7 +24,8 @@ class FilesStep final : public ContainerStep {
     const ResolvConf resolv =
         task_resolv_conf(config.spec, read_node_resolver(networks.has_resolver()));
     SKEP_CO_TRY(write_container_files(files, config.spec, container_hostname(config), resolv.text));
-    if (container_.dormant || !resolv.uses_resolver) co_return Status();
+    if (container_.dormant || !resolv.uses_resolver || !config.network_of.empty())
+      co_return Status();
     co_return networks.use_resolver(config.sandbox);
   }
 

@@ -2,9 +2,15 @@
 //
 // The runtime needs only the namespace, so the interfaces are added while it unpacks and sets up.
 // They stay after the process has ended, until its sockets have sent what it wrote.
+//
+// A container that uses another's network has no namespace and no endpoints. It gets copies of the
+// other's /etc/hosts and resolv.conf, and its process keeps the namespace alive.
 // SPDX-License-Identifier: Apache-2.0
+#include <filesystem>
+
 #include "core/model/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -16,18 +22,35 @@ namespace {
 constexpr std::chrono::milliseconds kSendPauseFirst{5};
 constexpr std::chrono::milliseconds kSendPauseMax{200};
 
+Status copy_in_place(const std::string& from, const std::string& to) {
+  std::error_code error;
+  std::filesystem::copy_file(from, to, std::filesystem::copy_options::overwrite_existing, error);
+  if (error) return fail(ErrorKind::internal, "can't copy " + from + ": " + error.message());
+  return {};
+}
+
 class NetworkStep final : public ContainerStep {
  public:
   using ContainerStep::ContainerStep;
 
   asio::awaitable<Status> prepare() override {
     if (container_.dormant) co_return Status();
-    co_return co_await container_.node.networks.open(container_.config.sandbox);
+    const ContainerConfig& config = container_.config;
+    if (config.network_of.empty()) co_return co_await container_.node.networks.open(config.sandbox);
+    SKEP_CO_TRY(namespace_of(container_));
+    const ContainerFiles from{container_files_folder(container_.node.options, config.network_of)};
+    const ContainerFiles to{container_files_folder(container_.node.options, config.id)};
+    std::function<Status()> copy = [from, to] {
+      return copy_in_place(from.hosts(), to.hosts()).and_then([&] {
+        return copy_in_place(from.resolv(), to.resolv());
+      });
+    };
+    co_return co_await container_.node.disk.run(std::move(copy));
   }
 
   asio::awaitable<Status> prepare_concurrently() override {
-    if (container_.dormant) co_return Status();
     const ContainerConfig& config = container_.config;
+    if (container_.dormant || !config.network_of.empty()) co_return Status();
     TaskNetworks& networks = container_.node.networks;
     SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));
     const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
@@ -67,6 +90,22 @@ class NetworkStep final : public ContainerStep {
 };
 
 }  // namespace
+
+Result<std::string> namespace_of(const StepContext& container) {
+  const NodeContext& node = container.node;
+  const std::string& other = container.config.network_of;
+  if (other.empty() || container.dormant)
+    return node.networks.namespace_path(container.config.sandbox);
+  const std::shared_ptr<const Container> row = node.table.get(other);
+  const bool runs =
+      row && (row->state == ContainerState::running || row->state == ContainerState::paused);
+  if (!runs || !node.owned.contains(other)) {
+    return fail(ErrorKind::conflict,
+                "can't use the network of container " +
+                    (row ? row->name + ": it isn't running" : other + ": it was removed"));
+  }
+  return node.networks.namespace_path(node.owned.at(other)->config().sandbox);
+}
 
 std::unique_ptr<ContainerStep> network_step(StepContext& container) {
   return std::make_unique<NetworkStep>(container);

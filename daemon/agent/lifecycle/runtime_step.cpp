@@ -37,8 +37,8 @@ class RuntimeStep final : public ContainerStep {
   // Populating a volume can take minutes.
   asio::awaitable<Result<drivers::CreatedContainer>> create() {
     NodeContext& node = container_.node;
-    drivers::ContainerRequest request = container_request(
-        container_.config, node.options, node.networks.namespace_path(container_.config.sandbox));
+    SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));
+    drivers::ContainerRequest request = container_request(container_.config, node.options, netns);
     request.dormant = container_.dormant;
     put_mounts(container_.mounts, &request);
     request.spec.image = container_.image->reference;

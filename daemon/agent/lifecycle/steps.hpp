@@ -32,4 +32,8 @@ asio::awaitable<Status> ensure_image(StepContext& container);
 // only by cancellation. Requires: the stored container has a health state, and its row is current.
 asio::awaitable<void> monitor_health(StepContext& container);
 
+// The path of the network namespace that the container runs in. Errors: conflict if that is another
+// container's, which doesn't run.
+Result<std::string> namespace_of(const StepContext& container);
+
 }  // namespace skep::agent

@@ -141,10 +141,13 @@ StoredEndpoint TaskNetworks::planned_on(const std::string& network, model::TaskI
 void TaskNetworks::describe_plain(model::TaskId id, Reservation& task) {
   task.client.confined = model::is_confined(*task.spec);
   task.client.zones.clear();
+  task.client.links.clear();
   task.interfaces.assign(1, model::plain_interface(*task.spec, model::kBridgeNetwork));
   for (size_t number = 1; number < task.endpoints.size(); ++number) {
     const StoredEndpoint& endpoint = task.endpoints[number];
     task.client.zones.push_back(endpoint.network);
+    for (const std::string& link : model::links_of(attachment_to(*task.spec, endpoint.network)))
+      task.client.links.emplace(link.substr(link.find(':') + 1), link.substr(0, link.find(':')));
     task.interfaces.push_back(model::plain_interface(*task.spec, endpoint.network));
     const std::optional<model::NetworkId> overlay = model::NetworkId::parse(endpoint.network);
     if (overlay && has_resolver()) cluster_.network(*overlay).hold(id);
@@ -334,6 +337,24 @@ asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id) {
   co_return Status();
 }
 
+Status TaskNetworks::choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,
+                                      HostPorts::List& ports) {
+  std::set<model::Port> taken = cluster_.host_ports().ports();
+  taken.merge(listening);
+  for (const model::Port port : cluster_.ingress_ports()) taken.insert(port);
+  for (const model::PortConfig& port : ports) taken.insert(port.on_node());
+  for (const auto& [place, range] : ranges) {
+    model::PortConfig& port = ports.at(place);
+    for (port.published = range.first; !taken.insert(port.on_node()).second; ++port.published) {
+      if (port.published < range.second) continue;
+      return fail(ErrorKind::conflict, "all ports from " + std::to_string(range.first) + " to " +
+                                           model::port_text(port.on_node()) +
+                                           " are already allocated");
+    }
+  }
+  return {};
+}
+
 std::vector<ContainerNetwork> TaskNetworks::shown_plain(const PlainName& plain,
                                                         const model::TaskSpec& spec,
                                                         const Endpoints& endpoints) const {
@@ -346,8 +367,11 @@ std::vector<ContainerNetwork> TaskNetworks::shown_plain(const PlainName& plain,
     const auto own = std::ranges::find(locals, network.target, &Local::name);
     if (own != locals.end()) {
       one.network_id = own->id;
-    } else if (network.target != model::kNoNetwork) {
+      if (own->driver != model::kBridgeNetwork && !endpoints.empty())
+        one.endpoint_id = endpoints.front().endpoint;  // no address, but the network lists it
+    } else {
       one.aliases = network.aliases;
+      one.links = model::links_of(network);
       one.dns_names = names_of_plain(plain, spec, network.target);
     }
     one.fixed_address = network.address;

@@ -197,14 +197,22 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   co_return task.endpoints;
 }
 
-asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::TaskId id) {
+asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::TaskId id,
+                                                                       PortRanges ranges) {
   const async::NameLocks::Held lock = co_await locks_.hold(id.str());
   const Reservation& task = tasks_.at(id);
-  const HostPorts::List& wanted = task.spec->host_ports;
+  HostPorts::List wanted = task.spec->host_ports;
   if (task.on_host()) co_return wanted;  // the process opens them itself
   if (task.plain) SKEP_CO_TRY(co_await check_plain_ports(id));
+  std::set<model::Port> candidates = HostPorts::candidates(wanted);
+  for (const auto& [place, range] : ranges) {
+    for (unsigned number = range.first; number <= range.second; ++number)
+      candidates.insert({static_cast<uint16_t>(number), wanted.at(place).protocol});
+  }
   SKEP_CO_TRY_ASSIGN(std::set<model::Port> listening,
-                     co_await namespaces_.listening_on_node(HostPorts::candidates(wanted)));
+                     co_await namespaces_.listening_on_node(std::move(candidates)));
+  // Nothing waits between this choice and the claim, so two containers never choose the same number.
+  if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,
                                               std::move(listening));
 }
@@ -440,6 +448,9 @@ std::vector<Networks::Local> TaskNetworks::local_networks() const {
     all.push_back({id, one.name, model::kBridgeNetwork, one.subnet, one.gateway, one.created_at,
                    one.user_defined, one.internal, one.attachable, one.labels, one.options});
   }
+  all.push_back({.id = sha256_hex("network none of " + options_.node_name),
+                 .name = model::kNoNetwork,
+                 .driver = "null"});
   all.push_back({.id = sha256_hex("network host of " + options_.node_name),
                  .name = model::kHostNetwork,
                  .driver = model::kHostNetwork});

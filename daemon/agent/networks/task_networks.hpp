@@ -76,8 +76,9 @@ class TaskNetworks final : public Networks {
   // open(). Errors: the drivers'; unavailable while a network isn't ready.
   boost::asio::awaitable<Result<Endpoints>> attach(model::TaskId task);
   // Makes the task's host-mode ports lead to it, and returns them with their numbers. Requires:
-  // attach(). Errors: those of ClusterNetworks::open_host_ports().
-  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task);
+  // attach(). Errors: those of ClusterNetworks::open_host_ports(); conflict if a range is full.
+  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task,
+                                                                  PortRanges ranges = PortRanges());
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
@@ -177,6 +178,9 @@ class TaskNetworks final : public Networks {
                                          std::shared_ptr<const model::TaskSpec> wanted);
   // A task waits for a port, but the user of a plain container gets an answer.
   boost::asio::awaitable<Status> check_plain_ports(model::TaskId id);
+  // Gives each of `ports` that has a range the first number of it that is free.
+  Status choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,
+                          HostPorts::List& ports);
   bool has_plain_ports() const;
   // Outside a cluster: stands in for the managers' feed, while a plain container has ports.
   void send_lone_news();

@@ -32,8 +32,13 @@ model::TaskId sandbox_of(std::string_view id) {
 }
 
 ContainerConfig plain_config(const PlainRecord& record) {
-  return {record.id,        record.name,          sandbox_of(record.id),
-          record.spec.task, /*keeps_files=*/true, record.anonymous_volumes};
+  return {record.id,
+          record.name,
+          sandbox_of(record.id),
+          record.spec.task,
+          /*keeps_files=*/true,
+          record.anonymous_volumes,
+          record.spec.network_of};
 }
 
 // With the numbers that they have now.
@@ -244,6 +249,10 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
 
 asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  if (!record().spec.network_of.empty()) {
+    co_return fail(ErrorKind::invalid,
+                   "container " + record().name + " uses another container's network");
+  }
   model::TaskSpec wanted = record().spec.task;
   SKEP_CO_TRY(edit(wanted.networks, has_process()));
   const std::string address = own_address(record().spec.task, stored_.container.endpoints);
@@ -341,11 +350,13 @@ asio::awaitable<Status> PlainContainer::launch() {
 }
 
 asio::awaitable<Status> PlainContainer::begin_process() {
-  stored_.container.endpoints = node_.networks.reserve(as_network_user(stored_).assigned);
+  if (record().spec.network_of.empty())
+    stored_.container.endpoints = node_.networks.reserve(as_network_user(stored_).assigned);
   SKEP_CO_TRY(co_await container_.prepare());
   if (!record().spec.task.host_ports.empty()) {
     SKEP_CO_TRY_ASSIGN(const HostPorts::List ports,
-                       co_await node_.networks.open_host_ports(sandbox_of(record().id)));
+                       co_await node_.networks.open_host_ports(sandbox_of(record().id),
+                                                               record().spec.port_ranges));
     stored_.record.port_numbers.clear();
     for (const model::PortConfig& port : ports)
       stored_.record.port_numbers.push_back(port.published);
@@ -430,6 +441,7 @@ void PlainContainer::complete_row(Container& row) const {
   row.networks = node_.networks.shown_plain(
       {own.id, own.name}, own.spec.task,
       has_process() ? stored_.container.endpoints : TaskNetworks::Endpoints());
+  if (!own.spec.network_of.empty()) row.networks.clear();
   const std::optional<model::HealthCheck> effective = row.spec.health_check;
   row.spec = own.spec.task.container;
   row.spec.health_check = effective;

@@ -7,7 +7,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/model/objects.hpp"
@@ -16,6 +18,10 @@ namespace skep::agent {
 
 // agent.db stores the numbers of this enum and of PlainStage, so only append to them.
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
+
+// For `-p 8000-8010:80`: the first and the last number that a port without one may get, by the port's
+// place in `host_ports`.
+using PortRanges = std::map<size_t, std::pair<uint16_t, uint16_t>>;
 
 struct PlainSpec {
   // core/model/attachments.hpp explains its networks. Its ports are `host_ports`.
@@ -27,6 +33,9 @@ struct PlainSpec {
   std::vector<std::string> exposed_ports{};  // "80/tcp", beside the image's
   // JSON: the members of the client's request that `inspect` shows as they were given.
   std::string as_given{};
+  // The id of the container in whose network namespace it runs. Its own network is "none" then.
+  std::string network_of{};
+  PortRanges port_ranges{};
 };
 
 // What `docker create` asks for.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 
+#include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -163,6 +164,26 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   return request;
 }
 
+// A link is "NAME" or "NAME:ALIAS", or as Docker's `inspect` shows it, "/NAME:/CONTAINER/ALIAS".
+Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path) {
+  const Json* json = find_member(object, "Links");
+  if (!json || is_empty_value(*json)) return {};
+  const Path inner{&path, "Links"};
+  std::vector<std::string> links;
+  SKEP_TRY(Codec<std::vector<std::string>>::parse(*json, links, inner));
+  const auto last_part = [](const std::string& text) { return text.substr(text.rfind('/') + 1); };
+  std::string list;
+  for (const std::string& link : links) {
+    const std::string name = last_part(link.substr(0, link.find(':')));
+    const std::string alias = last_part(link.substr(link.find(':') + 1));
+    if (name.empty() || alias.empty() || (name + alias).find_first_of(":, ") != link.npos)
+      return wrong_value(inner, "'" + link.substr(0, 200) + "' is not NAME or NAME:ALIAS");
+    list += (list.empty() ? "" : ",") + name + ":" + alias;
+  }
+  network.options[model::kLinksOption] = std::move(list);
+  return {};
+}
+
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network,
                              const Path& path) {
   if (json.is_null()) return {};
@@ -171,6 +192,7 @@ Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network
                                   field<T, &T::options>("DriverOpts")};
   SKEP_TRY(parse_fields<T>(json, network, path, rows));
   SKEP_TRY(refuse_unsupported("EndpointConfig", json));
+  SKEP_TRY(parse_links(json, network, path));
   const Json* address = find_path(json, "IPAMConfig.IPv4Address");
   const Path inner{&path, "IPAMConfig.IPv4Address"};
   return address ? Codec<model::Ipv4>::parse(*address, network.address, inner) : Status();

@@ -37,11 +37,14 @@ namespace {
 
 using TextList = std::vector<std::string>;
 
+constexpr size_t kPortRangeMax = 1024;  // a start searches each range on the event loop
+constexpr std::string_view kSharedNetwork = "container:";  // begins such a NetworkMode
+
 // Its ContainerSpec has the members that need no conversion.
 struct AskedContainer : agent::PlainRequest {
   model::DnsConfig dns;
   model::LogDriver logs;
-  TextList binds, extra_hosts, security;
+  TextList binds, extra_hosts, links, security;
   std::map<std::string, std::string> tmpfs;
   std::string network, pid_mode, cpuset;
   bool network_disabled = false;
@@ -93,8 +96,8 @@ Status parse_keys(const Json& json, TextList& out, const Path& path) {
 }
 
 // {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
-Status parse_port_bindings(const Json& json, std::vector<model::PortConfig>& ports,
-                           const Path& path) {
+Status parse_port_bindings(const Json& json, agent::PlainSpec& spec, const Path& path) {
+  std::vector<model::PortConfig>& ports = spec.task.host_ports;
   if (json.is_array() && json.empty()) return {};
   if (!json.is_object()) return wrong_type(path, "an object", json);
   for (const auto& item : json.items()) {
@@ -113,9 +116,13 @@ Status parse_port_bindings(const Json& json, std::vector<model::PortConfig>& por
       std::string number;
       if (const Json* given = find_member(binding, "HostPort"))
         SKEP_TRY(Codec<std::string>::parse(*given, number, inner));
-      if (number.find('-') != number.npos)
-        return not_honoured(inner.text() + ": a choice of ports");
-      if (!number.empty() && number != "0") {
+      if (const size_t dash = number.find('-'); dash != number.npos) {
+        SKEP_TRY_ASSIGN(const model::Port first, model::parse_port_text(number.substr(0, dash)));
+        SKEP_TRY_ASSIGN(const model::Port last, model::parse_port_text(number.substr(dash + 1)));
+        if (last.number < first.number || size_t{last.number} >= first.number + kPortRangeMax)
+          return wrong_value(inner, "a range must ascend, and have at most 1024 ports");
+        spec.port_ranges[ports.size()] = {first.number, last.number};
+      } else if (!number.empty() && number != "0") {
         SKEP_TRY_ASSIGN(const model::Port published, model::parse_port_text(number));
         port.published = published.number;
         if (std::ranges::count(ports, port.on_node(), &model::PortConfig::on_node) > 0)
@@ -188,13 +195,14 @@ AskedRows asked_host_rows() {
       SKEP_ASKED_SPEC("GroupAdd", groups),
       SKEP_ASKED_SPEC("Init", init),
       SKEP_ASKED_SPEC("Isolation", isolation),
+      SKEP_ASKED("Links", links),
       group<AskedContainer, &asked_log_rows>("LogConfig"),
       SKEP_ASKED_SPEC("MemorySwappiness", swappiness),
       SKEP_ASKED_SPEC("Mounts", mounts),
       SKEP_ASKED("NetworkMode", network),
       SKEP_ASKED_SPEC("OomScoreAdj", oom_score_adj),
       SKEP_ASKED("PidMode", pid_mode),
-      SKEP_ASKED_BY("PortBindings", parse_port_bindings, spec.task.host_ports),
+      SKEP_ASKED_BY("PortBindings", parse_port_bindings, spec),
       SKEP_ASKED_SPEC("Privileged", privileged),
       SKEP_ASKED("PublishAllPorts", publish_all),
       SKEP_ASKED_SPEC("ReadonlyRootfs", read_only),
@@ -418,7 +426,6 @@ Status apply_security_option(const std::string& text, model::Privileges& privile
 Status apply_network(const Json& json, AskedContainer& asked) {
   std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
   const std::string mode = asked.network_disabled ? model::kNoNetwork : asked.network;
-  if (mode.starts_with("container:")) return not_honoured("HostConfig.NetworkMode container:NAME");
   const bool is_default = mode.empty() || mode == "default";
   if (!is_default) networks.push_back({mode});
   const Json* endpoints = find_path(json, "NetworkingConfig.EndpointsConfig");
@@ -434,6 +441,38 @@ Status apply_network(const Json& json, AskedContainer& asked) {
     SKEP_TRY(parse_endpoint_config(item.value(), network, inner));
     networks.push_back(std::move(network));
   }
+  return {};
+}
+
+// These are for the first network, unless its own settings have links.
+Status apply_links(const Json& host, AskedContainer& asked, const Path& path) {
+  if (asked.links.empty()) return {};
+  std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
+  if (networks.empty()) networks.push_back({model::kBridgeNetwork});
+  for (model::NetworkAttachment& network : networks) {
+    if (network.target == networks.front().target && model::links_of(network).empty())
+      SKEP_TRY(parse_links(host, network, path));
+  }
+  return {};
+}
+
+// Refuses the settings that belong to the other container, as Docker does.
+Status apply_shared_network(AskedContainer& asked) {
+  model::TaskSpec& task = asked.spec.task;
+  const std::pair<const char*, bool> settings[] = {
+      {"Hostname", !task.container.hostname.empty()}, {"Dns", asked.dns != model::DnsConfig()},
+      {"ExtraHosts", !asked.extra_hosts.empty()},     {"Links", !asked.links.empty()},
+      {"NetworkingConfig", task.networks.size() > 1}, {"PortBindings", !task.host_ports.empty()},
+      {"PublishAllPorts", asked.publish_all}};
+  for (const auto& [key, is_set] : settings) {
+    if (is_set)
+      return fail(ErrorKind::invalid,
+                  std::string(key) + ": can't be combined with another container's network");
+  }
+  asked.spec.network_of = asked.network.substr(kSharedNetwork.size());
+  if (asked.spec.network_of.empty())
+    return fail(ErrorKind::invalid, "NetworkMode: expected container:NAME");
+  task.networks.front().target = model::kNoNetwork;
   return {};
 }
 
@@ -495,10 +534,14 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   SKEP_TRY(apply_limits(asked));
   SKEP_TRY(apply_mounts(asked));
   SKEP_TRY(apply_network(json, asked));
+  const bool shares = asked.network.starts_with(kSharedNetwork) && !asked.network_disabled;
+  if (shares) SKEP_TRY(apply_shared_network(asked));
+  SKEP_TRY(apply_links(host, asked, inner));
   SKEP_TRY(apply_rest(asked));
   Json given = Json::object();
   given["Config"] = given_members(json, kGivenConfig);
   given["HostConfig"] = given_members(host, kGivenHostConfig);
+  if (shares) given["HostConfig"].erase("NetworkMode");  // `inspect` shows the other's id
   asked.spec.as_given = document_text(given);
   return static_cast<const agent::PlainRequest&>(asked);
 }

@@ -98,7 +98,8 @@ std::set<std::string> networks_in_use(const store::View* store) {
 }
 
 bool predefined(const NetworkView& network) {
-  return network.scope == "local" && model::is_node_network(network.name);
+  return network.scope == "local" &&
+         (model::is_node_network(network.name) || network.name == model::kNoNetwork);
 }
 
 Result<List> select_networks(const NetworkSources& sources, const Request& request) {
@@ -304,6 +305,10 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
     return fail(ErrorKind::denied, "network " + network.name +
                                        " is not manually attachable; create it with --attachable");
   }
+  if (target_of_view(network) == model::kNoNetwork) {
+    return fail(ErrorKind::invalid,
+                "the network none takes no settings, and can't be combined with another");
+  }
   const auto holds = [&](const model::Subnet& one) {
     return one.subnet.contains(settings.address);
   };
@@ -387,7 +392,7 @@ asio::awaitable<Status> resolve_plain_networks(Context& context,
   if (networks.empty()) co_return Status();
   const std::string first = networks.front().target;
   if (networks.size() == 1 && (model::is_node_network(first) || first == model::kNoNetwork) &&
-      !networks.front().address) {
+      !networks.front().address && networks.front().options.empty()) {
     co_return Status();
   }
   if (networks.size() > model::kAttachmentsMax)
@@ -395,9 +400,9 @@ asio::awaitable<Status> resolve_plain_networks(Context& context,
   std::vector<model::NetworkAttachment> resolved(1);
   resolved.front().target = model::kNoNetwork;
   for (model::NetworkAttachment& network : networks) {
-    if (network.target == model::kNoNetwork)
-      co_return fail(ErrorKind::invalid, "the network none can't be combined with another");
     SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, network.target, ""));
+    const bool is_bare = networks.size() == 1 && network.options.empty() && !network.address;
+    if (is_bare && target_of_view(view) == model::kNoNetwork) break;  // named by its id
     SKEP_CO_TRY(aim_at(view, network));
     SKEP_CO_TRY(model::add_plain_network(resolved, network));
   }

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/validate.hpp"
@@ -16,6 +17,7 @@
 #include "daemon/api/docker_json/plain_container.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/process_streams.hpp"
 #include "daemon/api/time_query.hpp"
 
 namespace skep::api {
@@ -78,6 +80,24 @@ Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
   return {};
 }
 
+// Replaces the name in `network_of` with the id of the container that has the namespace. If that is the
+// node's, the new container is on the host network too, and needs the role for that.
+Status resolve_shared_network(const Context& context, const Request& request,
+                              agent::PlainSpec& spec) {
+  if (spec.network_of.empty()) return {};
+  SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(spec.network_of));
+  SKEP_TRY(may_enter(request, *other, "using the network of"));
+  const bool passes_on = other->plain && !other->plain->spec.network_of.empty();
+  spec.network_of = passes_on ? other->plain->spec.network_of : other->id;
+  const std::string& hostname = other->spec.hostname;
+  spec.task.container.hostname = hostname.empty() ? other->id.substr(0, 12) : hostname;
+  if (!other->networks.empty() && other->networks.front().name == model::kHostNetwork) {
+    spec.network_of.clear();
+    spec.task.networks.front().target = model::kHostNetwork;
+  }
+  return {};
+}
+
 // Clients pull after a 404, and so learn whether there is such an image for this node.
 asio::awaitable<Status> check_platform(Context& context, std::string platform, std::string image) {
   if (platform.empty()) co_return Status();
@@ -95,6 +115,7 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
   SKEP_CO_TRY(add_volumes_from(context, asked));
+  SKEP_CO_TRY(resolve_shared_network(context, request, asked.spec));
   SKEP_CO_TRY(co_await resolve_plain_networks(context, asked.spec.task.networks));
   const model::TaskSpec& task = asked.spec.task;
   SKEP_CO_TRY(model::validate_plain_task(task));

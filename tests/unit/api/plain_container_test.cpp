@@ -4,7 +4,9 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/validate.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {
@@ -44,11 +46,16 @@ TEST_CASE("a setting of a container that skep can't honour, or that is wrong, is
       {R"("Binds":["a:b:c:d"])", "400 invalid volume specification"},
       {R"("Binds":["/a:/t:odd"])", "400 Mounts: invalid mount config"},
       {R"("Binds":["/a:/t","/b:/t/"])", "400 Mounts: duplicate mount point"},
-      {R"("NetworkMode":"container:x")", "501 not implemented yet: HostConfig.NetworkMode"},
+      {R"("NetworkMode":"container:x")", "404 No such container: x"},
+      {R"("NetworkMode":"container:")", "400 NetworkMode"},
+      {R"("NetworkMode":"container:x","Dns":["10.0.0.1"])", "400 Dns: can't be combined"},
+      {R"("NetworkMode":"container:x","PortBindings":{"80":[{}]})", "400 PortBindings: can't"},
+      {R"("NetworkMode":"app","Links":["a:b:c"])", "400 HostConfig.Links"},
       {R"("NetworkMode":"nowhere")", "404 network nowhere not found"},
       {R"("PortBindings":{"80/sctp":[{}]})", "501 not implemented yet: SCTP"},
       {R"("PortBindings":{"80":[{"HostIp":"::"}]})", "501 not implemented yet: HostConfig.PortB"},
-      {R"("PortBindings":{"80":[{"HostPort":"1-9"}]})", "501 not implemented yet: HostConfig.Port"},
+      {R"("PortBindings":{"80":[{"HostPort":"9-1"}]})", "400 HostConfig.PortBindings.80"},
+      {R"("PortBindings":{"80":[{"HostPort":"1-1025"}]})", "400 HostConfig.PortBindings.80"},
       {R"("PortBindings":{"80":[{"HostPort":"65536"}]})", "400 '65536' is not a port"},
       {R"("PortBindings":{"80":[{"HostPort":"1"},{"HostPort":"1"}]})", "400 HostConfig.PortB"},
       {R"("Memory":1)", "400 MemoryBytes"},
@@ -73,6 +80,22 @@ TEST_CASE("-v and --tmpfs become mounts") {
   CHECK(mounts[0].bind == model::BindOptions{.propagation = "rslave", .create_mountpoint = true});
   CHECK(mounts[1].volume == model::VolumeOptions{.no_copy = true});
   CHECK(mounts[2].tmpfs == model::TmpfsOptions{1024, 01777, {"exec"}});
+}
+
+TEST_CASE("links are read in each of Docker's forms, for user-defined networks only") {
+  model::NetworkAttachment network =
+      plain_spec_of(R"("NetworkMode":"app","Links":["a","b:c","/d:/web/e"])").task.networks.at(0);
+  CHECK(model::links_of(network) == std::vector<std::string>{"a:a", "b:c", "d:e"});
+  std::vector<model::NetworkAttachment> networks;
+  CHECK(model::add_plain_network(networks, network));
+  model::TaskSpec task = plain_spec_of("").task;
+  task.networks = networks;
+  CHECK(model::validate_plain_task(task));
+  CHECK_FALSE(model::validate_attachment_options({network}));  // a service has none
+  network.options[model::kLinksOption].resize(20'000, 'x');
+  CHECK(model::add_plain_network(networks, network).error().kind == ErrorKind::invalid);
+  network = plain_spec_of(R"("Links":["a"])").task.networks.at(0);
+  CHECK(model::add_plain_network(networks, network).error().kind == ErrorKind::unimplemented);
 }
 
 TEST_CASE("an update of a container changes only what it sets") {

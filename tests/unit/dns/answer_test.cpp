@@ -47,6 +47,15 @@ TEST_CASE_METHOD(TwoNetworks, "names and addresses of other networks are treated
   CHECK(ask(name).code == LDNS_RCODE_SERVFAIL);
 }
 
+TEST_CASE_METHOD(TwoNetworks, "a link's alias comes first, while the task sees what it means") {
+  add("front", record("10.0.1.3", {"other"}));
+  client.links = {{"WWW", "other"}, {"web", "stopped"}, {"store", "db"}};
+  client = std::get<Client>(decode_command(encode_command(client)).value());
+  CHECK(ask("www").answers == Texts{"10.0.1.3"});
+  CHECK(ask("web").answers == Texts{"10.0.1.2"});
+  CHECK(forwards("store"));
+}
+
 // Moby's CVE-2024-29018.
 TEST_CASE_METHOD(TwoNetworks, "a confined task's queries go to no server but its own") {
   client.confined = true;
