@@ -127,7 +127,7 @@ ImageFolders::Reply<bool> ImageFolders::find(std::string image, std::string blob
   BlobHash hash;
   for (uint64_t offset = 0;; offset += kPieceBytes) {
     const Result<std::string> piece = co_await read(image, blob, offset);
-    if (!piece) break;  // what can't be read counts as damaged
+    if (!piece) co_return false;  // the error may pass, and this may be the only copy
     hash.add(*piece);
     if (piece->size() < kPieceBytes) break;
   }

@@ -51,6 +51,7 @@ class ImageFolders {
   // kPieceBytes from `offset` on, or fewer at the end of the blob.
   Reply<std::string> read(std::string image, std::string blob, uint64_t offset);
   // Whether the image has the blob. Takes a missing one from another image, and removes a damaged one.
+  // One that can't be read counts as missing, but stays until write() replaces it.
   Reply<bool> find(std::string image, std::string blob, Check check);
   // Errors: those of `fill`; invalid if the bytes have another digest; exhausted if they would take
   // the space that the raft log needs.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_folders.hpp"
 
+#include <sys/resource.h>
+
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/use_future.hpp>
@@ -78,6 +80,18 @@ TEST_CASE_METHOD(TwoImages, "a damaged blob isn't shared, and a check removes it
   CHECK_FALSE(has(second, ImageFolders::Check::name));
   CHECK_FALSE(has(first, ImageFolders::Check::content));
   CHECK_FALSE(std::filesystem::exists(path(first)));
+}
+
+TEST_CASE_METHOD(TwoImages, "a check without a free descriptor doesn't remove a blob") {
+  REQUIRE(write(first, layer));
+  rlimit usual{};
+  REQUIRE(getrlimit(RLIMIT_NOFILE, &usual) == 0);
+  const rlimit none{0, usual.rlim_max};
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &none) == 0);
+  const Result<bool> found = wait(folders.find(first, blob, ImageFolders::Check::content));
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &usual) == 0);
+  CHECK_FALSE(found.value());
+  CHECK(has(first, ImageFolders::Check::content));
 }
 
 TEST_CASE("a manifest is read only if it has its digest") {
