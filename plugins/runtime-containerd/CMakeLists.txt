@@ -105,7 +105,6 @@ set_target_properties(skep-log-forward PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKE
 add_dependencies(runtime-containerd skep-log skep-log-forward)
 
 # It runs for each `docker cp`.
-find_package(LibArchive REQUIRED)
 add_executable(skep-copy copy/main.cpp copy/pack.cpp copy/root.cpp copy/unpack.cpp)
 skep_warnings(skep-copy)
 target_include_directories(skep-copy PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)

@@ -166,14 +166,7 @@ std::optional<json> Containers::existing(const json& request) {
   if (!is_same_request(request_of(old), request)) {
     throw Failure(SKEP_E_EXISTS, "container " + id + " exists with other arguments");
   }
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = task.status();
-  if (status.ok()) {
-    return create_reply(request, old.labels().at(kImageIdLabel));
-  }
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  if (has_task(id)) return create_reply(request, old.labels().at(kImageIdLabel));
   if (old.extensions().contains(kImageExtension)) {  // its process has only just ended
     throw Failure(SKEP_E_BUSY, "container " + id + " has changed meanwhile");
   }

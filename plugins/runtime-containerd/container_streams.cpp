@@ -25,7 +25,6 @@ namespace skep::containerd {
 
 namespace fs = std::filesystem;
 namespace tasks = ::containerd::services::tasks::v1;
-namespace types = ::containerd::v1::types;
 using google::protobuf::Empty;
 using sdk::Failure;
 using sdk::json;
@@ -94,20 +93,10 @@ Containers::Streams Containers::open_streams(const json& request) const {
   return streams;
 }
 
-uint32_t Containers::live_pid(const std::string& id) {
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = task.status();
-  if (status.code == RpcCode::not_found) return 0;
-  throw_if_failed(status);
-  return task.reply().process().status() == types::STOPPED ? 0 : task.reply().process().pid();
-}
-
 json Containers::attach(const json& request) {
   const std::string id = id_of(request);
   record(id);
-  if (live_pid(id) == 0) throw Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
+  if (live_pid(id) == 0) throw not_running(id);
   const fs::path folder = streams_folder(id);
   if (!fs::exists(folder / "output")) {
     throw Failure(SKEP_E_UNIMPLEMENTED,
@@ -124,9 +113,7 @@ json Containers::resize(const json& request) {
   message.set_width(request.at("cols").get<uint32_t>());
   message.set_height(request.at("rows").get<uint32_t>());
   record(message.container_id());
-  if (live_pid(message.container_id()) == 0) {
-    throw Failure(SKEP_E_PRECONDITION, "Container " + message.container_id() + " is not running");
-  }
+  if (live_pid(message.container_id()) == 0) throw not_running(message.container_id());
   rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/ResizePty", message);
   return json::object();
 }

@@ -1,7 +1,7 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
-// A record without a task means that the container's shim died or the machine rebooted, or
-// that it is dormant. The real exit code is unknown, so the container is reported as stopped and "lost", with exit code 255.
+// A record without a task means that the container's shim died, that the machine rebooted, or that
+// the container is dormant. It is reported as stopped and "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -59,10 +59,6 @@ const char* state_name(types::Status status) {
 bool ran_out_of_time(const RpcStatus& status) {
   return status.code == RpcCode::deadline_exceeded ||
          status.message.find("context deadline exceeded") != std::string::npos;
-}
-
-Failure not_running(const std::string& id) {
-  return Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
 }
 
 Failure still_running(const std::string& id) {
@@ -145,13 +141,9 @@ json Containers::start(const json& request) {
     return Failure(SKEP_E_PRECONDITION,
                    "container " + id + " has ended and can't be started again");
   };
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto before = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus known = before.status();
-  if (known.code == RpcCode::not_found) throw over();
-  throw_if_failed(known);
-  const types::Process& process = before.reply().process();
+  const std::optional<ProcessRecord> before = process_of(id);
+  if (!before) throw over();
+  const ProcessRecord& process = *before;
   if (process.status() != types::CREATED) {
     // Already started, by a call whose reply may have been lost in a driver crash. If it has exited
     // since, wait() reports that.
@@ -267,22 +259,16 @@ void Containers::stop(HeldPtr held) {
     }
   }
   const uint32_t signal_number = parse_signal(signal_text.empty() ? "SIGTERM" : signal_text);
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = task.status();
-  if (status.code == RpcCode::not_found) return held->reply(json::object());
-  throw_if_failed(status);
-  const types::Status state = task.reply().process().status();
-  if (state == types::STOPPED) return held->reply(json::object());
-  if (state == types::PAUSED) set_paused(id, false);
-  if (state == types::CREATED) {
+  const TaskState state = task_state(id);
+  if (state == TaskState::none || state == TaskState::stopped) return held->reply(json::object());
+  if (state == TaskState::paused) set_paused(id, false);
+  if (state == TaskState::created) {
     // A driver that was killed just before the start has recorded a start that never happened.
     std::error_code ignored;
     fs::remove(start_file(id), ignored);
   }
   // A container that hasn't started has no program to handle a signal.
-  if (state == types::CREATED || grace_ms == 0) return kill_then_await(held, id);
+  if (state == TaskState::created || grace_ms == 0) return kill_then_await(held, id);
   tasks::KillRequest kill;
   kill.set_container_id(id);
   kill.set_signal(signal_number);
@@ -312,14 +298,27 @@ json Containers::signal(const json& request) {
   return json::object();
 }
 
-Containers::TaskState Containers::task_state(const std::string& id) {
+std::optional<ProcessRecord> Containers::process_of(const std::string& id,
+                                                    const std::string& exec_id) {
   tasks::GetRequest get;
   get.set_container_id(id);
+  get.set_exec_id(exec_id);
   auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
   const RpcStatus status = task.status();
-  if (status.code == RpcCode::not_found) return TaskState::none;
+  if (status.code == RpcCode::not_found) return std::nullopt;
   throw_if_failed(status);
-  const types::Status state = task.reply().process().status();
+  return task.reply().process();
+}
+
+uint32_t Containers::live_pid(const std::string& id) {
+  const std::optional<ProcessRecord> process = process_of(id);
+  return process && process->status() != types::STOPPED ? process->pid() : 0;
+}
+
+Containers::TaskState Containers::task_state(const std::string& id) {
+  const std::optional<ProcessRecord> process = process_of(id);
+  if (!process) return TaskState::none;
+  const types::Status state = process->status();
   if (state == types::CREATED) return TaskState::created;
   if (state == types::STOPPED) return TaskState::stopped;
   return state == types::PAUSED || state == types::PAUSING ? TaskState::paused : TaskState::running;

@@ -68,6 +68,8 @@ class Containers {
   // The record of one of our containers. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID".
   // Blocks.
   ContainerRecord record(const std::string& id);
+  // Its main process, or one of its execs; nullopt if containerd has none. Blocks.
+  std::optional<ProcessRecord> process_of(const std::string& id, const std::string& exec_id = {});
 
  private:
   struct Draft;  // a container being created

@@ -57,7 +57,7 @@ bool leads_group_in(pid_t pid, const std::string& container) {
 
 void throw_unless_running(const RpcStatus& status, const std::string& id) {
   if (status.code == RpcCode::failed_precondition || status.code == RpcCode::not_found) {
-    throw Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
+    throw not_running(id);
   }
   throw_if_failed(status);
 }
@@ -82,12 +82,7 @@ void Execs::forget(const std::string& exec_id) {
 }
 
 std::optional<ProcessRecord> Execs::at_containerd(const json& request) {
-  const auto get = for_process<tasks::GetRequest>(request);
-  auto asked = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = asked.status();
-  if (status.code == RpcCode::not_found) return std::nullopt;
-  throw_if_failed(status);
-  return asked.reply().process();
+  return containers_.process_of(id_of(request), id_of(request, "exec_id"));
 }
 
 json Execs::create(const json& request) {
@@ -103,9 +98,7 @@ json Execs::create(const json& request) {
   const ContainerRecord record = containers_.record(id);
   throw_unless_running(task.status(), id);
   const types::Process& main = task.reply().process();
-  if (main.status() != types::RUNNING) {
-    throw Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
-  }
+  if (main.status() != types::RUNNING) throw not_running(id);
   const json spec = json::parse(record.spec().value());
   User user;
   const json& own = spec.at("process").at("user");

@@ -54,4 +54,8 @@ Failure no_such_container(const std::string& id) {
   return Failure(SKEP_E_NOTFOUND, "No such container: " + id);
 }
 
+Failure not_running(const std::string& id) {
+  return Failure(SKEP_E_PRECONDITION, "Container " + id + " is not running");
+}
+
 }  // namespace skep::containerd

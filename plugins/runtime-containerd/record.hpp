@@ -37,5 +37,7 @@ bool is_ours(const ContainerRecord& record, const std::string& node);
 std::string cgroup_path(const sdk::json& request);
 // SKEP_E_NOTFOUND "No such container: ID".
 sdk::Failure no_such_container(const std::string& id);
+// SKEP_E_PRECONDITION "Container ID is not running".
+sdk::Failure not_running(const std::string& id);
 
 }  // namespace skep::containerd
