@@ -398,6 +398,26 @@ def check_proto(path):
             report(path, number, f"field without a comment: {stripped}")
 
 
+# The fields of a service's spec that have no feature level: those of the first release, and those that an older node
+# may drop or that required_level.cpp covers. Raise the number only for such a field.
+SPEC_FIELDS_WITHOUT_LEVEL = 131
+
+
+def check_feature_levels(paths):
+    """An older node drops a field that it doesn't know, so each new one needs SKEP_NEW_FIELD in its table."""
+    text = "".join(read(path) for path in paths if re.fullmatch(r"core/model/codec/\w+\.proto", path))
+    messages = {name: re.findall(r"([\w.]+) \w+ = \d+", re.sub(r"//.*", "", body))
+                for name, body in re.findall(r"^message (\w+) \{(.*?)\}$", text, re.M | re.S)}
+    reached = ["ServiceSpec"]
+    for name in reached:
+        reached += [kind for kind in set(messages[name]) if kind in messages and kind not in reached]
+    tables = "core/model/codec/tables.cpp"
+    count = sum(len(messages[name]) for name in reached) - read(tables).count("SKEP_NEW_FIELD(")
+    if count != SPEC_FIELDS_WITHOUT_LEVEL:
+        report(tables, 1, f"{count} fields of a service's spec have no feature level, not {SPEC_FIELDS_WITHOUT_LEVEL}: "
+               "give a new one SKEP_NEW_FIELD")
+
+
 # ---- the tree --------------------------------------------------------------------------------------------
 
 def check_dead_files(paths):
@@ -504,6 +524,7 @@ def main():
     check_header("tools/tidy.py")
     check_dead_files(paths)
     check_traps(paths)
+    check_feature_levels(paths)
     check_units(paths)
     for line in findings:
         print(line)
