@@ -209,6 +209,8 @@ void Execs::wait(HeldPtr held) {
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "/containerd.services.tasks.v1.Tasks/Wait", wait, options,
       [this, held](RpcStatus status, tasks::WaitResponse& reply) {
+        // It went with an earlier run of its container, and the next may have an exec of this id.
+        if (status.code == RpcCode::not_found) forget(id_of(held->request(), "exec_id"));
         if (!status.ok()) return held->fail(status);
         // Deleting it also waits until all its output has reached the FIFOs.
         const json answer = {{"exit_code", reply.exit_status()}};

@@ -137,6 +137,27 @@ TEST_CASE("an exec's terminal gets the requested size, even if set before the st
   remove(*plugin, id);
 }
 
+// A health check has one id, and its first probe after a restart once failed.
+TEST_CASE("the id of an exec that ended with its container is free in the next run") {
+  World& world = World::get();
+  const auto plugin = world.plugin();
+  const std::string id = world.new_id();
+  json request = world.request(id, "sleep 60");
+  request["keep_files"] = true;
+  const json probe = {{"id", id}, {"exec_id", world.new_id()}, {"argv", {"sleep", "60"}}};
+  const json both = {{"id", id}, {"exec_id", probe.at("exec_id")}};
+  for (int runs = 0; runs < 2; ++runs) {
+    REQUIRE(plugin->call(plugin->runtime->create, request).ok());
+    REQUIRE(plugin->call(plugin->runtime->start, {{"id", id}}).ok());
+    CHECK(plugin->call(plugin->exec->wait, both).status == SKEP_E_NOTFOUND);
+    CHECK(plugin->call(plugin->exec->create, probe).ok());
+    CHECK(plugin->call(plugin->exec->start, both).ok());
+    REQUIRE(plugin->call(plugin->runtime->stop, {{"id", id}, {"grace_ms", 0}}).ok());
+    REQUIRE(plugin->call(plugin->runtime->release, {{"id", id}}).ok());
+  }
+  remove(*plugin, id);
+}
+
 TEST_CASE("an exec of a missing program or in an exited container fails with the reason") {
   World& world = World::get();
   const auto plugin = world.plugin();
