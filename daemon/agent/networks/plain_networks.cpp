@@ -139,7 +139,9 @@ StoredEndpoint TaskNetworks::planned_on(const std::string& network, model::TaskI
 }
 
 void TaskNetworks::describe_plain(model::TaskId id, Reservation& task) {
-  task.client.confined = model::is_confined(*task.spec);
+  // Without a network it may still have 127.0.0.11, whose queries would be a way out.
+  task.client.confined =
+      model::is_confined(*task.spec) || model::joins(*task.spec, model::kNoNetwork);
   task.client.zones.clear();
   task.client.links.clear();
   task.interfaces.assign(1, model::plain_interface(*task.spec, model::kBridgeNetwork));

@@ -112,6 +112,7 @@ struct FakeResolver final : dns::Resolver {
   void remove_zone(const std::string&) override { records.clear(); }
   boost::asio::awaitable<Status> attach(dns::Client client) override {
     clients.insert(client.task);
+    last_client = client;
     co_return Status();
   }
   void detach(const std::string& task) override { clients.erase(task); }
@@ -129,6 +130,7 @@ struct FakeResolver final : dns::Resolver {
 
   std::map<std::string, dns::Record> records;
   std::set<std::string> clients;
+  dns::Client last_client;
   std::vector<std::string> drift;
   int drops = 0;
 };

@@ -10,8 +10,10 @@
 #include <filesystem>
 #include <thread>
 
+#include "core/model/attachments.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/networks/host_ports.hpp"
+#include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/fake_data_plane.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -482,6 +484,31 @@ TEST_CASE("generations increase across restarts") {
   const int64_t first = next(1 << 30);
   CHECK(first > 1 << 30);
   CHECK(next(0) > first);
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the node's name servers") {
+  skep::testing::need_root();
+  world.start_agent();
+  world.agent->assign_nothing();
+  const NodeResources node = world.agent->resources();
+  model::NetworkSpec spec;
+  spec.name = "front";
+  const std::string bridge = world.run(node.networks.create_bridge(spec)).value();
+  PlainRequest asked;
+  asked.spec.task.container.image = "httpd";
+  asked.spec.task.networks = {{"none"}};
+  REQUIRE(model::add_plain_network(asked.spec.task.networks, {bridge}));
+  PlainContainer& container =
+      *node.plain.owner(world.run(node.plain.create(asked)).value().id).value();
+  REQUIRE(world.run(container.start()));
+  CHECK_FALSE(resolver.last_client.confined);
+  const auto disconnect = [&](std::vector<model::NetworkAttachment>& networks, bool) {
+    model::remove_plain_network(networks, bridge);
+    return Status();
+  };
+  REQUIRE(world.run(container.change_networks(disconnect)));
+  CHECK(resolver.last_client.confined);
+  CHECK(world.run(container.remove({.force = true})));
 }
 
 }  // namespace
