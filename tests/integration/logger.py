@@ -35,9 +35,9 @@ def until(fact):
 
 
 class Logger:
-    def __init__(self, forward=None, **arguments):
-        self.folder = pathlib.Path(tempfile.mkdtemp(dir=scratch.name), ID)
-        self.folder.mkdir()
+    def __init__(self, forward=None, folder=None, **arguments):
+        self.folder = folder or pathlib.Path(tempfile.mkdtemp(dir=scratch.name), ID)
+        self.folder.mkdir(exist_ok=True)
         if forward:
             settings = dict(host="127.0.0.1", tag="tag", container_id=ID, container_name="web.1", retry_ms=20, facility=3)
             (self.folder / "forward").write_text(json.dumps(settings | forward))
@@ -223,6 +223,20 @@ def a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was
             os.kill(child, signal.SIGKILL)
             until(lambda: not os.path.exists(f"/proc/{child}"))
     logger.end()
+
+
+def a_container_that_runs_again_does_not_send_its_old_lines_again():
+    server, port = bound()
+    server.listen()
+    folder = None
+    for text in ("first run\n", "second run\n"):
+        logger = Logger(dict(protocol="syslog", transport="tcp", port=port), folder)
+        logger.say(text)
+        with server.accept()[0] as peer, peer.makefile() as stream:
+            same(text, syslog_texts(stream, 1))
+            logger.end()
+        same("", logger.problem())
+        folder = logger.folder
 
 
 def rotated_files_are_compressed():

@@ -50,19 +50,19 @@ struct Line {
 // Follows the log of the container whose folder is the working directory.
 class Tail {
  public:
-  explicit Tail(const std::string& container_id) : name_(container_id + "-json.log") {}
+  // Begins behind the last mark of an earlier process. If no file has that record, it begins with the
+  // oldest.
+  explicit Tail(const std::string& container_id) : name_(container_id + "-json.log") { resume(); }
 
   // The next record, or nullopt at the present end of the log.
   std::optional<std::string> next();
   // Notes that all up to `record` was sent. Requires: next() has just returned it.
   void mark(const std::string& record) const;
-  // Goes on behind the last mark of an earlier process. If no file has that record any more, it
-  // starts with the oldest. Call it before next().
-  void resume();
   // Whether it ever fell so far behind that its file was deleted.
   bool was_overtaken() const { return overtaken_; }
 
  private:
+  void resume();
   bool read_more();
   Descriptor open_next();
   std::string path(int number) const;
@@ -70,6 +70,7 @@ class Tail {
   bool is_at(int number) const;
 
   std::string name_;
+  Descriptor mark_;
   Descriptor file_;
   ino_t inode_ = 0;
   std::string bytes_;

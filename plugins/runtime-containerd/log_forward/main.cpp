@@ -1,8 +1,8 @@
 // skep-log-forward DIR [again]: joins the log's records into lines, and sends each until it arrives.
 //
 // skep-log starts it. A byte on stdin says that the log has grown, and the end of stdin that the
-// container is being removed. Its settings are in DIR/forward. With `again` it replaces one that
-// has ended, and goes on where that one stopped.
+// container's run is over. Its settings are in DIR/forward. DIR/sent says how far it got, so the next
+// one goes on from there, also in the container's next run. With `again` it replaces one that died.
 //
 // DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
 // because each change of it is reported to the managers. One about lost lines stays for good.
@@ -57,10 +57,7 @@ class Forwarder {
       : settings_(std::move(settings)), tail_(settings_.container_id) {}
 
   // The earlier process may have lost lines, and so may the pause since its end.
-  void resume() {
-    tail_.resume();
-    lose("skep-log-forward was restarted");
-  }
+  void note_restart() { lose("skep-log-forward was restarted"); }
 
   void run() {
     while (true) {
@@ -200,7 +197,7 @@ int main(int count, char** arguments) {
   }
   try {
     skep::forward::Forwarder forwarder(skep::forward::read_settings());
-    if (count == 3) forwarder.resume();
+    if (count == 3) forwarder.note_restart();
     forwarder.run();
   } catch (const std::exception& failure) {
     std::fprintf(stderr, "skep-log-forward: %s\n", failure.what());

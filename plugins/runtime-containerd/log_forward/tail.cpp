@@ -9,8 +9,8 @@
 namespace skep::forward {
 namespace {
 
-constexpr int kFilesMax = 1000;  // skep-log's limit
-constexpr int kMarkFd = 3;       // a file in memory, which skep-log keeps for us
+constexpr int kFilesMax = 1000;              // skep-log's limit
+constexpr size_t kMarkedBytesMax = 1 << 20;  // no record is longer; a power loss can damage a mark
 
 // A record and its place in a file. The inode wouldn't do: a deleted file's number is used again.
 struct Mark {
@@ -94,12 +94,14 @@ void Tail::mark(const std::string& record) const {
                   .size = record.size(),
                   .hash = std::hash<std::string>()(record)};
   // After a failure the older mark holds, and a successor sends some lines twice.
-  [[maybe_unused]] const ssize_t written = pwrite(kMarkFd, &sent, sizeof sent, 0);
+  [[maybe_unused]] const ssize_t written = pwrite(mark_.get(), &sent, sizeof sent, 0);
 }
 
 void Tail::resume() {
+  mark_ = Descriptor(open("sent", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
   Mark sent;
-  if (pread(kMarkFd, &sent, sizeof sent, 0) != static_cast<ssize_t>(sizeof sent)) return;
+  if (pread(mark_.get(), &sent, sizeof sent, 0) != static_cast<ssize_t>(sizeof sent)) return;
+  if (sent.size > kMarkedBytesMax) return;
   std::string record(sent.size, ' ');
   for (int number = 0; number < kFilesMax; ++number) {
     Descriptor file = open_at(number);

@@ -9,7 +9,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -22,7 +21,6 @@ enum { page_bytes = 4096, pipe_max_bytes = 1 << 30 };
 enum { forwarder_patience_ms = 2000 };
 /* The pause before a restart doubles from 1 s to this. A longer run than this resets it. */
 enum { forwarder_pause_max_s = 32 };
-enum { forwarder_fd_mark = 3 }; /* kMarkFd in ../log_forward/tail.cpp */
 
 /* Returns whether the note fitted. A write as short as this is whole or fails. */
 static int note_dropped(int to, long long bytes) {
@@ -96,7 +94,7 @@ static void forwarder_fork(struct forwarder* forwarder, const struct sink* sink)
     struct pollfd closed = {.fd = ends[0]};
     poll(&closed, 1, forwarder->pause_s * 1000);
     const char* again = forwarder->pause_s > 0 ? "again" : NULL;
-    if (dup2(ends[0], STDIN_FILENO) >= 0 && dup2(forwarder->mark, forwarder_fd_mark) >= 0) {
+    if (dup2(ends[0], STDIN_FILENO) >= 0) {
       execl(forwarder->program, forwarder->program, sink->directory, again, (char*)NULL);
     }
     _exit(1);
@@ -108,7 +106,6 @@ static void forwarder_fork(struct forwarder* forwarder, const struct sink* sink)
 
 void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink) {
   forwarder->program = program;
-  forwarder->mark = memfd_create("mark", MFD_CLOEXEC);
   forwarder_fork(forwarder, sink);
 }
 

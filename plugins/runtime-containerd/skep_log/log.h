@@ -63,7 +63,6 @@ struct forwarder {
   const char* program;
   pid_t pid;       /* 0: none is wanted; -1: the fork failed */
   int wake;        /* the pipe to its stdin, while pid > 0; polls as an error once it has ended */
-  int mark;        /* a file in memory, in which it tells its successor how far it got */
   int pause_s;     /* between its fork and its start; 0 for the first one */
   time_t forked_s; /* on the monotonic clock */
 };
