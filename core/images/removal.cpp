@@ -1,4 +1,4 @@
-// The marks, the order, and the keys.
+// Measures a disk's pressure, orders images for removal, and matches them with specs.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/images/removal.hpp"
 

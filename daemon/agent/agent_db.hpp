@@ -1,10 +1,11 @@
-// The state that must survive an agent restart: this node's tasks and volumes, their progress, and
-// their driver handles.
+// The state that must survive an agent restart: this node's tasks, plain containers, networks and
+// volumes, their progress, and their driver handles.
 //
-// There is one row per task, plain container or volume. It is written before a driver creates anything, so that no
-// resource goes untracked, and again with the driver's response. The database is one SQLite file in
-// WAL mode with synchronous=NORMAL, so starting a task never waits for a disk flush. Rows survive
-// an agent crash; after a power loss the managers and the runtime are authoritative anyway.
+// Each has one row. It is written before a driver creates anything, so that no resource goes
+// untracked, and again with the driver's response. The database is one SQLite file in WAL mode with
+// synchronous=NORMAL, so starting a task never waits for a disk flush. Rows survive an agent crash.
+// After a power loss the managers know the tasks. Whoever writes any other row that must last asks
+// for a checkpoint().
 //
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,7 +1,6 @@
-// The OCI runtime specification (runc's config.json) for a container or an exec process. It
-// follows from the host's request, the image's config, the resolved user and the node's devices.
-// The defaults are
-// Docker's: capabilities, masked paths, devices and mounts.
+// The OCI runtime specification (runc's config.json) for a container or an exec process. It follows
+// from the host's request, the image's config, the resolved user and the node's devices. The
+// defaults are Docker's: capabilities, masked paths, devices and mounts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

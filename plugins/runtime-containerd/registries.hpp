@@ -1,4 +1,4 @@
-// What is asked of a registry without a pull: the digest of a tag, whether a login is right, and to take an image.
+// Asks a registry for the digest of a tag, checks a login there, and pushes images to it.
 //
 // containerd can do none of these, so the driver asks the registry itself. It takes the place of the
 // registries' settings from the running containerd, so a lookup reaches the servers that a pull

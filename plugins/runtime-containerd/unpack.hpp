@@ -1,4 +1,4 @@
-// Makes an image that can run out of blobs that are in the content store.
+// Turns blobs in the content store into an image that can run.
 //
 // containerd 1.6 leaves this to its clients. Each layer is applied to a snapshot of those below it,
 // and the snapshot is named by the layers' digests (the chain id). Other images trust that name, so

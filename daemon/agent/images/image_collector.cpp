@@ -71,7 +71,7 @@ asio::awaitable<Status> ImageCollector::remove_some() {
     const bool is_unused = !images::removable({facts_of(image)}).empty();
     if (!is_unused || std::ranges::any_of(images::keys_of(next), is_wanted)) continue;
     const Result<ImageRemoval> gone = co_await remove_whole(store_, image);
-    base::log_info("agent", "the disk fills: the unused image " + image.digests.front() +
+    base::log_info("agent", "the disk is filling up: the unused image " + image.digests.front() +
                                 (gone ? " is removed" : " stays: " + gone.error().message));
     SKEP_CO_TRY(co_await measure());
     if (pressure_ == images::Pressure::none) break;

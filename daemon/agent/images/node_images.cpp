@@ -48,7 +48,7 @@ std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry
                                auth->identity_token};
 }
 
-// By its id, the runtime would remove an image with several tags only by force, which also overrides containers.
+// The extra tags go first. Removing all at once needs force, and that would ignore its containers.
 asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image) {
   std::vector<std::string> untagged;
   for (size_t at = 1; at < image.tags.size(); ++at) {

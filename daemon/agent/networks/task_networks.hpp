@@ -33,7 +33,7 @@
 
 namespace skep::agent {
 
-// The address that a container's host name leads to; empty without a network. Programs advertise it
+// The address of a container's host name; empty without a network. Programs advertise it
 // to their peers, so it is on the first network that the user chose.
 std::string own_address(const model::TaskSpec& spec, const std::vector<StoredEndpoint>& endpoints);
 

@@ -1,4 +1,4 @@
-// Implements PlainContainers: owns the owners, and keeps names unique.
+// Implements PlainContainers: keeps a PlainContainer for each, and their names unique.
 //
 // A request is completed here before it is stored: its image becomes an id, and each anonymous
 // volume gets a name. So nothing about a container depends on what a tag means later.

@@ -1,4 +1,4 @@
-// An attempt records whether the manager failed, because the store's error doesn't say who did.
+// An attempt records whether the manager failed, because the store's error doesn't say which side did.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_download.hpp"
 
@@ -110,7 +110,8 @@ asio::awaitable<void> ImageDownload::report_damage() {
   request.set_damaged(true);
   const Result<std::string> told = co_await client_->call(
       transport::Method::image_blob, request.SerializeAsString(), kPieceDeadline);
-  if (!told) base::log_warning("images", "telling it so: " + told.error().message);
+  if (!told)
+    base::log_warning("images", "can't report the damage to that manager: " + told.error().message);
 }
 
 asio::awaitable<Status> ImageDownload::copy(drivers::Blob blob, Store store) {
