@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/model/roles.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/host_facts.hpp"
@@ -144,10 +145,8 @@ asio::awaitable<Result<Response>> container_top(Context& context, const Request&
                      context.containers.find(request.parameter("id")));
   std::string arguments(request.query_value("ps_args"));
   if (arguments.empty()) arguments = "-ef";
-  // Others can show a process's environment, or pass another column off as the PID.
-  if (arguments != "-ef" && request.principal.role < Role::deploy) {
-    co_return fail(ErrorKind::denied, "options for ps need the role deploy");
-  }
+  // ps runs on the node as root. Options can make it show any process there, with its environment.
+  if (arguments != "-ef") SKEP_CO_TRY(model::admin_only(request.principal, "an option for ps"));
   if (container->pid <= 0) {
     co_return fail(ErrorKind::conflict, "container " + container->id + " is not running");
   }

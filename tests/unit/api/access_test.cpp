@@ -190,6 +190,34 @@ TEST_CASE("deploy can neither create nor update a service that reaches beyond it
       "", R"("LogDriver":{"Name":"syslog","Options":{"syslog-address":"unix:///run/x"}},)"));
 }
 
+// The stored template was kept with its grants, so removing the label revoked nothing.
+TEST_CASE("an update that changes only a label gives or takes what the label grants") {
+  RolesWorld world;
+  const bool before = GENERATE(true, false);
+  model::ServiceSpec spec{.name = "web"};
+  spec.task.container.image = "app@sha256:" + std::string(64, 'a');
+  spec.task.container.privileged = before;
+  model::Service service = *world.cluster.store.service_by_name("web");
+  service.spec_version = 3;
+  store::Draft draft(world.cluster.store);
+  draft.put_spec({service.id, 3}, spec);
+  draft.put(service);
+  world.cluster.store.apply(2, draft.transaction({2}));
+  const std::string body =
+      R"({"Name":"web","Labels":{"skep.privileged":")" + std::string(before ? "false" : "true") +
+      R"("},"TaskTemplate":{"ContainerSpec":{"Image":")" + spec.task.container.image + R"("}}})";
+  REQUIRE(world.ask("POST", "/services/web/update?version=2", body).status == 200);
+  CHECK(world.cluster.updated_service.task.container.privileged == !before);
+}
+
+// Without a header, the first line of ps came back in the error: any process of the node.
+TEST_CASE("only admin gives options to ps") {
+  RolesWorld world;
+  world.principal.role = Role::deploy;
+  CHECK(is_refused(world.ask("GET", "/containers/plain/top?ps_args=-p+1+-o+args%3D+e")));
+  CHECK_FALSE(is_refused(world.ask("GET", "/containers/plain/top")));
+}
+
 TEST_CASE("deploy can neither create nor start a plain container that reaches beyond itself") {
   RolesWorld world;
   const auto needs_admin = [&](const std::string& host) {
