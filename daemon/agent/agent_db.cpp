@@ -294,9 +294,10 @@ Result<StoredNetwork> read_network(const Statement& row) {
                        texts(text, "options")};
 }
 
-// Callers don't retry a failure of this file, so every kind of error becomes `internal`.
+// Callers don't retry a failure of this file, so all but a full disk become `internal`.
 Error database_error(const Error& error) {
-  return {ErrorKind::internal, "agent.db: " + error.message};
+  const bool is_full = error.kind == ErrorKind::exhausted;
+  return {is_full ? error.kind : ErrorKind::internal, "agent.db: " + error.message};
 }
 
 template <class Row>

@@ -70,7 +70,10 @@ class NetworkStep final : public ContainerStep {
     co_await await_sent();
     SKEP_CO_TRY(co_await container_.node.networks.release(container_.config.sandbox));
     container_.stored.endpoints.clear();
-    co_return container_.owner.save_container();
+    // If the old record is read again, the release is only repeated.
+    const Status saved = container_.owner.save_container();
+    if (!saved) base::log_warning("agent", container_.config.name + ": " + saved.error().message);
+    co_return Status();
   }
 
  private:

@@ -204,7 +204,7 @@ asio::awaitable<Status> PlainContainer::remove(Removal how) {
   const Stop at_once{"SIGKILL", model::Nanoseconds(0)};
   SKEP_CO_TRY(co_await halt(at_once));
   if (!how.volumes && !record().spec.auto_remove) stored_.record.anonymous_volumes.clear();
-  SKEP_CO_TRY(enter(PlainStage::removing));
+  enter_or_warn(PlainStage::removing);  // on a full disk, the removal is what makes room
   co_return co_await settle();
 }
 
@@ -386,7 +386,7 @@ asio::awaitable<Status> PlainContainer::release() {
 asio::awaitable<Status> PlainContainer::halt(Stop how) {
   stored_.record.stopped_by_user = true;
   if (has_process()) {
-    SKEP_CO_TRY(enter(record().stage));
+    enter_or_warn(record().stage);  // a container that has filled the disk must stop too
     SKEP_CO_TRY(co_await container_.stop(std::move(how.signal), how.grace));
     if (!container_.exit())
       co_return fail(ErrorKind::unavailable, "the runtime hasn't reported the container's exit");

@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 #include <filesystem>
 
+#include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -30,6 +31,24 @@ void forbid_writing(const World& world) {
 }
 void let_write(const World& world) {
   alter_database(world, "DROP TRIGGER full");
+}
+
+TEST_CASE("a plain container can be stopped and removed while its record can't be written") {
+  World world;
+  world.start_agent();
+  world.agent->assign_nothing();
+  auto& plain = world.agent->resources().plain;
+  PlainRequest asked;
+  asked.spec.task.container.image = "httpd";
+  PlainContainer& container = *plain.owner(world.run(plain.create(asked)).value().id).value();
+  REQUIRE(world.run(container.start()));
+  alter_database(world,
+                 "CREATE TRIGGER full BEFORE INSERT ON plain "
+                 "BEGIN SELECT RAISE(FAIL, 'the disk is full'); END");
+  CHECK(world.run(container.stop({"SIGKILL", model::Nanoseconds(0)})));
+  CHECK(world.run(container.remove({true, true})));
+  CHECK(world.runtime.containers.empty());
+  CHECK(world.network.endpoints.empty());
 }
 
 std::vector<StoredVolume> stored_volumes(const World& world) {
