@@ -89,6 +89,8 @@ PlainContainer::PlainContainer(PlainContext& context, StoredPlain stored)
 asio::awaitable<Status> PlainContainer::create() {
   const Turn turn = co_await context_.locks.hold(record().id);
   Status made = co_await container_.prepare_dormant();
+  // Another node may need a volume that was mounted only to be filled.
+  if (made) made = co_await container_.undo(Undo::hand_over);
   if (made) made = enter(PlainStage::idle);
   if (made) co_return made;
   enter_or_warn(PlainStage::removing);

@@ -279,6 +279,18 @@ TEST_CASE("a plain container's anonymous volume is removed only on request") {
   CHECK(world.agent->resources().volumes.list().empty() == with_volumes);
 }
 
+TEST_CASE("a plain container that was only created has no shared volume mounted") {
+  PlainWorld world;
+  PlainRequest asked = PlainWorld::request();
+  asked.volumes = {"/data"};
+  asked.volume_driver = "nfs";
+  const std::string id = world.create(asked).value().id;
+  REQUIRE(world.nfs.volumes.size() == 1);
+  CHECK(world.nfs.volumes.begin()->second.holders.empty());
+  REQUIRE(world.run(world.owner(id).start()));
+  CHECK(world.nfs.volumes.begin()->second.holders.size() == 1);
+}
+
 TEST_CASE("a start that fails is the user's error, and the rule doesn't repeat it") {
   PlainWorld world;
   const std::string id = world.create(PlainWorld::request(RestartRule::always)).value().id;
