@@ -259,8 +259,10 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   SKEP_CO_TRY(edit(wanted.networks, has_process()));
   const std::string address = own_address(record().spec.task, stored_.container.endpoints);
   if (has_process()) {
-    SKEP_CO_TRY_ASSIGN(stored_.container.endpoints,
-                       co_await node_.networks.change_plain(sandbox_of(record().id), wanted));
+    const Result<TaskNetworks::Endpoints> changed =
+        co_await node_.networks.change_plain(sandbox_of(record().id), wanted);
+    if (!changed) note_endpoints();  // a network that it had to join again gave it a new address
+    SKEP_CO_TRY_ASSIGN(stored_.container.endpoints, changed);
   }
   stored_.record.spec.task = std::move(wanted);
   SKEP_CO_TRY(enter(record().stage));
