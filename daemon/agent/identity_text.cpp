@@ -56,12 +56,17 @@ Result<std::string> new_exec_id(model::NodeId node) {
   return random.substr(0, 32) + digits.data();
 }
 
+model::IdBits bits_of_hex(std::string_view digits) {
+  model::IdBits bits;
+  if (digits.size() < 32) return bits;
+  std::from_chars(digits.data(), digits.data() + 16, bits.high, 16);
+  std::from_chars(digits.data() + 16, digits.data() + 32, bits.low, 16);
+  return bits;
+}
+
 model::NodeId node_of_exec(std::string_view id) {
-  model::NodeId node;
-  if (id.size() != 2 * kDigestBytes) return node;
-  std::from_chars(id.data() + 32, id.data() + 48, node.bits.high, 16);
-  std::from_chars(id.data() + 48, id.data() + 64, node.bits.low, 16);
-  return node;
+  return id.size() == 2 * kDigestBytes ? model::NodeId{bits_of_hex(id.substr(32))}
+                                       : model::NodeId();
 }
 
 }  // namespace skep::agent

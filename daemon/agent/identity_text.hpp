@@ -22,6 +22,9 @@ std::string container_id_of(model::TaskId task);
 // 64 hex digits from the operating system's random source. Errors: internal if that is unavailable.
 Result<std::string> random_hex_id();
 
+// The first 32 hex digits as an id; zero if there are fewer.
+model::IdBits bits_of_hex(std::string_view digits);
+
 // The id of a new exec on `node`, which may be none. Errors: as random_hex_id().
 Result<std::string> new_exec_id(model::NodeId node);
 // The node of such an id. For other text: none, or a node that doesn't exist.

@@ -75,6 +75,8 @@ class ContainerController {
   std::string warnings() const;
   // Notified when one of the above changes. The owner notifies it when its intent does.
   async::Signal& changed() { return shared_.changed; }
+  // Announces an event of the container, if it has a row.
+  void publish(std::string action, model::Labels more = {});
 
  private:
   asio::awaitable<Status> prepare_steps();
@@ -82,7 +84,6 @@ class ContainerController {
   asio::awaitable<Status> undo_from(size_t step, Undo extent);
   Container new_row() const;
   void show_state(const drivers::ContainerState& state);
-  void publish(std::string action, model::Labels more = {});  // if it has a row
 
   void begin_watch();
   asio::awaitable<void> watch();

@@ -3,10 +3,10 @@
 #include "daemon/agent/networks/overlay_guests.hpp"
 
 #include <algorithm>
-#include <boost/asio/this_coro.hpp>
 
 #include "core/model/networks.hpp"
 #include "daemon/agent/temporary_errors.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 
 namespace skep::agent {
@@ -71,10 +71,9 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
                                              std::to_string(model::kGuestsMax) +
                                              " addresses on overlays, which is the limit");
   }
-  async::Signal never(co_await asio::this_coro::executor);
   keep(guest);
   for (int round = 0; round < 2; ++round) {
-    if (round > 0) co_await never.changed_within(kSecondClaimDelay);
+    if (round > 0) co_await async::sleep_for(kSecondClaimDelay);
     wake();
     const uint64_t wakes = wakes_;
     while (wakes_served_ < wakes) co_await served_.changed();

@@ -3,12 +3,12 @@
 #include "daemon/agent/plain/plain_container.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
+#include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
@@ -20,15 +20,8 @@ constexpr std::chrono::milliseconds kRestartDelayFirst{100};
 constexpr std::chrono::milliseconds kRestartDelayMax{60'000};
 constexpr std::chrono::seconds kSteadyRun{10};
 
-// The first half of the container's id.
 model::TaskId sandbox_of(std::string_view id) {
-  model::TaskId sandbox;
-  for (uint64_t* word : {&sandbox.bits.high, &sandbox.bits.low}) {
-    const std::string_view digits = id.substr(0, 16);
-    std::from_chars(digits.data(), digits.data() + digits.size(), *word, 16);
-    id.remove_prefix(digits.size());
-  }
-  return sandbox;
+  return model::TaskId{bits_of_hex(id)};
 }
 
 ContainerConfig plain_config(const PlainRecord& record) {
@@ -188,7 +181,7 @@ asio::awaitable<Status> PlainContainer::restart(Stop how) {
   SKEP_CO_TRY(co_await halt(std::move(how)));
   SKEP_CO_TRY(co_await settle());
   SKEP_CO_TRY(co_await start_for_user());
-  publish("restart");
+  container_.publish("restart");
   co_return Status();
 }
 
@@ -225,7 +218,7 @@ asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
   node_.table.change(record().id, [paused](Container& row) {
     row.state = paused ? ContainerState::paused : ContainerState::running;
   });
-  publish(paused ? "pause" : "unpause");
+  container_.publish(paused ? "pause" : "unpause");
   co_return Status();
 }
 
@@ -245,7 +238,7 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
   stored_.record.spec = std::move(spec);
   const bool gives_up = record().stage == PlainStage::restarting && !wants_restart(record());
   SKEP_CO_TRY(enter(gives_up ? PlainStage::idle : record().stage));
-  publish("update");
+  container_.publish("update");
   co_return Status();
 }
 
@@ -300,7 +293,7 @@ Status PlainContainer::rename(std::string name) {
   const std::string before = std::exchange(stored_.record.name, std::move(name));
   const Status saved = enter(record().stage);
   if (saved) {
-    publish("rename", {{"oldName", "/" + before}});
+    container_.publish("rename", {{"oldName", "/" + before}});
   } else {
     stored_.record.name = before;
     enter_or_warn(record().stage);
@@ -348,7 +341,6 @@ asio::awaitable<Status> PlainContainer::launch() {
   if (begun) {
     own.started_at = node_.table.get(own.id)->started_at;
     enter_or_warn(PlainStage::running);
-    co_return begun;
   }
   co_return begun;
 }
@@ -462,11 +454,6 @@ void PlainContainer::complete_row(Container& row) const {
   row.oom_killed = own.oom_killed;
   row.started_at = own.started_at;
   row.finished_at = own.finished_at;
-}
-
-void PlainContainer::publish(std::string action, model::Labels more) {
-  const std::shared_ptr<const Container> row = node_.table.get(record().id);
-  if (row) node_.table.publish(*row, std::move(action), std::move(more));
 }
 
 bool PlainContainer::has_process() const {

@@ -110,7 +110,6 @@ class PlainContainer final : private ContainerOwner {
   // Stores and shows the record with this stage.
   Status enter(PlainStage stage);
   void enter_or_warn(PlainStage stage);
-  void publish(std::string action, model::Labels more = {});
   bool has_process() const;
 
   PlainContext& context_;
