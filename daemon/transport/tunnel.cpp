@@ -33,11 +33,19 @@ Error Tunnel::failure() const {
   return {ErrorKind::unavailable, lost_.value_or("the connection was closed")};
 }
 
+void Tunnel::widen(size_t bytes) {
+  const size_t wider = std::clamp(bytes, window_, kWindowBytes);
+  credit_owed_ += wider - window_;
+  window_ = wider;
+  sendable_.notify();
+}
+
 asio::awaitable<Result<std::optional<std::string>>> Tunnel::read(size_t bytes_max) {
   while (inbox_.empty() && !input_ended_ && !closed_ && !lost_) co_await changed_.changed();
   if (closed_ || (inbox_.empty() && !input_ended_)) co_return fail(failure());
   std::optional<std::string> piece;
   if (inbox_.empty()) co_return piece;
+  bytes_max = std::min(bytes_max, window_ / 4);  // the reader's own buffers then shrink with it
   if (inbox_.front().size() <= bytes_max) {
     piece = std::move(inbox_.front());
     inbox_.pop_front();
@@ -46,7 +54,7 @@ asio::awaitable<Result<std::optional<std::string>>> Tunnel::read(size_t bytes_ma
     inbox_.front().erase(0, bytes_max);
   }
   credit_owed_ += piece->size();
-  if (credit_owed_ >= kWindowBytes / 4) sendable_.notify();
+  if (credit_owed_ >= window_ / 4) sendable_.notify();
   co_return piece;
 }
 
@@ -86,7 +94,7 @@ asio::awaitable<std::optional<std::string>> Tunnel::next_message() {
       message.set_data(std::move(outbox_.front()));
       outbox_.pop_front();
     }
-    if (credit_owed_ >= kWindowBytes / 4) {
+    if (credit_owed_ >= window_ / 4) {
       message.set_credit(static_cast<uint32_t>(credit_owed_));
       may_receive_ += std::exchange(credit_owed_, 0);
     }

@@ -5,7 +5,8 @@
 //
 // Each direction has a window. An end sends only what the other has room for, and gets credit back
 // as that is read. So a stalled reader holds one window and delays no other tunnel, and the carrier
-// can always deliver, also the news that an end has closed.
+// can always deliver, also the news that an end has closed. A window is small until its reader widens
+// it, because credit can't be taken back and one reader may have a tunnel to every node.
 //
 // Runs on the loop. One read and one write may be in progress at a time. Both can be cancelled.
 // SPDX-License-Identifier: Apache-2.0
@@ -34,16 +35,19 @@ namespace asio = boost::asio;
 
 class Tunnel {
  public:
-  // Allows 13 MB/s at a round trip of 20 ms. A service's logs have a window for each node.
+  // At a round trip of 20 ms, the widest window allows 13 MB/s, and the first one 200 KB/s.
   static constexpr size_t kWindowBytes = 256 * 1024;
+  static constexpr size_t kFirstWindowBytes = 4 * 1024;
   static constexpr size_t kPieceBytes = 64 * 1024;  // per message and per read
 
   // `ticket` names the tunnel in its messages.
   Tunnel(const asio::any_io_executor& loop, std::string ticket)
       : ticket_(std::move(ticket)), changed_(loop), sendable_(loop) {}
 
-  // The next bytes, at least one, or nullopt after the other end's end_output(). What arrived before
-  // a failure is read first. Errors: unavailable.
+  // Lets the other end send `bytes` ahead of read(), or kWindowBytes if that is less. Never narrows.
+  void widen(size_t bytes);
+  // The next bytes, from one to a quarter of the window, or nullopt after the other end's
+  // end_output(). What arrived before a failure is read first. Errors: unavailable.
   asio::awaitable<Result<std::optional<std::string>>> read(size_t bytes_max = kPieceBytes);
   // Waits until all of `bytes` fit into the window. Errors: unavailable.
   asio::awaitable<Status> write(std::string_view bytes);
@@ -68,9 +72,10 @@ class Tunnel {
   const std::string ticket_;
   std::deque<std::string> inbox_;
   std::deque<std::string> outbox_;
-  size_t may_send_ = kWindowBytes;
-  size_t may_receive_ = kWindowBytes;
-  size_t credit_owed_ = 0;  // bytes that were read, and not yet reported
+  size_t window_ = kFirstWindowBytes;  // for the input
+  size_t may_send_ = kFirstWindowBytes;
+  size_t may_receive_ = kFirstWindowBytes;
+  size_t credit_owed_ = 0;  // room in the window that isn't reported yet
   bool input_ended_ = false;
   bool output_ended_ = false;
   bool end_sent_ = false;

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/log_merge.hpp"
 
+#include <algorithm>
 #include <boost/asio/this_coro.hpp>
 #include <chrono>
 #include <utility>
@@ -12,7 +13,8 @@
 namespace skep::api {
 namespace {
 
-constexpr size_t kLogQueueBytesMax = 32 << 10;  // plus one line
+constexpr size_t kLogQueueBytesMax = 32 << 10;    // plus one line
+constexpr size_t kLogQueuesBytesMax = 256 << 10;  // of all queues, plus one line each
 // Twice a queue, so that a node with a late clock and much to say can't starve the others.
 constexpr size_t kLogBatchBytesMax = 64 << 10;
 constexpr std::chrono::milliseconds kLogSourcesPeriod{500};
@@ -23,23 +25,27 @@ size_t queued_bytes(const TaskLine& line) {
 
 }  // namespace
 
+bool LogMerge::Queue::is_full() const {
+  return bytes_ > std::min(kLogQueueBytesMax, kLogQueuesBytesMax / merge_.queues_.size());
+}
+
 asio::awaitable<void> LogMerge::Queue::push(TaskLine line) {
-  while (bytes_ >= kLogQueueBytesMax) co_await emptied_.changed();
+  while (is_full()) co_await emptied_.changed();
   append(std::move(line));
 }
 
 void LogMerge::Queue::append(TaskLine line) {
-  if (lines_.empty()) filled_.notify();
+  if (lines_.empty()) merge_.filled_.notify();
   bytes_ += queued_bytes(line);
   lines_.push_back(std::move(line));
 }
 
 void LogMerge::Queue::go_live() {
-  if (!std::exchange(live_, true)) filled_.notify();
+  if (!std::exchange(live_, true)) merge_.filled_.notify();
 }
 
 void LogMerge::add(model::TaskId task, model::NodeId node, Source source) {
-  Queue& queue = queues_.emplace_back(loop_, filled_);
+  Queue& queue = queues_.emplace_back(*this);
   queue.live_ = history_ended_;
   TaskLine problem;
   problem.kind = TaskLine::Kind::problem;
@@ -76,9 +82,8 @@ std::optional<TaskLine> LogMerge::take() {
   }
   line = std::move(oldest->lines_.front());
   oldest->lines_.pop_front();
-  const bool was_full = oldest->bytes_ >= kLogQueueBytesMax;
   oldest->bytes_ -= queued_bytes(line);
-  if (was_full) oldest->emptied_.notify();
+  oldest->emptied_.notify();
   return line;
 }
 

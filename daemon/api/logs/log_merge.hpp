@@ -45,14 +45,14 @@ class LogMerge {
   // One source's queue.
   class Queue {
    public:
-    Queue(const asio::any_io_executor& loop, async::Signal& filled)
-        : emptied_(loop), filled_(filled) {}
-    // Waits while the queue is full.
+    explicit Queue(LogMerge& merge) : emptied_(merge.loop_), merge_(merge) {}
+    // Waits while the queue is full. The more sources there are, the shorter it is.
     asio::awaitable<void> push(TaskLine line);
     void go_live();
 
    private:
     friend class LogMerge;
+    bool is_full() const;
     void append(TaskLine line);
 
     std::deque<TaskLine> lines_;
@@ -60,7 +60,7 @@ class LogMerge {
     bool live_ = false;
     bool ended_ = false;
     async::Signal emptied_;
-    async::Signal& filled_;
+    LogMerge& merge_;
   };
   using Source = std::function<asio::awaitable<Status>(Queue& queue)>;
 

@@ -5,6 +5,8 @@
 // of its own if it follows. A follower keeps looking at the store: it asks nodes that get a task, and
 // asks a lost node again, for the lines after the last one it got. It ends when its task has ended,
 // or its service is gone. See docs/decisions/0053.
+//
+// The tunnels' windows come from one budget, so a stalled client doesn't cost a wide one for each node.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>
@@ -82,6 +84,7 @@ class ServiceLogFeed final : public LogFeed {
   struct NodeProgress {
     agent::LogQuery query;             // for the lines that it hasn't sent yet
     std::optional<uint64_t> checksum;  // of its tasks when it was asked; absent if that failed
+    size_t window_bytes = 0;           // its share of the budget, while it is asked
     bool is_asked = false;
     bool is_named = false;  // as missing
     base::MonoTime retry_at;
@@ -98,6 +101,7 @@ class ServiceLogFeed final : public LogFeed {
   agent::LogQuery query_;  // for the next new node
   const LogFormat format_;
   std::map<model::NodeId, NodeProgress> nodes_;
+  size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
   std::string problems_;
 };
@@ -118,6 +122,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     query_.follow = false;
     co_return false;
   }
+  const size_t offered_bytes = spare_window_bytes_ / 2;  // the rest is for later nodes
   for (const auto& [node, tasks] : survey.nodes) {
     const auto [place, is_new] = nodes_.try_emplace(node);
     NodeProgress& progress = place->second;
@@ -128,6 +133,8 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
       continue;
     }
     progress.is_asked = true;
+    progress.window_bytes = offered_bytes / survey.nodes.size();
+    spare_window_bytes_ -= progress.window_bytes;
     progress.checksum = tasks.checksum;
     // A container that never started would be followed for ever.
     progress.query.follow = query_.follow && tasks.some_run;
@@ -143,6 +150,7 @@ asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue&
   const Status outcome = co_await async::catching(receive(node, queue));
   NodeProgress& progress = nodes_.at(node);
   progress.is_asked = false;
+  spare_window_bytes_ += progress.window_bytes;
   if (outcome) co_return Status();
   progress.checksum.reset();
   progress.retry_at = base::mono_time() + kLogRetryPause;
@@ -153,6 +161,7 @@ asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue&
 asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Queue& queue) {
   NodeProgress& progress = nodes_.at(node);
   NodeRequest wish;
+  wish.window_bytes = progress.window_bytes;
   wish.target = "/skep/v1/logs?service=" + subject_.service.str() + "&" +
                 log_query_text(progress.query) +
                 (subject_.task ? "&task=" + subject_.task.str() : std::string());

@@ -47,7 +47,8 @@ asio::awaitable<Result<T>> in_time(asio::awaitable<Result<T>> work, std::string 
 
 class TunnelReply final : public NodeReply {
  public:
-  explicit TunnelReply(std::string node) : node_(std::move(node)) {
+  TunnelReply(std::string node, size_t window_bytes)
+      : node_(std::move(node)), window_bytes_(window_bytes) {
     parser_.header_limit(kReplyLinesMax);
     parser_.body_limit(std::numeric_limits<uint64_t>::max());
   }
@@ -86,6 +87,7 @@ class TunnelReply final : public NodeReply {
   asio::awaitable<Result<std::string>> read_rest(size_t bytes_max);
 
   const std::string node_;
+  const size_t window_bytes_;
   transport::OwnedTunnel tunnel_;
   std::string input_;
   size_t parsed_ = 0;  // bytes of input_
@@ -103,6 +105,7 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
       co_await context.control.open_tunnel(node, asker.principal);
   if (!opened) co_return fail(opened.error().within(node_));
   tunnel_ = std::move(*opened);
+  tunnel_->widen(window_bytes_);
   parser_.skip(method == "HEAD");
   const std::string length =
       source ? "Transfer-Encoding: chunked" : fmt::format("Content-Length: {}", body.size());
@@ -256,7 +259,7 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
                                                              model::NodeId node,
                                                              NodeRequest request) {
   const std::string noun = node_noun(context, node);
-  auto reply = std::make_unique<TunnelReply>(noun);
+  auto reply = std::make_unique<TunnelReply>(noun, request.window_bytes);
   asio::awaitable<Status> sending =
       reply->send(context, asker, node, request.method, request.target, "", request.body);
   SKEP_CO_TRY(co_await in_time(std::move(sending), noun));
@@ -273,7 +276,7 @@ asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request&
     const bool anonymous = request.registry_auth->empty();  // "e30=" is {} in base64
     fields += "X-Registry-Auth: " + (anonymous ? "e30=" : *request.registry_auth) + "\r\n";
   }
-  TunnelReply reply(node_noun(context, node));
+  TunnelReply reply(node_noun(context, node), transport::Tunnel::kWindowBytes);
   Status sent;
   asio::awaitable<Status> sending =
       reply.send(context, request, node, request.method, path, fields, request.body,

@@ -22,6 +22,8 @@ struct NodeRequest {
   std::string method = "GET";
   std::string target;  // escaped path and query: "/containers/ID/logs?stdout=1"
   std::string body;    // JSON, or empty
+  // How far the node may send ahead of the reader. See Tunnel::widen().
+  size_t window_bytes = transport::Tunnel::kWindowBytes;
 };
 
 class NodeReply {

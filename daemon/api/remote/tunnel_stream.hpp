@@ -11,7 +11,9 @@ namespace skep::api {
 
 class TunnelStream final : public Stream {
  public:
-  explicit TunnelStream(transport::OwnedTunnel tunnel) : tunnel_(std::move(tunnel)) {}
+  explicit TunnelStream(transport::OwnedTunnel tunnel) : tunnel_(std::move(tunnel)) {
+    tunnel_->widen(transport::Tunnel::kWindowBytes);
+  }
 
   asio::awaitable<size_t> read_some(asio::mutable_buffer into) override {
     const Result<std::optional<std::string>> piece = co_await tunnel_->read(into.size());

@@ -3,11 +3,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/forwarding.hpp"
 
+#include <fmt/format.h>
+
+#include <boost/asio/read.hpp>
+#include <boost/asio/write.hpp>
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/http/framing.hpp"
+#include "daemon/api/logs/task_line.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/unit/api/api_world.hpp"
 #include "tests/unit/store/rows.hpp"
@@ -160,6 +165,54 @@ TEST_CASE_METHOD(ForwardingWorld, "a stream that breaks off doesn't get a proper
   CHECK(send("GET /containers/web.1/logs") == "200 2\r\nab\r\n");
   reply += "0\r\n\r\n";
   CHECK(send("GET /containers/web.1/logs") == "200 2\r\nab\r\n0\r\n\r\n");
+}
+
+// Answers with `lines` lines of the task, and counts those that the tunnel has taken.
+asio::awaitable<void> play_log(transport::OwnedTunnel tunnel, model::TaskId task, int lines,
+                               int* taken) {
+  TaskLine line;
+  line.task = task;
+  line.text.assign(1000, '#');
+  std::string record;
+  encode_task_line(line, &record);
+  const std::string head =
+      fmt::format("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", lines * record.size());
+  Status written = co_await tunnel->write(head);
+  for (; lines > 0 && written; --lines, ++*taken) written = co_await tunnel->write(record);
+}
+
+TEST_CASE_METHOD(ForwardingWorld, "a stalled reader of a service's logs holds few lines a node") {
+  constexpr int kNodes = 200, kLines = 30;
+  std::map<model::NodeId, model::TaskId> tasks;
+  skep::test::apply(cluster.store, skep::test::at(2), [&](store::Draft& draft) {
+    for (uint64_t number = 2; number < kNodes + 2; ++number) {
+      model::Task task = task_on_two(number, model::TaskState::failed);
+      task.node = {{3, number}};
+      tasks[task.node] = task.id;
+      draft.put(task);
+    }
+  });
+  int taken = 0;
+  cluster.open_tunnel = [&](model::NodeId node) -> Result<transport::OwnedTunnel> {
+    auto ends = transport::local_tunnel(loop().get_executor());
+    async::spawn(loop().get_executor(),
+                 play_log(std::move(ends.second), tasks.at(node), kLines, &taken));
+    return Result<transport::OwnedTunnel>(std::move(ends.first));
+  };
+  asio::local::stream_protocol::socket client = connect();
+  const std::string request =
+      "GET /services/web/logs?stdout=1 HTTP/1.1\r\nConnection: close\r\n\r\n";
+  asio::write(client, asio::buffer(request));
+  loop().restart();
+  while (taken == 0) REQUIRE(loop().run_one_for(std::chrono::seconds(10)) == 1);
+  loop().poll();
+  CHECK(taken < kNodes * 12);
+
+  std::string answer;
+  asio::async_read(client, asio::dynamic_buffer(answer),
+                   [&](boost::system::error_code, size_t) { client.close(); });
+  loop().run();
+  CHECK(std::ranges::count(answer, '#') == kNodes * kLines * 1000);
 }
 
 // With a redirect, a node of Kubernetes could make a client attack other nodes (CVE-2020-8559).

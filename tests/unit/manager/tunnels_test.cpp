@@ -80,6 +80,7 @@ TEST_CASE_METHOD(TunnelCluster, "tunnels to a node are limited, and stalled ones
   CHECK_FALSE(run(manager->open_tunnel(id(2), reader)).has_value());
   tunnels.push_back(open_to(2).value());
   CHECK(refusal_of(2) == "this manager has too many requests to nodes in progress");
+  for (const transport::OwnedTunnel& tunnel : tunnels) tunnel->widen(window.size());
   // Together more than a connection may queue.
   for (size_t i = 1; i <= 80; ++i) REQUIRE(run(served.at(i)->write(window)));
   REQUIRE(run(served[0]->write("still")));

@@ -70,14 +70,17 @@ TEST_CASE_METHOD(TunnelWorld, "a writer waits for its reader, or for the reader'
 TEST_CASE_METHOD(TunnelWorld, "a peer that breaks the window loses the tunnel") {
   rpc::TunnelMessage message;
   SECTION("by sending too much") {
-    message.set_data(std::string(Tunnel::kPieceBytes, 'x'));
-    for (size_t sent = 0; sent < Tunnel::kWindowBytes; sent += Tunnel::kPieceBytes) {
+    const size_t window = GENERATE(size_t{Tunnel::kFirstWindowBytes}, size_t{Tunnel::kWindowBytes});
+    one.widen(window);
+    settle();
+    message.set_data(std::string(window / 4, 'x'));
+    for (int quarter = 0; quarter < 4; ++quarter) {
       REQUIRE(one.receive(message));
     }
     message.set_data("x");
   }
   SECTION("by granting too much") {
-    message.set_credit(1);
+    message.set_credit(Tunnel::kWindowBytes - Tunnel::kFirstWindowBytes + 1);
   }
   CHECK_FALSE(one.receive(message));
   CHECK_FALSE(run(one.write("x")));
