@@ -2,8 +2,14 @@
 //
 // OpenSSL allows one read and one write at a time on a stream, both on one thread. Each chain
 // therefore starts an operation only after its previous one has completed.
+//
+// A write is encrypted here and goes straight to the socket. Asio's TLS stream would send each record
+// of 16 KiB by itself, and the trips through the network stack would cost more than the encryption.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection.hpp"
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 
 #include <algorithm>
 #include <boost/asio/buffer.hpp>
@@ -18,6 +24,40 @@ namespace skep::transport {
 namespace {
 
 constexpr size_t kWriteBytes = 64 * 1024;  // small frames are joined up to this
+
+// Makes a BIO append to the std::string that is its data.
+const BIO_METHOD* make_appending_method() {
+  BIO_METHOD* method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "string");
+  SKEP_ASSERT(method != nullptr, "there is memory for a BIO method");
+  BIO_meth_set_write(method, [](BIO* bio, const char* bytes, int count) {
+    static_cast<std::string*>(BIO_get_data(bio))->append(bytes, static_cast<size_t>(count));
+    return count;
+  });
+  BIO_meth_set_ctrl(method,
+                    [](BIO*, int order, long, void*) -> long { return order == BIO_CTRL_FLUSH; });
+  return method;
+}
+
+// The TLS records for `plain`, or nullopt if the session has failed. They must be sent next.
+std::optional<std::string> encrypt_records(SSL* session, std::string_view plain) {
+  static const BIO_METHOD* const appending = make_appending_method();
+  BIO* const ours = BIO_new(appending);
+  if (ours == nullptr) return std::nullopt;
+  std::string records;
+  records.reserve(plain.size() + plain.size() / 512 + 32);  // a record adds 22 bytes
+  BIO_set_data(ours, &records);
+  BIO* const asios = SSL_get_wbio(session);
+  BIO_up_ref(asios);
+  SSL_set0_wbio(session, ours);
+  size_t count = 0;
+  while (!plain.empty() && SSL_write_ex(session, plain.data(), plain.size(), &count) == 1) {
+    plain.remove_prefix(count);
+  }
+  SSL_set0_wbio(session, asios);  // frees ours
+  if (plain.empty()) return records;
+  ERR_clear_error();
+  return std::nullopt;
+}
 
 }  // namespace
 
@@ -143,13 +183,21 @@ void Connection::write() {
     }
     queue_.pop_front();
   }
+  std::optional<std::string> records = encrypt_records(stream_->native_handle(), writing_);
+  if (!records) {
+    asio::post(stream_->get_executor(),
+               [self = shared_from_this()] { self->wrote(asio::error::broken_pipe); });
+    return;
+  }
+  queued_bytes_ += records->size() - writing_.size();
+  writing_ = std::move(*records);
   const uint64_t number = ++writes_;
   stall_.expires_after(kStall);
   stall_.async_wait([self = shared_from_this(), number](const boost::system::error_code& code) {
     if (code || number != self->writes_ || self->writing_.empty()) return;
     self->abort(Error{ErrorKind::unavailable, "the peer hasn't read anything for 20 seconds"});
   });
-  asio::async_write(*stream_, asio::buffer(writing_),
+  asio::async_write(stream_->next_layer(), asio::buffer(writing_),
                     [self = shared_from_this()](const boost::system::error_code& code, size_t) {
                       self->wrote(code);
                     });

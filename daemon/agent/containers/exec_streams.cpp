@@ -27,7 +27,7 @@ using namespace asio::experimental::awaitable_operators;
 
 namespace {
 
-constexpr size_t kChunk = size_t{32} << 10;
+constexpr size_t kChunk = size_t{60} << 10;  // with its header it fits one message of a tunnel
 constexpr mode_t kFifoMode = 0600;
 
 Status open_fifo(const std::string& path, int flags, asio::posix::stream_descriptor* stream) {
