@@ -124,8 +124,42 @@ struct Record {
   bool partial = false;  // continued in the stream's next record
 };
 
+// Decodes the usual record of skep-log: a whole line, without attributes or rare escapes. Returns
+// nullopt for any other. With the JSON parser alone, parsing is most of the time of `docker logs`.
+std::optional<Record> parse_usual_record(std::string_view text) {
+  const auto take = [&text](std::string_view start) {
+    const bool found = text.starts_with(start);
+    if (found) text.remove_prefix(start.size());
+    return found;
+  };
+  if (!take(R"({"log":")")) return std::nullopt;
+  Record record;
+  std::string& line = record.piece.text;
+  while (true) {
+    std::string_view plain = text.substr(0, text.find('"'));
+    plain = plain.substr(0, plain.find('\\'));
+    line += plain;
+    text.remove_prefix(plain.size());
+    if (take(R"(\n)")) {
+      line += '\n';
+    } else if (take(R"(\")")) {
+      line += '"';
+    } else {
+      break;
+    }
+  }
+  record.piece.is_stderr = take(R"(","stream":"stderr","time":")");
+  if (!record.piece.is_stderr && !take(R"(","stream":"stdout","time":")")) return std::nullopt;
+  if (!text.ends_with(R"("})")) return std::nullopt;
+  const std::optional<model::WallTime> time = model::parse_time(text.substr(0, text.size() - 2));
+  if (!time) return std::nullopt;
+  record.piece.time = *time;
+  return record;
+}
+
 // Returns nullopt for a malformed record.
 std::optional<Record> parse_record(std::string_view text) {
+  if (std::optional<Record> usual = parse_usual_record(text)) return usual;
   const nlohmann::json object = nlohmann::json::parse(text, nullptr, false);
   if (!object.is_object()) return std::nullopt;
   const auto log = object.find("log");
@@ -282,6 +316,7 @@ class Reader {
  private:
   // The files that are newer than the open one. All files if none is open, or if it was deleted.
   std::vector<LogFile> next_files() const {
+    if (file_ && inode_of(current_log_file(folder_)) == inode_) return {};  // saves a listing
     std::vector<LogFile> files = log_files(folder_);
     auto now = std::ranges::find(files, inode_, &LogFile::inode);
     if (struct stat about{}; now == files.end() && file_ && fstat(file_->get(), &about) == 0) {
@@ -399,7 +434,6 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     Reader::Place place;
     uint64_t lines_before = 0;
   };
-  const size_t files = log_files(folder).size();
   off_t bytes = kTailBytesFirst;
   for (size_t back = 0;;) {
     Choice choice(query);
@@ -422,7 +456,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
     // What was read may start with one partial line per stream. Those don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
-    if (!enough && (skipped || back + 1 < files)) {
+    if (!enough && (skipped || back + 1 < log_files(folder).size())) {
       if (skipped) bytes *= 8;
       if (!skipped) back = 2 * back + 1;
       continue;

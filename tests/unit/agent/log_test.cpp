@@ -117,6 +117,23 @@ TEST_CASE("rotated files are read oldest first, under Docker's name and under th
   CHECK(reading.text == "a\nb\nc\nd\n");
 }
 
+TEST_CASE("records in skep-log's order are decoded with every escape, and torn ones are skipped") {
+  const auto record = [](const std::string& text, const std::string& stream = "stdout",
+                         const std::string& more = "") {
+    return R"({"log":")" + text + R"(","stream":")" + stream +
+           R"(","time":"2024-01-01T00:00:07.000000000Z")" + more + "}\n";
+  };
+  const Folder folder;
+  folder.append("json.log", record(R"(\"a\"\n)") + record(R"(b\\n\u0009\\)") +
+                                record(R"(unwanted\n)", "stderr") + R"({"log":"torn)" +
+                                record("lost") + record("c", "stdout", R"(,"partial":true)") +
+                                record(R"(d\n)"));
+  Reading reading(folder, {.err = false});
+  REQUIRE(reading.until([&] { return reading.done; }));
+  CHECK(reading.text == "\"a\"\nb\\n\t\\cd\n");
+  CHECK(reading.begins == std::vector<int64_t>{7, 7, 7});
+}
+
 TEST_CASE("compressed files are read, also for a tail and if one is compressed meanwhile") {
   const Folder folder;
   std::string many;
