@@ -50,6 +50,19 @@ TEST_CASE_METHOD(HostileWorker, "a description of more than 32 KiB is refused") 
   CHECK(row(2)->description.hostname.size() == 31 * 1024);
 }
 
+TEST_CASE_METHOD(HostileWorker, "a description changes within a session, under the same limits") {
+  auto request = in_session<rpc::StatusRequest>();
+  request.mutable_description()->set_hostname("renamed");
+  request.mutable_description()->set_trouble("a\nb");
+  REQUIRE(call(worker, Method::status, request));
+  CHECK(row(2)->description.hostname == "renamed");
+  CHECK(row(2)->status.message == "a\\nb");
+  request.mutable_description()->set_hostname(std::string(33 * 1024, 'x'));
+  CHECK(failed_with(ErrorKind::too_large, call(worker, Method::status, request)));
+  request.mutable_description()->set_hostname("x");
+  CHECK(is_rate_limited([&] { return call(worker, Method::status, request); }));
+}
+
 TEST_CASE_METHOD(HostileWorker, "sessions are rate limited for each node, across its connections") {
   const Client other = add_node(3);
   const transport::NodeCredentials credentials = node(2, Role::worker);

@@ -43,6 +43,7 @@ struct Stage {
   std::vector<raft::Generation> generations;  // for the node to persist
   bool gap_once = false;
   bool fail_status = false;
+  bool is_before_0_7 = false;
   int sessions = 0;
   int beats = 0;
   int streams = 0;
@@ -147,7 +148,10 @@ struct Stage {
     for (const rpc::TaskStatusUpdate& update : request.updates()) {
       states[update.task()] = update.status().state();
     }
-    return rpc::StatusReply().SerializeAsString();
+    rpc::StatusReply reply;
+    reply.set_described(request.has_description() && !is_before_0_7);
+    if (reply.described()) hostname = request.description().hostname();
+    return reply.SerializeAsString();
   }
 
   std::unique_ptr<AgentSession> session() {
@@ -291,18 +295,18 @@ TEST_CASE("a removed node is notified once, and reconnects when it is accepted a
   CHECK(stage.refusals.size() == 1);
 }
 
-TEST_CASE("a changed description is sent in a new session, and away reaches the manager") {
+TEST_CASE("a changed description needs a new session only with an old leader, and away arrives") {
   Stage stage;
+  stage.is_before_0_7 = GENERATE(false, true);
   stage.serve();
   const auto session = stage.session();
   stage.world.until([&] { return session->connected(); });
   model::NodeDescription description;
   description.hostname = "second";
   session->describe(description);
-  stage.world.until([&] { return stage.sessions == 2; });
-  CHECK(stage.hostname == "second");
-  stage.world.until([&] { return session->connected(); });
+  stage.world.until([&] { return stage.hostname == "second" && session->connected(); });
   CHECK(stage.world.run(session->away(5000)));
+  CHECK(stage.sessions == (stage.is_before_0_7 ? 2 : 1));
   CHECK(stage.away_ms == 5000);
   session->stop();
   CHECK_FALSE(session->connected());
