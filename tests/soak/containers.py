@@ -19,12 +19,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import image_archives
-from playground import DIR, NODES, PREFIX, SKEP, Reality, folder, pid_of, playground, wait_until
+from playground import DIR, NODES, PREFIX, SKEP, Reality, engine, folder, pid_of, playground, wait_until
 
 IMAGE = "busybox:1.28.3"
 VICTIMS = ("skepd", "containerd", "node")
 SCENES_PER_ROUND = 3
 LIMIT_S = 90
+CLEAN_LIMIT_S = 40  # less than the 60 s between the agent's sweeps, which must not be needed
+ROUTES_PERIOD_S = 10  # between a node's looks at its routes
 SERVER = f"--stop-timeout 0 {IMAGE} httpd -f -h /"
 FILE = f"{DIR}/scratch.file"
 
@@ -34,8 +36,7 @@ KEEPS_FILE = f"docker cp $NAME:/file - | tar xO | cmp - {FILE}"
 COPY = f"docker cp {FILE} $NAME:/file; echo ok file"
 SCENES = {
     "once": ("", f"docker run --rm -l once -v /data -v named:/named --network front {IMAGE} touch /data/file", {}),
-    # Not labelled `once`: if skepd dies, the input stays open for the next client, and the container runs on.
-    "piped": ("", f"docker run --rm -i --network mesh {IMAGE} cat <{FILE} >/dev/null", {}),
+    "piped": ("", f"docker run --rm -l once -i --network mesh {IMAGE} cat <{FILE} >/dev/null", {}),
     "server": ("", f"docker run -d --name $NAME --restart always -p 8080:80 -v /data --network front {SERVER};"
                    f" echo ok runs; {COPY}",
                {"runs": "docker exec $NAME true",
@@ -94,11 +95,11 @@ def shell(node, script, name=""):
     return done.returncode == 0, done.stdout
 
 
-def eventually(node, script, name=""):
+def eventually(node, script, name="", limit_s=LIMIT_S):
     def complaint():
         succeeded, output = shell(node, script, name)
         return "" if succeeded else output or "it failed"
-    wait_until(LIMIT_S, f"`{script}` on node {node}", complaint)
+    wait_until(limit_s, f"`{script}` on node {node}", complaint)
 
 
 def holdings(node):
@@ -128,13 +129,34 @@ def play(scenes, node, strike=None):
     return took_s
 
 
-def clear():
+def complaint_about(node, copy_was_cut):
+    """The blobs of an image whose copy from a manager was cut are kept for an hour, for the next attempt. Ends that hour."""
+    reality = Reality(node)
+    for lease in reality.kind("lease"):
+        if copy_was_cut and lease.startswith("skep-blob-"):
+            print(f"  kept for the next attempt on node {node}: {lease}")
+            playground("exec", node, "--", "sh", "-c", f"ctr -n k8s.io leases rm --sync {lease} || true")  # tag may end it
+    return reality.complaint_if_not_empty()
+
+
+def clear(copy_was_cut=False):
     eventually(1, CLEAR_CLUSTER)
     for node in NODES:
-        eventually(node, CLEAR_NODE)
+        eventually(node, CLEAR_NODE, limit_s=CLEAN_LIMIT_S)
     eventually(1, "docker network rm mesh")
     for node in NODES:
-        wait_until(LIMIT_S, f"an empty node {node}", lambda: Reality(node).complaint_if_not_empty())
+        wait_until(CLEAN_LIMIT_S, f"an empty node {node}", lambda: complaint_about(node, copy_was_cut))
+
+
+def ask_while_routes_change():
+    """A bridge's first container changes the worker's description. No request through the manager may fail for that."""
+    eventually(1, "docker network create -d overlay --attachable mesh")
+    eventually(2, SCENES["task"][0], "task")
+    eventually(2, f"docker network create front; docker run -d --network front {SERVER}")
+    end = time.monotonic() + ROUTES_PERIOD_S + 2
+    while time.monotonic() < end:
+        engine(1).text("/containers/task.1/json")
+    clear()
 
 
 def strike_at(node, victim, delay_s):
@@ -164,6 +186,7 @@ def main(rounds, seed):
         for first in range(0, len(names), SCENES_PER_ROUND):
             spans_s.append(play(names[first:first + SCENES_PER_ROUND], node))
             clear()
+    ask_while_routes_change()
     before = {node: holdings(node) for node in NODES}
     for number in range(1, rounds + 1):
         scenes, node = chance.sample(names, SCENES_PER_ROUND), chance.choice(NODES)
@@ -171,9 +194,9 @@ def main(rounds, seed):
         delay_s = chance.random() * chance.choice(spans_s)
         print(f"round {number}: {', '.join(scenes)} on node {node}; kill of {victim} on node {target} after {delay_s:.2f} s")
         play(scenes, node, strike_at(target, victim, delay_s))
-        clear()
+        clear(copy_was_cut="pushed" in scenes)
         for node in NODES:
-            wait_until(LIMIT_S, f"node {node} as before", lambda: sorted(holdings(node) - before[node]))
+            wait_until(CLEAN_LIMIT_S, f"node {node} as before", lambda: sorted(holdings(node) - before[node]))
     print(f"containers: ok; {rounds} rounds in {time.monotonic() - begun:.0f} s")
 
 
