@@ -8,10 +8,6 @@
 
 namespace skep::api {
 
-std::string json_line(const nlohmann::ordered_json& json) {
-  return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
-}
-
 void ProgressLines::add(std::string line) {
   unsent_.push_back({"", std::move(line)});
   wake_.notify();

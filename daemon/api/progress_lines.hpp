@@ -7,17 +7,14 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <deque>
-#include <nlohmann/json_fwd.hpp>
 #include <string>
 
 #include "daemon/agent/images/images.hpp"
 #include "daemon/api/http/http.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::api {
-
-// With its newline.
-std::string json_line(const nlohmann::ordered_json& json);
 
 class ProgressLines {
  public:

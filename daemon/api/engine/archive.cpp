@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/base64.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/process_streams.hpp"
 #include "daemon/base/log.hpp"
 
@@ -35,7 +36,7 @@ std::string path_stat_text(const drivers::FileFacts& facts) {
                                        {"mode", go_file_mode(facts.mode)},
                                        {"mtime", facts.modified_at},
                                        {"linkTarget", facts.link_target}};
-  return model::to_base64(json.dump());
+  return model::to_base64(json_text(json));
 }
 
 asio::awaitable<void> copy_into(Status& outcome, Context& context, std::string id,

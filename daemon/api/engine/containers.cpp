@@ -10,6 +10,7 @@
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/logs/log_format.hpp"
 
 namespace skep::api {
@@ -175,7 +176,7 @@ asio::awaitable<void> send_exit(Context& context, const std::string& id,
   json["StatusCode"] = code ? *code : -1;
   json["Error"] = nullptr;
   if (!code) json["Error"] = {{"Message", code.error().message}};
-  co_await exchange.write(json.dump() + "\n");
+  co_await exchange.write(json_line(json));
 }
 
 asio::awaitable<Result<Response>> wait(Context& context, const Request& request,

@@ -11,7 +11,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/image_view.hpp"
-#include "daemon/api/progress_lines.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/time_query.hpp"
 
 namespace skep::api {

@@ -7,6 +7,7 @@
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/time_query.hpp"
 
 namespace skep::api {
@@ -34,7 +35,7 @@ std::string line_of(const Event& event) {
   json["scope"] = event.scope;
   json["time"] = event.time.unix_ns / 1'000'000'000;
   json["timeNano"] = event.time.unix_ns;
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+  return json_line(json);
 }
 
 bool named(const Filters& filters, std::string_view type, const Event& event) {

@@ -9,6 +9,7 @@
 #include "core/model/image_reference.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/progress_lines.hpp"
 
 namespace skep::api {

@@ -8,6 +8,7 @@
 
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
 #include "daemon/drivers/driver_set.hpp"
 
@@ -40,10 +41,6 @@ nlohmann::json docker_plugin(const drivers::DriverState& state) {
   return plugin;
 }
 
-Response plugin_response(const nlohmann::json& document) {
-  return Response::json(document.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
-}
-
 asio::awaitable<Result<Response>> list_docker_plugins(Context& context, const Request& request,
                                                       Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"capability", "enabled"}));
@@ -55,14 +52,14 @@ asio::awaitable<Result<Response>> list_docker_plugins(Context& context, const Re
       plugins.push_back(docker_plugin(state));
     }
   }
-  co_return plugin_response(plugins);
+  co_return Response::json(json_text(plugins));
 }
 
 asio::awaitable<Result<Response>> inspect_docker_plugin(Context& context, const Request& request,
                                                         Exchange&) {
   const std::string name = request.parameter("name");
   for (const drivers::DriverState& state : context.drivers.states()) {
-    if (state.name == name) co_return plugin_response(docker_plugin(state));
+    if (state.name == name) co_return Response::json(json_text(docker_plugin(state)));
   }
   co_return fail(ErrorKind::not_found, "plugin \"" + name + "\" not found");
 }

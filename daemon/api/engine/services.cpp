@@ -19,6 +19,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
 
 namespace skep::api {
@@ -46,7 +47,7 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   if (warnings.empty()) return answer;
   nlohmann::json json = nlohmann::json::parse(answer);
   json["Warnings"] = warnings;
-  return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return json_text(json);
 }
 
 // The last step before a spec is stored. `before` is the service's present spec, or null.

@@ -9,16 +9,13 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/host_facts.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
 
 namespace skep::api {
 namespace {
 
 using Json = nlohmann::ordered_json;
-
-std::string text_of(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
 
 asio::awaitable<Result<Response>> ping(Context&, const Request&, Exchange&) {
   co_return Response::text("OK");
@@ -49,7 +46,7 @@ asio::awaitable<Result<Response>> version(Context& context, const Request&, Exch
       {"Arch", host.go_architecture},
       {"KernelVersion", host.kernel},
       {"BuildTime", ""}};
-  co_return Response::json(text_of(json));
+  co_return Response::json(json_text(json));
 }
 
 std::string_view state_name(manager::LocalState state) {
@@ -165,7 +162,7 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   if (const std::string trouble = context.containers.runtime_problem(); !trouble.empty()) {
     json["Warnings"].push_back("WARNING: " + trouble);
   }
-  co_return Response::json(text_of(json));
+  co_return Response::json(json_text(json));
 }
 
 }  // namespace

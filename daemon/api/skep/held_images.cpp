@@ -14,6 +14,7 @@
 #include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
 
 namespace skep::api {
 namespace {
@@ -34,7 +35,7 @@ asio::awaitable<Result<Response>> list_held_images(Context& context, const Reque
     row["Copies"] = copies.by_digest[image.digest];
     row["Managers"] = copies.managers;
   }
-  co_return Response::json(list.dump());
+  co_return Response::json(json_text(list));
 }
 
 // Returns the id of the archive's image: the one of this name, or else its only one. The archive's

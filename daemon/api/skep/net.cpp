@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/skep/net_check.hpp"
 #include "daemon/api/skep/net_trace.hpp"
 
@@ -21,11 +22,6 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
                                               {Trace::Outcome::uncertain, "uncertain"}})
 
 namespace {
-
-// Strings from drivers and from the query may not be valid UTF-8.
-std::string net_text(const nlohmann::json& body) {
-  return body.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
-}
 
 asio::awaitable<Result<Response>> net_audit(Context& context, const Request&, Exchange&) {
   const netcheck::NodeReport report = co_await context.control.audit_networks();
@@ -70,7 +66,8 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
     SKEP_CO_TRY_ASSIGN(const auto reports, co_await check_nodes(context, request, trace.nodes));
     add_findings(trace, reports);
   }
-  co_return Response::json(net_text({{"steps", trace.steps}, {"outcome", trace.outcome}}));
+  const nlohmann::json json = {{"steps", trace.steps}, {"outcome", trace.outcome}};
+  co_return Response::json(json_text(json));
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/printable.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/netcheck/view_digest.hpp"
@@ -173,8 +174,7 @@ std::string report_to_json(const netcheck::NodeReport& report) {
                                 {"age_ms", one.age.count()}});
   }
   for (const auto& [topic, digest] : report.views) json["views"][topic.str()] = digest;
-  // Text from drivers may not be valid UTF-8.
-  return json.dump(-1, ' ', /*ensure_ascii=*/false, nlohmann::json::error_handler_t::replace);
+  return json_text(json);
 }
 
 asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const Request& asker,

@@ -20,6 +20,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/drivers/config_view.hpp"
 #include "daemon/drivers/driver_set.hpp"
 #include "daemon/drivers/plugin.hpp"
@@ -114,10 +115,6 @@ Json document(const std::string& text) {
   return json.is_discarded() ? Json() : json;
 }
 
-std::string plugin_text(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
-
 Result<Json> described(Context& context, std::string_view name) {
   for (const DriverState& state : context.drivers.states()) {
     if (state.name != name) continue;
@@ -142,7 +139,7 @@ asio::awaitable<Result<Response>> list_plugins(Context& context, const Request&,
   answer["plugins"] = std::move(plugins);
   answer["lb"] = Json({{"used", choice.name.empty() ? Json() : Json(choice.name)},
                        {"passed_over", std::move(passed_over)}});
-  co_return Response::json(plugin_text(answer));
+  co_return Response::json(json_text(answer));
 }
 
 asio::awaitable<Result<Response>> inspect_plugin(Context& context, const Request& request,
@@ -156,7 +153,7 @@ asio::awaitable<Result<Response>> inspect_plugin(Context& context, const Request
   json["config"] = document(drivers::shown_config(plugin->config().config, facts));
   json["operations"] = operations(*plugin);
   json["metrics"] = figures(*plugin);
-  co_return Response::json(plugin_text(json));
+  co_return Response::json(json_text(json));
 }
 
 asio::awaitable<Result<Response>> reload(Context& context, const Request& request, Exchange&) {
@@ -164,7 +161,7 @@ asio::awaitable<Result<Response>> reload(Context& context, const Request& reques
   SKEP_CO_TRY(described(context, name));
   SKEP_CO_TRY(co_await context.drivers.reload(name));
   SKEP_CO_TRY_ASSIGN(const Json json, described(context, name));
-  co_return Response::json(plugin_text(json));
+  co_return Response::json(json_text(json));
 }
 
 asio::awaitable<Result<Response>> reload_balancers(Context& context, const Request& request,
@@ -186,7 +183,7 @@ asio::awaitable<Result<Response>> set_log_level(Context& context, const Request&
   SKEP_CO_TRY_ASSIGN(drivers::Plugin * plugin, context.drivers.plugin(name));
   plugin->set_log_level(level);
   SKEP_CO_TRY_ASSIGN(const Json json, described(context, name));
-  co_return Response::json(plugin_text(json));
+  co_return Response::json(json_text(json));
 }
 
 }  // namespace

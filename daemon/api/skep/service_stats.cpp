@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
@@ -68,7 +69,7 @@ asio::awaitable<Result<Response>> measure_services(Context& context, const Reque
     SKEP_CO_TRY(co_await context.kernel_reads.run(measure));
   }
   const nlohmann::json json = services;
-  co_return Response::json(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  co_return Response::json(json_text(json));
 }
 
 struct ClusterStats {
@@ -131,7 +132,7 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
   nlohmann::json json;
   json["Services"] = stats.services;
   json["Missing"] = stats.missing;
-  co_return Response::json(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  co_return Response::json(json_text(json));
 }
 
 }  // namespace
