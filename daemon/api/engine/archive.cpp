@@ -1,8 +1,7 @@
 // The endpoints of `docker cp`: describe a path of a container, read it as a tar archive, and extract
 // one there. Archives pass through in pieces, and only the runtime driver looks into them.
 //
-// A response begins with its first byte, so an earlier error has its own status. A later one cuts the
-// connection. Reading is audited too, because a container's files include its secrets.
+// Reading is audited too, because a container's files include its secrets.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/stat.h>
 
@@ -11,13 +10,11 @@
 #include "core/model/base64.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/process_streams.hpp"
-#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
 
 constexpr size_t kCopiedPathMax = 4095;  // bytes, as in the kernel
-constexpr char kTarType[] = "application/x-tar";
 
 // Clients expect the bits of Go's os.FileMode.
 uint32_t go_file_mode(uint32_t mode) {
@@ -39,14 +36,9 @@ std::string path_stat_text(const drivers::FileFacts& facts) {
   return model::to_base64(json_text(json));
 }
 
-asio::awaitable<void> copy_into(Status& outcome, Context& context, std::string id,
-                                agent::FileCopy wanted) {
-  outcome = co_await context.access.copy(std::move(id), std::move(wanted));
-}
-
 // Adds the path to `wanted`, and copies as long as the client is there.
-asio::awaitable<Status> run_copy(Context& context, const Request& request, Exchange& exchange,
-                                 agent::FileCopy wanted) {
+asio::awaitable<Result<Response>> run_copy(Context& context, const Request& request,
+                                           Exchange& exchange, agent::FileCopy wanted) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY(may_enter(request, *container, "copying files of"));
   wanted.path = request.query_value("path");
@@ -58,39 +50,23 @@ asio::awaitable<Status> run_copy(Context& context, const Request& request, Excha
     audit(request,
           (wanted.sink ? "copies from " : "copies to ") + container->id + " " + wanted.path);
   }
-  Status outcome = fail(ErrorKind::cancelled, "the client has left");
-  co_await exchange.until_gone(copy_into(outcome, context, container->id, std::move(wanted)));
-  co_return outcome;
-}
-
-asio::awaitable<bool> send_tar_piece(Exchange& exchange, bool& begun, std::string piece) {
-  if (!std::exchange(begun, true)) {
-    if (!co_await exchange.begin_stream(200, kTarType)) co_return false;
-  }
-  co_return co_await exchange.write(std::move(piece));
+  asio::awaitable<Status> copying = context.access.copy(container->id, std::move(wanted));
+  SKEP_CO_TRY(co_await while_connected(exchange, std::move(copying)));
+  co_return Response::empty(200);
 }
 
 asio::awaitable<Result<Response>> get_archive(Context& context, const Request& request,
                                               Exchange& exchange) {
-  bool begun = false;
   agent::FileCopy wanted;
   wanted.on_facts = [&exchange](const drivers::FileFacts& facts) {
     exchange.set_header(kPathStatField, path_stat_text(facts));
   };
   if (request.method == "GET") {
-    wanted.sink = [&](std::string piece) {
-      return send_tar_piece(exchange, begun, std::move(piece));
+    wanted.sink = [&exchange](std::string piece) {
+      return write_archive(exchange, std::move(piece));
     };
   }
-  const Status done = co_await run_copy(context, request, exchange, std::move(wanted));
-  if (!begun && !done) co_return fail(done.error());
-  if (!begun) co_return Response::empty(200);
-  if (!done) exchange.abort();
-  // Clients leave as soon as they have seen the archive's end.
-  if (!done && done.error().kind != ErrorKind::cancelled) {
-    base::log_warning("api", "a copy from a container broke off: " + done.error().message);
-  }
-  co_return Response::sent();
+  return run_copy(context, request, exchange, std::move(wanted));
 }
 
 asio::awaitable<Result<Response>> put_archive(Context& context, const Request& request,
@@ -99,8 +75,7 @@ asio::awaitable<Result<Response>> put_archive(Context& context, const Request& r
   wanted.source = [&exchange] { return exchange.read_body(); };
   wanted.rules.as_user = request.query_flag("copyUIDGID");
   wanted.rules.keep_kinds = request.query_flag("noOverwriteDirNonDir");
-  SKEP_CO_TRY(co_await run_copy(context, request, exchange, std::move(wanted)));
-  co_return Response::empty(200);
+  return run_copy(context, request, exchange, std::move(wanted));
 }
 
 }  // namespace

@@ -19,6 +19,11 @@ using Json = nlohmann::ordered_json;
 
 constexpr size_t kSavedNamesMax = 1000;
 
+Status refuse_platform(const Request& request) {
+  if (request.query_value("platform").empty()) return {};
+  return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform");
+}
+
 // The full tags that this node has in the repository of `name`.
 asio::awaitable<Result<std::vector<std::string>>> tags_of(Context& context,
                                                           const model::ImageReference& name) {
@@ -37,9 +42,7 @@ asio::awaitable<Result<std::vector<std::string>>> tags_of(Context& context,
 
 asio::awaitable<Result<Response>> load_images(Context& context, const Request& request,
                                               Exchange& exchange) {
-  if (!request.query_value("platform").empty()) {
-    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to load");
-  }
+  SKEP_CO_TRY(refuse_platform(request));
   bool sending = true;
   const drivers::Source body = [&]() -> asio::awaitable<Result<std::optional<std::string>>> {
     Result<std::optional<std::string>> piece = co_await exchange.read_body();
@@ -70,9 +73,7 @@ asio::awaitable<Result<Response>> load_images(Context& context, const Request& r
 // As in Docker, a repository without a tag stands for all its tags.
 asio::awaitable<Result<Response>> save_images(Context& context, const Request& request,
                                               Exchange& exchange) {
-  if (!request.query_value("platform").empty()) {
-    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to save");
-  }
+  SKEP_CO_TRY(refuse_platform(request));
   std::vector<std::string> given;
   if (request.parameters.contains("name")) given.push_back(request.parameter("name"));
   for (const auto& parameter : request.query) {
@@ -94,17 +95,10 @@ asio::awaitable<Result<Response>> save_images(Context& context, const Request& r
     }
     wanted.insert(wanted.end(), names.begin(), names.end());
   }
-  bool begun = false;
-  const drivers::Sink sink = [&](std::string bytes) -> asio::awaitable<bool> {
-    if (!std::exchange(begun, true)) co_await exchange.begin_stream(200, "application/x-tar");
-    co_return co_await exchange.write(std::move(bytes));
+  const drivers::Sink sink = [&exchange](std::string piece) {
+    return write_archive(exchange, std::move(piece));
   };
-  const Status saved = co_await context.images.content().save(wanted, sink);
-  if (!saved && !begun) co_return fail(saved.error());
-  if (!saved) {
-    exchange.abort();
-    co_return Response::sent();
-  }
+  SKEP_CO_TRY(co_await context.images.content().save(wanted, sink));
   for (const std::string& name : wanted) {
     context.images.publish("save", model::familiar_image_name(name));
   }
@@ -174,9 +168,7 @@ asio::awaitable<void> push_tags(Context& context, const std::vector<std::string>
 // Without a tag, it pushes all tags of the repository.
 asio::awaitable<Result<Response>> push_image(Context& context, const Request& request,
                                              Exchange& exchange) {
-  if (!request.query_value("platform").empty()) {
-    co_return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform to push");
-  }
+  SKEP_CO_TRY(refuse_platform(request));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, tagged(request.parameter("name"), request));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
                      parse_registry_auth(request.registry_auth.value_or("")));

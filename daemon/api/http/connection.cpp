@@ -24,6 +24,8 @@
 
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
@@ -121,7 +123,7 @@ class HttpConnection final : public Connection, public Exchange {
   bool keeps_alive() const { return keep_alive_ && parser_->is_done(); }
   asio::awaitable<bool> refuse(Error error);
   asio::awaitable<bool> send(Response response);
-  asio::awaitable<void> end_stream();
+  asio::awaitable<void> run_or_close(asio::awaitable<void> work);
   asio::awaitable<void> run_then_wait(asio::awaitable<void> work);
   asio::awaitable<void> wait_until_abandoned();
   std::string head_text(http::response<http::empty_body>& message) const;
@@ -210,8 +212,14 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   Exchange& exchange = *this;
   Response response = co_await run_handler(**route, context_, request, exchange);
   if (hijacked_) co_return false;
+  if (streaming_ && response.status >= 400) {
+    if (stream_->is_open() && response.status != info(ErrorKind::cancelled).http_status) {
+      base::log_warning("api", "the answer to " + request.path + " broke off: " + response.body);
+    }
+    co_return false;
+  }
   if (streaming_) {
-    co_await end_stream();
+    if (chunked_) co_await write_raw("0\r\n\r\n");
     co_return keeps_alive();
   }
   if (response.already_sent) co_return false;
@@ -300,6 +308,7 @@ asio::awaitable<bool> HttpConnection::send(Response response) {
 }
 
 asio::awaitable<bool> HttpConnection::begin_stream(int status, std::string content_type) {
+  if (streaming_) co_return true;
   http::response<http::empty_body> message(static_cast<http::status>(status), 11);
   message.set(http::field::content_type, content_type);
   // HTTP/1.0 has no chunked encoding. Closing the connection ends the response.
@@ -316,10 +325,6 @@ asio::awaitable<bool> HttpConnection::write(std::string bytes) {
   if (bytes.empty()) co_return true;  // an empty chunk would end the stream
   if (chunked_) bytes = fmt::format("{:x}\r\n{}\r\n", bytes.size(), bytes);
   co_return co_await write_raw(std::move(bytes));
-}
-
-asio::awaitable<void> HttpConnection::end_stream() {
-  if (chunked_) co_await write_raw("0\r\n\r\n");
 }
 
 asio::awaitable<bool> HttpConnection::hijack(std::string content_type) {
@@ -356,11 +361,21 @@ asio::awaitable<bool> HttpConnection::write_raw(std::string bytes) {
   co_return sent;
 }
 
+// `||` waits for the first that ends without an exception, so the client would wait for ever.
+asio::awaitable<void> HttpConnection::run_or_close(asio::awaitable<void> work) {
+  try {
+    co_await std::move(work);
+  } catch (const std::exception&) {
+    async::log_unless_cancelled(std::current_exception());
+    close();
+  }
+}
+
 asio::awaitable<bool> HttpConnection::until_gone(asio::awaitable<void> work) {
   using namespace asio::experimental::awaitable_operators;
-  const auto ended = co_await (std::move(work) || stream_->wait_until_gone());
+  const auto ended = co_await (run_or_close(std::move(work)) || stream_->wait_until_gone());
   if (ended.index() != 0) close();
-  co_return ended.index() == 0;
+  co_return stream_->is_open();
 }
 
 asio::awaitable<void> HttpConnection::run_then_wait(asio::awaitable<void> work) {
@@ -378,7 +393,8 @@ asio::awaitable<void> HttpConnection::wait_until_abandoned() {
 asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> output,
                                                        asio::awaitable<void> input) {
   using namespace asio::experimental::awaitable_operators;
-  co_await (std::move(output) || run_then_wait(std::move(input)) || wait_until_abandoned());
+  co_await (run_or_close(std::move(output)) || run_then_wait(std::move(input)) ||
+            wait_until_abandoned());
 }
 
 }  // namespace

@@ -76,6 +76,11 @@ Response Response::sent() {
   return response;
 }
 
+asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece) {
+  if (!co_await exchange.begin_stream(200, "application/x-tar")) co_return false;
+  co_return co_await exchange.write(std::move(piece));
+}
+
 std::string_view path_and_query(std::string_view target) {
   for (const std::string_view scheme : {"http:", "https:"}) {
     if (!docker_json::same_word(target.substr(0, scheme.size()), scheme)) continue;

@@ -74,7 +74,7 @@ class Exchange {
   virtual void set_header(std::string name, std::string value) = 0;
 
   // Sends the status and headers now; the body follows in chunks. Returns false if the client has
-  // disconnected.
+  // disconnected. Later calls do nothing. If the handler then fails, the body is left incomplete.
   virtual asio::awaitable<bool> begin_stream(int status, std::string content_type) = 0;
   virtual asio::awaitable<bool> write(std::string bytes) = 0;
   // Closes the connection without ending the body, so that the client knows it is incomplete.
@@ -89,12 +89,28 @@ class Exchange {
   virtual asio::awaitable<bool> write_raw(std::string bytes) = 0;
 
   // Runs `work` and cancels it if the client disconnects. Always waits for `work` to finish, and
-  // returns true if it wasn't cancelled. Call only within the handler, and not after hijack.
+  // returns whether the connection is still open. An exception of `work` closes it. Call only
+  // within the handler, and not after hijack.
   virtual asio::awaitable<bool> until_gone(asio::awaitable<void> work) = 0;
   // The same for hijacked connections: runs both, and cancels `input` when `output` finishes.
   virtual asio::awaitable<void> until_first_ends(asio::awaitable<void> output,
                                                  asio::awaitable<void> input) = 0;
 };
+
+// Exchange::until_gone() for work with a result. Errors: those of `work`; cancelled.
+template <class T>
+asio::awaitable<Result<T>> while_connected(Exchange& exchange, asio::awaitable<Result<T>> work) {
+  const auto keep = [](asio::awaitable<Result<T>> from, Result<T>& into) -> asio::awaitable<void> {
+    into = co_await std::move(from);
+  };
+  Result<T> outcome = fail(ErrorKind::cancelled, "the client has left");
+  co_await exchange.until_gone(keep(std::move(work), outcome));
+  co_return outcome;
+}
+
+// Sends a piece of a tar archive. The response begins with the first, so that an earlier error
+// still gets its own status.
+asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece);
 
 // The path and query of a request target. "http://host/info" and "http:/info" (from clients that
 // omit the host) are equivalent to "/info".

@@ -249,10 +249,6 @@ asio::awaitable<void> relay_body(TunnelReply& reply, Exchange& exchange) {
   }
 }
 
-asio::awaitable<void> keep_outcome(asio::awaitable<Status> work, Status& outcome) {
-  outcome = co_await std::move(work);
-}
-
 }  // namespace
 
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
@@ -277,14 +273,10 @@ asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request&
     fields += "X-Registry-Auth: " + (anonymous ? "e30=" : *request.registry_auth) + "\r\n";
   }
   TunnelReply reply(node_noun(context, node), transport::Tunnel::kWindowBytes);
-  Status sent;
   asio::awaitable<Status> sending =
       reply.send(context, request, node, request.method, path, fields, request.body,
                  request.streams_body ? &exchange : nullptr);
-  if (!co_await exchange.until_gone(keep_outcome(std::move(sending), sent))) {
-    co_return Response::sent();
-  }
-  if (!sent) co_return fail(sent.error());
+  SKEP_CO_TRY(co_await while_connected(exchange, std::move(sending)));
 
   if (std::string stat = reply.header(kPathStatField); !stat.empty()) {
     exchange.set_header(kPathStatField, std::move(stat));

@@ -53,11 +53,6 @@ asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchang
                  "the archive has no image named " + model::familiar_image_name(name));
 }
 
-asio::awaitable<void> push_into(Context& context, std::string name, std::string image,
-                                Result<model::HeldImage>& outcome) {
-  outcome = co_await context.control.push_image(std::move(name), std::move(image));
-}
-
 asio::awaitable<Result<Response>> push_held_image(Context& context, const Request& request,
                                                   Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
@@ -77,13 +72,11 @@ asio::awaitable<Result<Response>> push_held_image(Context& context, const Reques
     const std::string& digest = parts.manifest.digest;
     SKEP_CO_TRY(co_await content.tag(digest, name + "@" + digest, drivers::Keep::no));
   }
-  Result<model::HeldImage> pushed;
-  const bool ended = co_await exchange.until_gone(push_into(context, name, image, pushed));
-  if (!ended) co_return Response::sent();
-  if (!pushed) co_return fail(pushed.error());
+  SKEP_CO_TRY_ASSIGN(const model::HeldImage pushed,
+                     co_await while_connected(exchange, context.control.push_image(name, image)));
   nlohmann::json json;
   json["Name"] = model::familiar_image_name(name);
-  json["Digest"] = pushed->digest;
+  json["Digest"] = pushed.digest;
   co_return Response::json(json.dump(), 201);
 }
 

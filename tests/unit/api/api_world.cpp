@@ -167,8 +167,13 @@ class FakeAccess final : public agent::ContainerAccess {
   asio::awaitable<Status> resize(std::string, uint16_t, uint16_t) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Status> copy(std::string, agent::FileCopy) override {
-    co_return fail(not_here());
+  // Every archive is "tar". After it, the path "/throws" throws and "/fails" fails.
+  asio::awaitable<Status> copy(std::string, agent::FileCopy wanted) override {
+    if (!wanted.sink) co_return fail(not_here());
+    co_await wanted.sink("tar");
+    if (wanted.path == "/throws") throw std::runtime_error("a library has thrown");
+    if (wanted.path == "/fails") co_return fail(not_here());
+    co_return Status();
   }
 };
 

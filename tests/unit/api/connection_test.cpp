@@ -35,6 +35,21 @@ TEST_CASE("an exec's output is framed unless its start request sets Tty") {
   CHECK(after_head(answer) == std::string("\x01\0\0\0\0\0\0\x09", 8) + "one line\n");
 }
 
+// An exception used to leave the client waiting.
+TEST_CASE("a stream whose handler fails or throws ends at once, without its last chunk") {
+  ApiWorld world;
+  auto container = std::make_shared<agent::Container>();
+  container->id = "c1";
+  world.containers.push_back(container);
+  const auto copied = [&world](const std::string& path) {
+    return after_head(
+        world.ask_over_socket("GET /containers/c1/archive?path=" + path + " HTTP/1.1\r\n\r\n"));
+  };
+  CHECK(copied("/") == "3\r\ntar\r\n0\r\n\r\n");
+  CHECK(copied("/fails") == "3\r\ntar\r\n");
+  CHECK(copied("/throws") == "3\r\ntar\r\n");
+}
+
 TEST_CASE("a request rejected before it is fully read gets the reason") {
   ApiWorld world;
   const std::string long_head =
