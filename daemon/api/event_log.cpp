@@ -67,6 +67,10 @@ void EventLog::record(std::string type, std::string action, std::string id,
             now_()});
 }
 
+void EventLog::record_prune(std::string type, uint64_t reclaimed_bytes) {
+  record(std::move(type), "prune", "", {{"reclaimed", std::to_string(reclaimed_bytes)}});
+}
+
 void EventLog::end_readers() {
   for (Reader* reader : readers_) {
     reader->ended_ = true;

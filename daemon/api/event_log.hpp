@@ -62,6 +62,7 @@ class EventLog {
   // Publishes a local event with the current time, for handler actions that neither the agent nor a
   // manager reports.
   void record(std::string type, std::string action, std::string id, model::Labels attributes);
+  void record_prune(std::string type, uint64_t reclaimed_bytes);
 
   // Oldest first.
   const std::deque<std::shared_ptr<const Event>>& kept() const { return kept_; }

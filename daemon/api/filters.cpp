@@ -115,6 +115,10 @@ bool Filters::allows_label(std::string_view name, const model::Labels& labels) c
   });
 }
 
+bool Filters::allows_prune(const model::Labels& labels) const {
+  return allows_label("label", labels) && !(has("label!") && allows_label("label!", labels));
+}
+
 std::string joined(const std::vector<std::string>& values) {
   std::string text;
   for (const std::string& value : values) text += (text.empty() ? "" : " ") + value;

@@ -47,6 +47,8 @@ class Filters {
   // Values are "key" or "key=value", and all must match, as in Docker (MatchKVList). Adding a
   // second label narrows a prune.
   bool allows_label(std::string_view name, const model::Labels& labels) const;
+  // Whether a prune may take the object: it matches `label`, and doesn't match `label!`.
+  bool allows_prune(const model::Labels& labels) const;
 
  private:
   std::map<std::string, std::vector<std::string>, std::less<>> values_;

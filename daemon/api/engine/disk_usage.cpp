@@ -142,10 +142,8 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
   const int64_t before = blobs.total();
   Json removed = Json::array();
   for (const agent::Image& image : images) {
-    const model::Labels labels = image_labels(image);
     if ((dangling.value_or(true) && !image.tags.empty()) || (until && image.created_at > *until) ||
-        (filters.has("label!") && filters.allows_label("label!", labels)) ||
-        !filters.allows_label("label", labels) ||
+        !filters.allows_prune(image_labels(image)) ||
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
@@ -160,9 +158,7 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
     blobs.remove(image.id);
   }
   const int64_t reclaimed = before - blobs.total();
-  model::Labels attributes;
-  attributes["reclaimed"] = std::to_string(reclaimed);
-  context.events.record("image", "prune", "", std::move(attributes));
+  context.events.record_prune("image", static_cast<uint64_t>(reclaimed));
   const Json json = {{"ImagesDeleted", std::move(removed)}, {"SpaceReclaimed", reclaimed}};
   co_return Response::json(json_line(json));
 }

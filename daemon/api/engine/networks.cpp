@@ -262,8 +262,7 @@ asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& con
       if (predefined(network) || network.ingress || used.contains(network.id)) continue;
       if (network.scope != "local" && !sources.snapshot) continue;
       if (until && network.created_at > *until) continue;
-      if (filters.has("label!") && filters.allows_label("label!", network.labels)) continue;
-      if (filters.allows_label("label", network.labels)) networks.push_back(network);
+      if (filters.allows_prune(network.labels)) networks.push_back(network);
     }
     return Status();
   };
@@ -288,9 +287,7 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
       co_return fail(removed.error());
     }
   }
-  model::Labels attributes;
-  attributes["reclaimed"] = "0";
-  context.events.record("network", "prune", "", std::move(attributes));
+  context.events.record_prune("network", 0);
   co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 

@@ -113,10 +113,8 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
 // `named_too`).
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
-  const bool spared = filters.has("label!") && filters.allows_label("label!", volume.labels);
   return volume.holders.empty() && volume.driver == model::kLocalVolumeDriver &&
-         volume.options.empty() && (anonymous || named_too) && !spared &&
-         filters.allows_label("label", volume.labels);
+         volume.options.empty() && (anonymous || named_too) && filters.allows_prune(volume.labels);
 }
 
 struct Pruned {
@@ -161,9 +159,7 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
   }
   for (const std::string& warning : pruned.warnings)
     base::log_warning("api", "volume prune: " + warning);
-  model::Labels attributes;
-  attributes["reclaimed"] = std::to_string(pruned.bytes);
-  context.events.record("volume", "prune", "", std::move(attributes));
+  context.events.record_prune("volume", pruned.bytes);
   co_return Response::json(
       docker_json::pruned_volumes_to_json(pruned.names, pruned.bytes, pruned.warnings));
 }
