@@ -109,7 +109,7 @@ Result<List> select_containers(std::vector<Row> rows, const Filters& filters,
   std::erase_if(rows, [&](const Row& row) {
     const std::string_view state = container_state(*row);
     return (!all && state != "running" && state != "paused" && state != "restarting") ||
-           (is_task && *is_task != row->labels.contains("com.docker.swarm.task.id")) ||
+           (is_task && *is_task == task_label(*row, "task.id").empty()) ||
            !listed(filters, named, *row);
   });
   std::stable_sort(rows.begin(), rows.end(),

@@ -8,6 +8,7 @@
 #include <set>
 #include <utility>
 
+#include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
@@ -17,11 +18,6 @@ namespace {
 
 // A container's last line may be this much younger than its exit.
 constexpr std::chrono::seconds kLoggerLagMax{10};
-
-std::string swarm_label(const agent::Container& container, const std::string& name) {
-  const auto found = container.labels.find("com.docker.swarm." + name);
-  return found == container.labels.end() ? "" : found->second;
-}
 
 asio::awaitable<Status> read_task_lines(agent::Containers& containers,
                                         std::shared_ptr<const agent::Container> container,
@@ -58,8 +54,8 @@ class NodeLogFeed final : public LogFeed {
     if (std::exchange(begun_, true) && !query_.follow) co_return false;
     std::set<std::string> present;
     for (const std::shared_ptr<const agent::Container>& container : containers_.list()) {
-      if (swarm_label(*container, "service.id") != service_) continue;
-      const std::string id = swarm_label(*container, "task.id");
+      if (task_label(*container, "service.id") != service_) continue;
+      const std::string id = task_label(*container, "task.id");
       const std::optional<model::TaskId> task = model::TaskId::parse(id);
       if (!task || (!task_.empty() && id != task_)) continue;
       present.insert(container->id);

@@ -11,6 +11,7 @@
 #include <set>
 #include <utility>
 
+#include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
@@ -52,15 +53,15 @@ asio::awaitable<Result<Response>> measure_services(Context& context, const Reque
   ServiceSums services;
   const auto measure = [&] {
     for (const std::shared_ptr<const agent::Container>& container : containers) {
-      const auto name = container->labels.find("com.docker.swarm.service.name");
-      if (name == container->labels.end()) continue;
+      const std::string name = task_label(*container, "service.name");
+      if (name.empty()) continue;
       const base::MonoTime time = base::mono_time();
       const std::optional<ContainerUsage> usage = read_container_usage(*container);
       if (!usage) continue;
       const auto [before, is_first] = first.try_emplace(container->id, time, *usage);
       if (is_first) continue;
       const std::chrono::duration<double> passed = time - before->second.first;
-      add_task_usage(before->second.second, *usage, passed.count(), services[name->second]);
+      add_task_usage(before->second.second, *usage, passed.count(), services[name]);
     }
     return Status();
   };
