@@ -48,8 +48,8 @@ Result<int> exec(const ProcessOptions& options, const Words& words, const Sessio
   SKEP_TRY_ASSIGN(const bool detached, copy_streams(daemon, options, exec_path, connection));
   if (detached) return 0;
   SKEP_TRY_ASSIGN(const Json ended, daemon.get(exec_path + "/json"));
-  if (flag_at(ended, "/Running")) {
-    return fail(ErrorKind::unavailable, "the connection ended while the command is still running");
+  if (!value_at(ended, "/ExitCode").is_number()) {
+    return fail(ErrorKind::unavailable, "the connection ended before the command did");
   }
   return static_cast<int>(integer_at(ended, "/ExitCode"));
 }

@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
+#include <charconv>
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -47,6 +48,20 @@ void add_run_port(std::string text, Json& body) {
   body["HostConfig"]["PortBindings"][port].push_back({{"HostIp", text}, {"HostPort", published}});
 }
 
+// "NAME[:COUNT]". The daemon checks the name.
+Result<Json> restart_policy(const std::string& text) {
+  const size_t colon = text.find(':');
+  int64_t count = 0;
+  if (colon != std::string::npos) {
+    const char* const end = text.data() + text.size();
+    const auto read = std::from_chars(text.data() + colon + 1, end, count);
+    if (read.ec != std::errc() || read.ptr != end) {
+      return fail(ErrorKind::invalid, "--restart: the count in '" + text + "' is not a number");
+    }
+  }
+  return Json{{"Name", text.substr(0, colon)}, {"MaximumRetryCount", count}};
+}
+
 Result<Json> run_body(const RunOptions& options, const Words& words) {
   const ProcessOptions& process = options.process;
   SKEP_TRY_ASSIGN(const Words variables, process.variables());
@@ -70,7 +85,9 @@ Result<Json> run_body(const RunOptions& options, const Words& words) {
   Json host = {{"AutoRemove", options.remove},
                {"Privileged", process.privileged},
                {"NetworkMode", options.network.value_or("default")}};
-  if (options.restart) host["RestartPolicy"]["Name"] = *options.restart;
+  if (options.restart) {
+    SKEP_TRY_ASSIGN(host["RestartPolicy"], restart_policy(*options.restart));
+  }
   const auto size = process.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
   if (size) host["ConsoleSize"] = {size->rows, size->columns};
   for (const std::string& text : options.volumes) {
@@ -128,6 +145,8 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   SKEP_TRY(wait.run(pump));
   text.erase(0, text.find('{'));
   const Json end = Json::parse(text.substr(0, text.rfind('}') + 1), nullptr, false);
+  const std::string trouble = text_at(end, "/Error/Message");
+  if (!trouble.empty()) return fail(ErrorKind::unavailable, trouble);
   if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
   return fail(ErrorKind::unavailable, "the connection ended before the container did");
 }
@@ -171,7 +190,7 @@ void add_run_command(Command parent, const Session& session) {
   command.text("--network", options.network, "network", "Connect the container to a network");
   command.text("--entrypoint", options.entrypoint, "string", "Replace the image's entrypoint");
   command.text("--restart", options.restart, "string",
-               "When to restart it: no, on-failure, unless-stopped or always");
+               "When to restart it: no, on-failure[:COUNT], unless-stopped or always");
   command.list("-l,--label", options.labels, "list", "Set a label on the container");
   command.list("-v,--volume", options.volumes, "list", "Mount a volume or a path of the node");
   command.list("--mount", options.mounts, "mount", "Attach a filesystem mount to the container");

@@ -95,6 +95,7 @@ Result<int> info(const std::optional<std::string>& format, const Session& sessio
 
 // Joins the standard input and output to the daemon's socket.
 Result<int> dial_stdio(const Session& session) {
+  if (session.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(HijackedConnection connection,
                   HijackedConnection::dial(daemon.client().address()));

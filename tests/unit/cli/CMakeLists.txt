@@ -13,7 +13,7 @@ add_test(NAME unit-cli COMMAND cli_tests)
 
 # Whole commands against a fake daemon that records requests.
 add_executable(cli_command_tests fake_daemon.cpp plugin_network_test.cpp service_commands_test.cpp
-  network_commands_test.cpp volume_commands_test.cpp)
+  network_commands_test.cpp run_commands_test.cpp volume_commands_test.cpp)
 target_include_directories(cli_command_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_command_tests PRIVATE Threads::Threads skep_test_main)
 target_compile_definitions(cli_command_tests PRIVATE SKEP_TEST_PROGRAM="$<TARGET_FILE:skep>"

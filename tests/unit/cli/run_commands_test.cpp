@@ -1,0 +1,40 @@
+// Tests what `skep run` and `skep exec` send, and that neither takes a failure for an exit code.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "tests/unit/cli/fake_daemon.hpp"
+
+namespace skep::cli::test {
+namespace {
+
+TEST_CASE("run sends the count of a restart policy") {
+  FakeDaemon daemon;
+  daemon.answer("POST /containers/create", 201, R"({"Id":"c1"})");
+  daemon.answer("POST /containers/c1/start", 200, "");
+  CHECK(run_skep(daemon, "run --restart on-failure:x busybox") ==
+        "--restart: the count in 'on-failure:x' is not a number\nexit 125\n");
+  CHECK(run_skep(daemon, "run -d --restart on-failure:3 busybox") == "c1\n");
+  CHECK_THAT(daemon.asked().at(0),
+             Catch::Contains(R"({"Name":"on-failure","MaximumRetryCount":3})"));
+}
+
+TEST_CASE("run reports why the wait for its container failed") {
+  FakeDaemon daemon;
+  daemon.answer("POST /containers/create", 201, R"({"Id":"c1"})");
+  daemon.answer("POST /containers/c1/attach", 200, "");
+  daemon.answer("POST /containers/c1/start", 200, "");
+  daemon.answer("POST /containers/c1/wait", 200, R"({"StatusCode":-1,"Error":{"Message":"lost"}})");
+  CHECK(run_skep(daemon, "run busybox") == "lost\nexit 125\n");
+}
+
+TEST_CASE("exec fails if its command has no exit code") {
+  FakeDaemon daemon;
+  daemon.answer("POST /containers/c1/exec", 201, R"({"Id":"e1"})");
+  daemon.answer("POST /exec/e1/start", 200, "");
+  daemon.answer("GET /exec/e1/json", 200, R"({"Running":false,"ExitCode":null})");
+  CHECK(run_skep(daemon, "exec c1 true") ==
+        "the connection ended before the command did\nexit 1\n");
+}
+
+}  // namespace
+}  // namespace skep::cli::test
