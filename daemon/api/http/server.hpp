@@ -2,7 +2,7 @@
 //
 // Runs one coroutine per connection on the daemon's loop and never blocks it. The server borrows
 // Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on the
-// loop. It handles all of HTTP; the handlers are in one api_*.cpp per resource.
+// loop. It handles all of HTTP; the handlers are in engine/, logs/ and skep/.
 //
 // Lifecycle: construct, serve(), run the loop. stop() ends accepting and all connections. The
 // loop must then run until idle before the server is destroyed.
